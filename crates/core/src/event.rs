@@ -30,6 +30,7 @@ mod model;
 mod proxy;
 mod reconcile;
 mod replay;
+pub(crate) mod rewind;
 mod trace;
 mod value;
 mod wait;

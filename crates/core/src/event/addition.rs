@@ -11,6 +11,7 @@ use serde_json::Value;
 use strum::{IntoStaticStr, VariantNames};
 
 use super::reconcile::{Reconcile, Settled};
+use super::rewind::Rewound;
 use super::{Event, Fact};
 use crate::approvers::People;
 use crate::json::Json;
@@ -43,6 +44,9 @@ pub enum Addition {
         /// Whether it was lost with its worker or its node.
         #[serde(default, skip_serializing_if = "Not::not")]
         lost: bool,
+        /// Whether it stands for an attempt that a rewind of the store may have lost.
+        #[serde(default, skip_serializing_if = "Not::not")]
+        rewound: bool,
     },
     /// The next look-up of a call in doubt is due now.
     LookUpRequested {},
@@ -73,6 +77,10 @@ pub enum Addition {
     ChildInDoubt {},
     /// These people have asked for the run beside its submitter, so `not_submitter` excludes them too.
     PeopleNamed(People),
+    /// The store was rewound, so the run's next calls may have been made before.
+    RunRewound(Rewound),
+    /// An operator has cleared the rewind, so deadlines and undos go on.
+    RewindCleared {},
 }
 
 impl Addition {

@@ -117,7 +117,11 @@ impl Run {
             .budget(owner)
             .and_then(|budget| budget.limit(kind))
             .unwrap_or_default();
-        let spent = self.facts.ledger.account(owner).spent_at(now)[kind];
+        let spent = self
+            .facts
+            .ledger
+            .account(owner)
+            .spent_at(self.budget_time(now))[kind];
         let [limit, spent, need] = [limit, spent, need].map(|amount| kind.describe(amount));
         let next = match kind {
             BudgetKind::Usd | BudgetKind::Tokens => format!(", and the next call needs {need}"),

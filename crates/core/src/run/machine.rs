@@ -27,6 +27,7 @@ pub(super) mod repeats;
 mod replay;
 pub(super) mod report;
 pub(super) mod rest;
+mod rewind;
 pub(super) mod round;
 pub mod sequence_check;
 mod skip_timer;

@@ -53,7 +53,7 @@ impl Run {
         }
     }
 
-    /// The start of the next undo, or the end of the run; `None` while an undo or a child is at work.
+    /// The start of the next undo, or the end of the run; `None` while an undo or a child is at work, or a rewind holds it.
     pub(super) fn next_undo(&self) -> Option<Fact> {
         let undoing = self
             .facts
@@ -63,6 +63,7 @@ impl Run {
             .filter(|undoing| !undoing.is_busy && !self.facts.children.are_open())?;
         Some(
             match undoing.stack.last().filter(|_| !self.keeps_undos_back()) {
+                Some(_) if self.is_held_by_rewind() => return None,
                 Some((_, step)) => self.about(*step, Event::StepUndoing),
                 None => self.end_after(undoing).into(),
             },

@@ -50,8 +50,12 @@ impl Run {
         let limit = |owner| self.budget(owner)?.limit(kind);
         let is_whole = kind == BudgetKind::Time || limit(Some(step)).is_some();
         let shares = self.budget_owners(step).filter_map(|owner| {
-            let left =
-                limit(owner)?.saturating_sub(self.facts.ledger.account(owner).spent_at(now)[kind]);
+            let left = limit(owner)?.saturating_sub(
+                self.facts
+                    .ledger
+                    .account(owner)
+                    .spent_at(self.budget_time(now))[kind],
+            );
             let share = if is_whole {
                 left
             } else {

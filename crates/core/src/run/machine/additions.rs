@@ -19,7 +19,9 @@ impl Run {
             | Addition::LookUpEnded { .. }
             | Addition::OutcomeAsked {}
             | Addition::CallSettled { .. } => step.and_then(|step| self.doubt(step)).is_some(),
-            Addition::PeopleNamed(_) => step.is_none(),
+            Addition::RunRewound(_) | Addition::RewindCleared {} | Addition::PeopleNamed(_) => {
+                step.is_none()
+            }
         };
         fits && self.accepted.is_some() && !self.status().is_ended()
     }
@@ -32,7 +34,11 @@ impl Run {
         match addition {
             Addition::ApprovalAsked(terms) => self.note_terms(step, &terms),
             Addition::ReconcileSet { how, retry } => self.set_reconcile(step, how, retry.as_ref()),
-            Addition::CallInDoubt { error, .. } => self.begin_doubt(step, error, at),
+            Addition::CallInDoubt { error, rewound, .. } => {
+                self.begin_doubt(step, error, rewound, at)
+            }
+            Addition::RunRewound(rewound) => self.begin_rewind(rewound, at),
+            Addition::RewindCleared {} => self.end_rewind(at),
             Addition::LookUpRequested {} => self.follow_doubt(step, |doubt| {
                 doubt.look_up = None;
                 Some(at)

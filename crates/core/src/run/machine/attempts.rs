@@ -144,10 +144,11 @@ impl Run {
         error: &ToolError,
     ) -> Option<Duration> {
         let retry = self.retry_policy(step)?;
-        let failed = state.failed_attempts + 1;
+        let is_one_free = self.rewind().and_then(|it| it.checked.get(&step)) == Some(&true);
+        let failed = (state.failed_attempts + u32::from(!is_one_free)).max(1);
         let again = !self.part_of(step).is_stopped
             && (self.delivery(step) == Delivery::AtLeastOnce
-                || error.had_no_effect() && self.reconciling(step).is_some())
+                || error.had_no_effect() && self.reconcile(step).is_some())
             && error.kind.is_retryable()
             && failed < retry.max_attempts;
         if !again {

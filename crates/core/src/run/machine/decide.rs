@@ -102,6 +102,9 @@ impl Run {
             // The turn has decided it, since it also moves a timer that no event has.
             (_, Input::Gathered(..)) => {}
             (_, Input::Warn(code, warnings)) => self.warn(code, &warnings, decision),
+            (_, Input::Signal(signal)) if signal.clears_rewind() => {
+                decision.events.extend(self.clearing(signal.by))
+            }
             (_, Input::Signal(signal)) if let Some(step) = self.doubted_by(&signal) => {
                 self.answer_doubt(step, &signal, now, limits, decision)?
             }

@@ -43,7 +43,7 @@ impl Run {
             .get()?
             .reconcile(self.tool(step)?.as_str())?;
         let is_task = self.executor(step).waits_for_a_slot() && !self.is_replay();
-        (is_task && self.reconciling(step).is_none()).then_some(how)
+        (is_task && self.reconcile(step).is_none()).then_some(how)
     }
 
     /// Turns the failures of a decision into doubts where that is due. Every way for an attempt to end passes here.
@@ -53,7 +53,7 @@ impl Run {
                 return None;
             };
             let (step, _) = fact.step.filter(|_| leaves_doubt(error))?;
-            self.reconciling(step)?;
+            self.reconcile(step)?;
             (self.status_of(step) == Some(StepStatus::Running)).then_some(step)
         };
         let steps = BTreeSet::from_iter(decision.events.iter().filter_map(doubted));
@@ -68,7 +68,14 @@ impl Run {
                 (Some(_), Event::ErrorRaised(_)) => {}
                 (Some(step), Event::StepFailed { error, .. }) => {
                     let (error, lost) = (error.clone(), lost.contains(&step));
-                    decision.note(self.added(step, Addition::CallInDoubt { error, lost }));
+                    decision.note(self.added(
+                        step,
+                        Addition::CallInDoubt {
+                            error,
+                            lost,
+                            rewound: false,
+                        },
+                    ));
                     if self.reconcile(step) == Some(Reconcile::Ask) {
                         decision.note(self.added(step, Addition::OutcomeAsked {}));
                     }
@@ -121,10 +128,12 @@ impl Run {
         let began = self.step(step).map_or(now, |state| state.attempted_at);
         let duration_us = u64::try_from(now.since(began).as_micros()).unwrap_or(u64::MAX);
         decision.note(self.added(step, Addition::CallSettled { how, comment }));
+        let is_of_rewind = self.doubt(step).is_some_and(|it| it.is_of_rewind);
         match outcome {
-            // A person's order needs no attempt to be left.
+            // Neither a person's order nor a call that was never made needs an attempt to be left.
             Outcome::Failed(error)
-                if how == Settled::Repeated && !self.part_of(step).is_stopped =>
+                if (how == Settled::Repeated || how == Settled::NoEffect && is_of_rewind)
+                    && !self.part_of(step).is_stopped =>
             {
                 let event = Event::StepAttemptFailed {
                     error,

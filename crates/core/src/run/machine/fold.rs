@@ -109,6 +109,9 @@ impl Run {
         if let Some(addition) = record.event.addition() {
             return self.absorb_addition(addition, record);
         }
+        if self.facts.calls.doubts.is_used() {
+            self.track_rewind(record);
+        }
         match record.step {
             Some((step, attempt)) => self.absorb_of_step(step, attempt, record),
             None => self.absorb_of_run(record),

@@ -25,7 +25,8 @@ impl Run {
     /// The earliest deadline of a step. During a pause only those of running calls count.
     pub(super) fn first_deadline(&self) -> Option<(Timestamp, StepIndex)> {
         let mut deadlines = (self.facts.agenda.deadlines.iter().copied())
-            .filter(|(_, step)| !(self.live.queues_time_tasks && self.is_with_worker(*step)));
+            .filter(|(_, step)| !(self.live.queues_time_tasks && self.is_with_worker(*step)))
+            .filter(|(_, step)| !self.stands_still(*step));
         deadlines.find(|(_, step)| {
             !self.is_paused()
                 || (self.definition(*step).is_some_and(Step::is_call) && self.hold(*step).is_none())

@@ -26,10 +26,9 @@ impl Run {
         }
         let agenda = &self.facts.agenda;
         let backoff = agenda.timers.iter().find(|(due, _)| *due > now);
-        let wait = agenda
-            .deadlines
-            .iter()
-            .find(|(due, step)| *due > now && self.waits_for_time(*step));
+        let wait = agenda.deadlines.iter().find(|(due, step)| {
+            *due > now && self.waits_for_time(*step) && !self.stands_still(*step)
+        });
         let gathering = self.facts.workflows.inbox.gathering.iter();
         let gathering = gathering.filter_map(|step| Some((self.step(*step)?.until?, *step)));
         let looks = self

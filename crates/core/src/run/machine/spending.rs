@@ -29,7 +29,10 @@ impl Run {
     ) -> Option<Shortfall> {
         self.budget_owners(step).find_map(|owner| {
             let (budget, account) = (self.budget(owner)?, self.facts.ledger.account(owner));
-            let mut total = account.spent_at(now).plus(account.reserved).plus(need);
+            let mut total = account
+                .spent_at(self.budget_time(now))
+                .plus(account.reserved)
+                .plus(need);
             if budget.on_exhausted() == OnExhausted::Finish {
                 let own = self
                     .added_by(step)

@@ -146,6 +146,10 @@ impl Run {
             }
         } else if let Some(short) = self.tool_shortfall(step, now) {
             self.lack_budget(step, short, now, limits, decision);
+        } else if self.may_have_been_made(step) {
+            let attempt = self.last_attempt(step).next();
+            decision.note(Event::StepStarted { input }.of(step, attempt));
+            self.doubt_lost_attempt(step, attempt, decision);
         } else {
             self.start_tool(step, input, decision);
         }
@@ -211,7 +215,11 @@ impl Run {
         match self.tool_shortfall(step, now) {
             Some(short) => self.lack_budget(step, short, now, limits, decision),
             None if matches!(event, Event::StepStarted { .. }) => {
-                decision.note(event.of(step, self.last_attempt(step).next()))
+                let attempt = self.last_attempt(step).next();
+                decision.note(event.of(step, attempt));
+                if self.may_have_been_made(step) {
+                    self.doubt_lost_attempt(step, attempt, decision);
+                }
             }
             None => decision.note(self.about(step, event)),
         }

@@ -62,6 +62,7 @@ impl Run {
         let mut decision = Decision::default();
         let mut answers = Vec::new();
         let timer = self.next_timer(now);
+        self.follow_rewinds(now, limits, &mut decision, &mut turn);
         for input in inputs {
             answers.push(self.take(input, now, limits, &mut decision, &mut turn));
         }
@@ -188,6 +189,7 @@ impl Run {
         if !is_committed {
             return Err(Rejected::NotLoaded);
         }
+        self.follow_rewinds(now, limits, decision, turn);
         if let Some(step) = proxied {
             self.fence_after(step, now, limits, decision, turn);
         }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
+use super::rewinds::RunRewind;
 use super::step::StepState;
 use super::storage::Unused;
 use super::wait::StepWait;
@@ -33,6 +34,8 @@ pub struct Doubt {
     pub problem: Option<Arc<str>>,
     /// Since when a person is asked.
     pub asked_at: Option<Timestamp>,
+    /// Whether the attempt stands for those that a rewind of the store may have lost.
+    pub is_of_rewind: bool,
     pub(in crate::run) look_up: Option<LookUp>,
 }
 
@@ -46,9 +49,10 @@ pub(in crate::run) struct LookUp {
 }
 
 /// A call that has `reconcile`.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct Reconciling {
-    pub(in crate::run) how: Reconcile,
+    /// `None` if only a rewind has put it in doubt.
+    pub(in crate::run) how: Option<Reconcile>,
     /// The policy of a local call, whose form cannot have one.
     pub(in crate::run) retry: Option<RetryPolicy>,
     /// How many look-ups have begun, for all of its attempts.
@@ -80,6 +84,7 @@ pub(in crate::run) struct Doubts {
     pub(in crate::run) children: BTreeMap<StepIndex, Attempt>,
     /// How often the reference of a step has changed, or that of the call with this id in this workflow.
     pub(in crate::run) repeats: BTreeMap<(StepIndex, Option<Arc<str>>), u32>,
+    pub(in crate::run) rewind: Option<RunRewind>,
 }
 
 impl Unused for Doubts {
@@ -91,6 +96,7 @@ impl Unused for Doubts {
             reconciling_children: BTreeSet::new(),
             children: BTreeMap::new(),
             repeats: BTreeMap::new(),
+            rewind: None,
         };
         &UNUSED
     }
@@ -123,7 +129,7 @@ impl StepState {
 impl Run {
     /// Who settles the call if it is in doubt; `None` if it has no `reconcile`.
     pub fn reconcile(&self, step: StepIndex) -> Option<Reconcile> {
-        Some(self.reconciling(step)?.how)
+        self.reconciling(step)?.how
     }
 
     pub(in crate::run) fn reconciling(&self, step: StepIndex) -> Option<&Reconciling> {
@@ -217,7 +223,7 @@ impl Run {
 
     /// Gives the next turns what `make` returns, if they may need it.
     pub fn watch_bodies(&mut self, make: impl FnOnce() -> Arc<dyn RunningBodies>) {
-        if self.facts.calls.doubts.is_used() {
+        if self.facts.calls.doubts.is_used() || self.live.rewinds.is_some() {
             self.live.bodies.get_or_insert_with(make);
         }
     }

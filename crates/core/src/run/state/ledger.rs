@@ -228,7 +228,7 @@ impl Run {
         at: Timestamp,
         change: impl FnOnce(&mut Account),
     ) {
-        let at = self.facts.paused_at.unwrap_or(at);
+        let at = self.budget_time(at);
         let account = self.facts.ledger.account_mut(owner);
         account.spent[BudgetKind::Time] = account.time_at(at);
         account.since = at;
@@ -337,12 +337,9 @@ impl Run {
 
     /// The budget that runs out of time first.
     pub(in crate::run) fn time_limit(&self) -> Option<(Timestamp, BudgetOwner)> {
-        self.facts
-            .ledger
-            .deadlines
-            .first()
-            .copied()
-            .filter(|_| self.phase == Phase::Running && !self.is_paused())
+        self.facts.ledger.deadlines.first().copied().filter(|_| {
+            self.phase == Phase::Running && !self.is_paused() && !self.is_held_by_rewind()
+        })
     }
 
     /// The fold of a new budget.

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use super::doubts::RunningBodies;
 use super::proxy::Requests;
 use super::rehearsal::Rehearsal;
+use super::rewinds::RewindNews;
 use super::workflows::Functions;
 use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
@@ -33,6 +34,7 @@ pub(in crate::run) struct Live {
     pub(in crate::run) attached: Option<Arc<Plan>>,
     pub(in crate::run) catalog: TurnCatalog,
     pub(in crate::run) bodies: Option<Arc<dyn RunningBodies>>,
+    pub(in crate::run) rewinds: Option<Box<RewindNews>>,
     /// Whether the task queues, and no timer of the run, end the attempts that workers hold.
     pub(in crate::run) queues_time_tasks: bool,
     /// Whether turns return spans.

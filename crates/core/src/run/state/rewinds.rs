@@ -1,123 +1,97 @@
-//! The marks of a store that has lost what it had acknowledged, and what a run knows of them.
+//! How far a rewind of the store reaches into a run.
 
-use std::ops::Not;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
-use crate::limits::KEPT_REWINDS;
+use crate::ids::StepIndex;
+use crate::run::{Extent, Rewinds, Rewound, Run};
 use crate::time::Timestamp;
 
-/// Which calls of a run may have been made in the time that is lost, from the fewest to the most.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-#[non_exhaustive]
-pub enum Extent {
-    /// The run is new, but a lost one may have had its key. A call with a function for `reconcile` looks once.
-    Resent,
-    /// The store may be whole. Calls with `reconcile` are in doubt.
-    Possible,
-    /// All at-most-once calls are in doubt, and deadlines and undos wait.
-    Certain,
+/// What a run has recorded of rewinds.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::run) struct RunRewind {
+    pub(in crate::run) rewound: Rewound,
+    /// Since when deadlines and undos wait.
+    pub(in crate::run) held_since: Option<Timestamp>,
+    /// The calls that are known to have had no effect before, and whether that has cost them an attempt.
+    pub(in crate::run) checked: BTreeMap<StepIndex, bool>,
+    /// The earliest time at which a step can have come as far as it is, where sleeps make that later than `since`.
+    pub(in crate::run) reached: BTreeMap<StepIndex, Timestamp>,
 }
 
-/// One mark of a store.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Rewind {
-    /// When it was marked. It concerns the runs that were accepted before.
-    pub at: Timestamp,
-    /// Whether it is certain or possible.
-    pub extent: Extent,
-    /// What has marked it, in a few words for operators.
-    pub cause: Arc<str>,
-    /// When an operator has cleared it.
-    pub cleared_at: Option<Timestamp>,
+/// What its actor has told a run of rewinds.
+#[derive(Clone, Debug, Default)]
+pub(in crate::run) struct RewindNews {
+    pub(in crate::run) marks: Arc<Rewinds>,
+    pub(in crate::run) inherited: Option<Rewound>,
 }
 
-/// The marks of a store, oldest first. Cleared ones stay, since an old run may be retried at any time.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rewinds {
-    marks: Vec<Rewind>,
-}
-
-/// How rewinds concern one run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Rewound {
-    /// The time of the latest mark.
-    pub marked_at: Timestamp,
-    /// Which calls are in doubt.
-    pub extent: Extent,
-    /// The earliest time at which the run can have come this far before the rewind.
-    pub since: Timestamp,
-    /// Whether an operator has cleared it.
-    #[serde(rename = "cleared", default, skip_serializing_if = "Not::not")]
-    pub is_cleared: bool,
-}
-
-impl Rewinds {
-    /// All marks, oldest first.
-    pub fn all(&self) -> &[Rewind] {
-        &self.marks
-    }
-
-    /// The gravest mark that is not cleared, and of those the latest.
-    pub fn shown(&self) -> Option<&Rewind> {
-        let open = self.marks.iter().filter(|it| it.cleared_at.is_none());
-        open.max_by_key(|it| it.extent)
-    }
-
-    /// The time of the latest certain mark.
-    pub fn certain_at(&self) -> Option<Timestamp> {
-        let mut marks = self.marks.iter();
-        Some(marks.rfind(|it| it.extent == Extent::Certain)?.at)
-    }
-
-    /// Adds a mark behind all others.
-    pub fn mark(&mut self, at: Timestamp, extent: Extent, cause: &str) {
-        let at = (self.marks.last()).map_or(at, |last| at.max(Timestamp(last.at.0 + 1)));
-        if self.marks.len() >= KEPT_REWINDS {
-            // A later mark of the same extent covers all runs of an earlier one.
-            let kept = self.certain_at();
-            let oldest = self.marks.iter().position(|it| Some(it.at) != kept);
-            self.marks.remove(oldest.unwrap_or(0));
+impl Run {
+    /// Gives the next turns the marks of the store.
+    pub fn use_rewinds(&mut self, marks: &Arc<Rewinds>) {
+        if !marks.all().is_empty() {
+            self.live.rewinds.get_or_insert_default().marks = marks.clone();
         }
-        self.marks.push(Rewind {
-            at,
-            extent,
-            cause: cause.into(),
-            cleared_at: None,
+    }
+
+    /// Lets the run record this rewind as soon as it is accepted.
+    pub fn inherit_rewind(&mut self, rewound: Rewound) {
+        self.live.rewinds.get_or_insert_default().inherited = Some(rewound);
+    }
+
+    pub(in crate::run) fn rewind(&self) -> Option<&RunRewind> {
+        self.facts.calls.doubts.rewind.as_ref()
+    }
+
+    pub(in crate::run) fn rewind_mut(&mut self) -> Option<&mut RunRewind> {
+        self.rewind()?;
+        self.facts.calls.doubts.rewind.as_mut()
+    }
+
+    /// How rewinds concern the run, also after they were cleared.
+    pub fn rewound(&self) -> Option<&Rewound> {
+        Some(&self.rewind()?.rewound)
+    }
+
+    /// Whether its deadlines and undos wait until a rewind is cleared.
+    pub fn is_held_by_rewind(&self) -> bool {
+        self.rewind().is_some_and(|it| it.held_since.is_some())
+    }
+
+    /// The time on the clocks of budgets, which stand still while the run is paused or held.
+    pub(in crate::run) fn budget_time(&self, now: Timestamp) -> Timestamp {
+        let held = self.rewind().and_then(|it| it.held_since);
+        held.into_iter()
+            .chain(self.facts.paused_at)
+            .min()
+            .unwrap_or(now)
+    }
+
+    /// How rewinds concern a step and the runs that it creates; `None` behind a sleep that was due after the mark.
+    pub fn rewind_for(&self, step: StepIndex) -> Option<Rewound> {
+        let (rewound, since) = (*self.rewound()?, self.reached(step)?);
+        (since <= rewound.marked_at).then_some(Rewound { since, ..rewound })
+    }
+
+    /// The earliest time at which the run can have come to this step before the rewind.
+    pub(in crate::run) fn reached(&self, step: StepIndex) -> Option<Timestamp> {
+        let (rewind, graph) = (self.rewind()?, &self.facts.graph);
+        let before = self.outward_steps(step).flat_map(|step| {
+            let part = graph.part(graph.part_of(step));
+            let first = part.map_or(StepIndex(0), |part| part.first);
+            let needed = self
+                .definition(step)
+                .into_iter()
+                .flat_map(|it| &it.depends_on);
+            (needed.map(move |it| first.plus(*it))).chain([graph.undone_by(step).unwrap_or(step)])
         });
+        let times = before.filter_map(|step| rewind.reached.get(&step).copied());
+        times.chain([rewind.rewound.since]).max()
     }
 
-    /// Clears all marks.
-    pub fn clear(&mut self, at: Timestamp) {
-        for mark in &mut self.marks {
-            mark.cleared_at.get_or_insert(at);
-        }
-    }
-
-    /// What the marks after this time mean for a run that was due then.
-    pub fn for_tick(&self, since: Timestamp) -> Option<Rewound> {
-        let later = || self.marks.iter().filter(|it| it.at > since);
-        let gravest = later().max_by_key(|it| it.extent)?;
-        Some(Rewound {
-            marked_at: later().next_back()?.at,
-            extent: gravest.extent,
-            since,
-            is_cleared: gravest.cleared_at.is_some(),
-        })
-    }
-
-    /// What a new run with a key gets. Nothing lists such a run, so it needs no clearing.
-    pub fn for_key(&self) -> Option<Rewound> {
-        self.shown()?;
-        Some(Rewound {
-            marked_at: self.marks.last()?.at,
-            extent: Extent::Resent,
-            since: Timestamp(0),
-            is_cleared: true,
-        })
+    /// Whether a look-up that finds nothing lets this call go on.
+    pub(in crate::run) fn looks_once(&self, step: StepIndex) -> bool {
+        self.doubt(step).is_some_and(|it| it.is_of_rewind)
+            && self.rewound().is_some_and(|it| it.extent == Extent::Resent)
     }
 }

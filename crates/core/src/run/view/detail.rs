@@ -91,7 +91,7 @@ impl<'a> AttemptView<'a> {
             Event::CodeDiverged(_) => ("diverged", None),
             Event::StepAttemptLost { .. } => ("lost", None),
             Event::StepCancelled { .. } => ("cancelled", None),
-            other if let Some(Addition::CallInDoubt { error, lost }) = other.addition() => {
+            other if let Some(Addition::CallInDoubt { error, lost, .. }) = other.addition() => {
                 let failed = self.fail(&error);
                 (if lost { "lost" } else { failed }, None)
             }

@@ -9,7 +9,7 @@ use crate::event::{Reconcile, Record, Settled};
 use crate::ids::{Attempt, StepIndex};
 use crate::limits::{LOOK_UP_PAUSES, LOOK_UP_TIMEOUT};
 use crate::retry::RetryPolicy;
-use crate::run::state::doubts::{Doubt, IN_DOUBT, LookUp, Reconciling, Settlement};
+use crate::run::state::doubts::{Doubt, IN_DOUBT, LookUp, Settlement};
 use crate::run::{Run, StepStatus};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
@@ -24,18 +24,18 @@ impl Run {
     ) {
         let retry = (self.executor(step).is_inline())
             .then(|| RetryPolicy::read(retry, u32::MAX).unwrap_or_default());
-        let call = Reconciling {
-            how,
-            retry,
-            look_ups: 0,
-            returned: None,
-            settled: None,
-        };
-        self.facts.calls.doubts.calls.insert(step, call);
+        let call = self.facts.calls.doubts.calls.entry(step).or_default();
+        (call.how, call.retry) = (Some(how), retry);
     }
 
     /// The fold of `call_in_doubt`.
-    pub(in crate::run) fn begin_doubt(&mut self, step: StepIndex, error: ToolError, at: Timestamp) {
+    pub(in crate::run) fn begin_doubt(
+        &mut self,
+        step: StepIndex,
+        error: ToolError,
+        is_of_rewind: bool,
+        at: Timestamp,
+    ) {
         self.move_step(step, at, |run| {
             run.change(step, |state| {
                 (state.status, state.is_unanswered) = (StepStatus::Waiting, true);
@@ -46,9 +46,7 @@ impl Run {
         let attempt = self.last_attempt(step);
         let is_own = error.kind != ErrorKind::OutcomeUnknown || error.cause().is_outcome_unknown();
         let doubts = &mut *self.facts.calls.doubts;
-        if let Some(call) = doubts.calls.get_mut(&step) {
-            call.returned = is_own.then_some(attempt);
-        }
+        doubts.calls.entry(step).or_default().returned = is_own.then_some(attempt);
         let doubt = Doubt {
             attempt,
             since: at,
@@ -56,6 +54,7 @@ impl Run {
             looks: 0,
             problem: None,
             asked_at: None,
+            is_of_rewind,
             look_up: None,
         };
         doubts.open.insert(step, doubt);
@@ -126,7 +125,11 @@ impl Run {
                 at,
             });
         }
-        if how == Settled::Repeated {
+        let is_of_rewind = self.doubt(step).is_some_and(|it| it.is_of_rewind);
+        if let Some(rewind) = self.rewind_mut().filter(|_| !how.had_effect()) {
+            *rewind.checked.entry(step).or_default() |= is_of_rewind;
+        }
+        if how == Settled::Repeated && !is_of_rewind {
             self.renew_reference(step);
         }
     }

@@ -29,11 +29,11 @@ enum Finding {
 
 impl Finding {
     /// An error of the look-up itself says nothing about the call.
-    fn of(outcome: Outcome) -> Self {
+    fn of(outcome: Outcome) -> Result<Self, Arc<str>> {
         let problem = match outcome {
             Outcome::Traced(outcome, _) => return Self::of(*outcome),
             Outcome::Completed(output) => match serde_json::from_str(output.as_str()) {
-                Ok(finding) => return finding,
+                Ok(finding) => return Ok(finding),
                 Err(error) => format!("the output of the look-up is invalid: {error}"),
             },
             Outcome::Failed(error) | Outcome::Raised(error, _) => {
@@ -41,7 +41,7 @@ impl Finding {
             }
             _ => "the look-up was lost with its worker".to_owned(),
         };
-        Self::Nothing(problem.into())
+        Err(problem.into())
     }
 }
 
@@ -96,16 +96,21 @@ impl Run {
             decision.events.extend(self.look_again(step));
             return Ok(());
         }
-        let settled = match Finding::of(outcome) {
-            Finding::Nothing(problem) => Err(problem),
+        let settled = Finding::of(outcome).and_then(|finding| match finding {
+            Finding::Nothing(problem) if !self.looks_once(step) => Err(problem),
             Finding::Found(output) => match self.check_value("output", &output, limits) {
                 Ok(()) => Ok((Settled::Reconciled, Outcome::Completed(output))),
                 Err(error) => Err(error.message),
             },
-            Finding::NoEffect(_) if look_up.is_early || self.is_body_running(step) => Err(
-                "the look-up has found no effect, but a worker was still running the call".into(),
-            ),
-            Finding::NoEffect(message) => {
+            Finding::NoEffect(_) | Finding::Nothing(_)
+                if look_up.is_early || self.is_body_running(step) =>
+            {
+                Err(
+                    "the look-up has found no effect, but a worker was still running the call"
+                        .into(),
+                )
+            }
+            Finding::NoEffect(message) | Finding::Nothing(message) => {
                 let error = ToolError::transient(format!("{NO_EFFECT}{message}"));
                 Ok((Settled::NoEffect, Outcome::Failed(error)))
             }
@@ -121,7 +126,7 @@ impl Run {
                 };
                 Ok((Settled::Failed, outcome))
             }
-        };
+        });
         match settled {
             Ok((how, end)) => self.settle_doubt(step, (how, None), end, now, limits, decision),
             Err(problem) => self.end_look_up(step, problem, decision),

@@ -1,5 +1,7 @@
 //! Calls with `reconcile`: what puts them in doubt, what settles them, and their references.
 
+mod rewinds;
+
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::random::Dice;

@@ -1,0 +1,219 @@
+//! After a rewind of its store, a run may have gone further than its events say. So it takes each at-most-once call for
+//! one that was made and got no answer, and [settles that doubt](super::doubt) before it makes the call.
+
+mod fold;
+
+use std::sync::Arc;
+
+use super::messages::{Decision, Effect, Outcome, Turn};
+use crate::event::{Addition, Event, Fact, Reconcile};
+use crate::ids::{Attempt, StepIndex};
+use crate::json::Json;
+use crate::limits::Limits;
+use crate::plan::{Action, Delivery, WaitFor};
+use crate::run::{Extent, Phase, Rewinds, Rewound, Run, Signal, SignalKind, SignalTo, StepStatus};
+use crate::time::Timestamp;
+use crate::tool::{ErrorKind, ToolError};
+
+/// Marks the signal that clears a rewind. The key of a user's signal is a hash.
+const CLEARS: Option<u128> = Some(1);
+
+impl Signal {
+    /// The signal that clears the rewind of one run. It changes no run without one.
+    pub fn clear_rewind(by: Option<Arc<str>>) -> Self {
+        Self {
+            to: SignalTo::Name("rewind".into()),
+            data: Json::null(),
+            by,
+            key: CLEARS,
+            kind: SignalKind::Any,
+            sender: Default::default(),
+        }
+    }
+
+    /// Whether it is that signal.
+    pub fn clears_rewind(&self) -> bool {
+        self.key == CLEARS && matches!(&self.to, SignalTo::Name(name) if **name == *"rewind")
+    }
+}
+
+impl Run {
+    /// Whether the run has yet to record one of these marks, or that they are cleared.
+    pub fn lags_rewinds(&self, marks: &Rewinds) -> bool {
+        self.takes_rewinds() && (self.unseen_mark(marks).is_some() || self.is_cleared_in(marks))
+    }
+
+    fn takes_rewinds(&self) -> bool {
+        self.accepted.is_some() && !self.status().is_ended() && !self.is_replay()
+    }
+
+    fn unseen_mark(&self, marks: &Rewinds) -> Option<Rewound> {
+        let seen = self.rewound().map_or(self.created_at, |it| it.marked_at);
+        let mut unseen = marks.for_tick(seen.max(self.created_at))?;
+        let times = (self.steps.iter()).map(|it| it.completed_at.unwrap_or(it.attempted_at));
+        let last = times.filter(|at| *at < unseen.marked_at).max();
+        unseen.since = last.unwrap_or_default().max(self.created_at);
+        Some(unseen)
+    }
+
+    fn is_cleared_in(&self, marks: &Rewinds) -> bool {
+        self.rewound().is_some_and(|own| {
+            let mut later = marks.all().iter().filter(|it| it.at >= own.marked_at);
+            !own.is_cleared && later.any(|it| it.cleared_at.is_some())
+        })
+    }
+
+    /// The fact that clears the rewind of the run, if it has one.
+    pub(super) fn clearing(&self, by: Option<Arc<str>>) -> Option<Fact> {
+        self.rewound()
+            .filter(|it| !it.is_cleared && self.takes_rewinds())?;
+        Some(Fact {
+            by,
+            ..Addition::RewindCleared {}.into()
+        })
+    }
+
+    /// Records what is new of rewinds. Nothing else may be decided about an open run before that.
+    pub(super) fn follow_rewinds(
+        &mut self,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+        turn: &mut Turn,
+    ) {
+        let takes_any = self.live.rewinds.is_some() && self.takes_rewinds();
+        let Some(news) = self.live.rewinds.as_mut().filter(|_| takes_any) else {
+            return;
+        };
+        let (inherited, marks, before) = (news.inherited.take(), news.marks.clone(), self.seq);
+        for rewound in inherited.into_iter().chain(self.unseen_mark(&marks)) {
+            decision.note(Addition::RunRewound(rewound));
+            self.commit(decision, now, limits, turn);
+            // Local calls come before their functions.
+            for step in (0..self.steps.len()).rev().map(StepIndex::from_position) {
+                self.rewind_attempt(step, rewound.extent, now, limits, decision);
+                self.commit(decision, now, limits, turn);
+            }
+        }
+        if self.is_cleared_in(&marks) {
+            decision.events.extend(self.clearing(None));
+            self.commit(decision, now, limits, turn);
+        }
+        if self.seq != before && self.phase != Phase::Pending {
+            self.settle(now, limits, decision, turn);
+        }
+    }
+
+    /// Ends an attempt that was queued or running where the events stop.
+    fn rewind_attempt(
+        &self,
+        step: StepIndex,
+        extent: Extent,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) {
+        if self.status_of(step) != Some(StepStatus::Running) || self.phase == Phase::Cancelling {
+            return;
+        }
+        let attempt = self.last_attempt(step);
+        if self.may_have_been_made(step) {
+            self.doubt_lost_attempt(step, attempt, decision);
+        } else if extent == Extent::Certain && self.is_with_worker(step) {
+            self.reported(step, Outcome::Interrupted, 0, now, limits, decision);
+        } else {
+            return;
+        }
+        let abort = Effect::AbortStep { step, attempt };
+        decision
+            .effects
+            .extend(self.has_own_attempts(step).then_some(abort));
+    }
+
+    /// Whether a call must not be made before somebody has found out that it had no effect before the rewind.
+    pub(super) fn may_have_been_made(&self, step: StepIndex) -> bool {
+        let unchecked = self.rewind().filter(|it| !it.checked.contains_key(&step));
+        let Some(rewound) = unchecked.and_then(|_| self.rewind_for(step)) else {
+            return false;
+        };
+        let how = self.declared_reconcile(step).or(self.reconcile(step));
+        match rewound.extent {
+            Extent::Resent => how == Some(Reconcile::LookUp),
+            Extent::Possible => how.is_some(),
+            Extent::Certain => how.is_some() || self.will_be_once(step),
+        }
+    }
+
+    /// Whether a call is at most once, or will be when a worker takes it. The rewind may have lost its declaration.
+    fn will_be_once(&self, step: StepIndex) -> bool {
+        let is_call = (self.definition(step)).is_some_and(|it| it.is_call() && !it.is_model_call());
+        let is_declared = || {
+            let (catalog, tool) = (self.live.catalog.get()?, self.tool(step)?.as_str());
+            let is_task = catalog.delivery_since(tool).is_some();
+            Some(
+                catalog
+                    .spec(tool)
+                    .is_none_or(|it| is_task && !it.idempotent),
+            )
+        };
+        is_call
+            && !self.executor(step).is_body_of_parent()
+            && match self.new_delivery(step) {
+                Some(delivery) => delivery == Delivery::AtMostOnce,
+                None if self.delivery(step) == Delivery::AtMostOnce => true,
+                None => {
+                    !self.executor(step).is_inline()
+                        && self.lacks_delivery(step)
+                        && is_declared() == Some(true)
+                }
+            }
+    }
+
+    /// Puts this attempt in doubt, in place of those that the rewind may have lost.
+    pub(super) fn doubt_lost_attempt(
+        &self,
+        step: StepIndex,
+        attempt: Attempt,
+        decision: &mut Decision,
+    ) {
+        let (declared, delivery) = (self.declared_reconcile(step), Delivery::AtMostOnce);
+        let asks = declared.or(self.reconcile(step)) != Some(Reconcile::LookUp);
+        let message = "the call may have been made before the store was rewound";
+        let error = ToolError::new(ErrorKind::OutcomeUnknown, message);
+        let events = [
+            (self.delivery(step) != delivery).then_some(Event::DeliverySet { delivery }),
+            declared.map(|how| Addition::ReconcileSet { how, retry: None }.into()),
+            Some(
+                Addition::CallInDoubt {
+                    error,
+                    lost: false,
+                    rewound: true,
+                }
+                .into(),
+            ),
+            asks.then(|| Addition::OutcomeAsked {}.into()),
+        ];
+        let facts = events.into_iter().flatten().map(|it| it.of(step, attempt));
+        decision.events.extend(facts);
+    }
+
+    /// Whether the deadline of a step waits for the rewind to be cleared. Sleeps and calls go on.
+    pub(super) fn stands_still(&self, step: StepIndex) -> bool {
+        self.is_held_by_rewind()
+            && !self.is_sleeping(step)
+            && !self.is_inbox(step)
+            && (self.hold(step).is_some() || self.definition(step).is_some_and(|it| !it.is_call()))
+    }
+
+    /// Whether a step waits for nothing but time: it is a sleep, or a loop between two turns.
+    fn is_sleeping(&self, step: StepIndex) -> bool {
+        let takes_time = match self.definition(step).map(|it| &it.action) {
+            Some(Action::Wait(wait)) => matches!(wait.on, WaitFor::Duration(_) | WaitFor::Time(_)),
+            action => matches!(action, Some(Action::Steps(_))),
+        };
+        takes_time
+            && self.status_of(step) == Some(StepStatus::Waiting)
+            && self.hold(step).is_none()
+            && !self.is_inbox(step)
+    }
+}

@@ -1,0 +1,113 @@
+//! The fold of a rewind, and of the sleeps that lead out of it.
+//!
+//! A sleep that begins after the mark may have begun, and ended, in the time that is lost. So only its length counts:
+//! the sleeps before a step add up to the earliest time at which the run can have reached it.
+
+use crate::event::{Event, Record};
+use crate::ids::StepIndex;
+use crate::run::state::rewinds::RunRewind;
+use crate::run::{Extent, Rewound, Run, StepWait};
+use crate::time::Timestamp;
+
+impl Run {
+    /// The fold of `run_rewound`. What an earlier rewind has lost stays lost.
+    pub(in crate::run) fn begin_rewind(&mut self, new: Rewound, at: Timestamp) {
+        let rewind = self.facts.calls.doubts.rewind.get_or_insert(RunRewind {
+            rewound: new,
+            held_since: None,
+            checked: Default::default(),
+            reached: Default::default(),
+        });
+        let old = rewind.rewound;
+        rewind.rewound = Rewound {
+            marked_at: old.marked_at.max(new.marked_at),
+            since: old.since.min(new.since),
+            ..if old.extent > new.extent { old } else { new }
+        };
+        rewind.checked.clear();
+        if rewind.rewound.is_cleared {
+            self.end_rewind(at);
+        } else if rewind.rewound.extent == Extent::Certain {
+            rewind.held_since.get_or_insert(at);
+        }
+    }
+
+    /// The fold of `rewind_cleared`. Each deadline has as much time left as it had when it came to stand still.
+    pub(in crate::run) fn end_rewind(&mut self, at: Timestamp) {
+        if let Some(held_since) = self.rewind().and_then(|it| it.held_since) {
+            self.resume_clocks(at);
+            for (mut until, step) in std::mem::take(&mut self.facts.agenda.deadlines) {
+                if self.stands_still(step) {
+                    self.change(step, |state| {
+                        until = until.after(at.since(held_since.max(state.attempted_at)));
+                        state.until = Some(until);
+                    });
+                }
+                self.facts.agenda.deadlines.insert((until, step));
+            }
+        }
+        if let Some(rewind) = self.rewind_mut() {
+            (rewind.held_since, rewind.rewound.is_cleared) = (None, true);
+        }
+    }
+
+    /// Follows a record of a rewound run, before it is applied.
+    pub(in crate::run) fn track_rewind(&mut self, record: &Record) -> Option<()> {
+        let (rewound, at) = (*self.rewound()?, record.at);
+        let after_sleep = |reached: Timestamp, began: Timestamp, until: Timestamp| {
+            let due = reached.min(began).after(until.since(began));
+            reached.max(if due > rewound.marked_at { until } else { due })
+        };
+        let Some((step, _)) = record.step else {
+            if matches!(record.event, Event::RunReopened { .. }) {
+                self.rewind_mut()?.checked.clear();
+            } else if matches!(record.event, Event::RunDue) {
+                let until = self.delayed_until()?.min(at);
+                self.rewind_mut()?.rewound.since =
+                    after_sleep(rewound.since, self.created_at, until);
+            }
+            return None;
+        };
+        let (state, mut reached) = (self.step(step)?, self.reached(step)?);
+        if let Some(until) = state
+            .until
+            .filter(|until| *until <= at && self.is_sleeping(step))
+        {
+            reached = after_sleep(reached, state.attempted_at, until);
+        }
+        let around = match record.event {
+            Event::StepCompleted { .. } | Event::StepFailed { .. } | Event::StepSkipped => {
+                self.waiting_only_for(step)
+            }
+            Event::StepsAdded { .. } => None,
+            Event::StepRepeats { at: next } if self.definition(step)?.is_call() => {
+                reached = after_sleep(reached, at, next);
+                self.rewind_mut()?.checked.remove(&step);
+                None
+            }
+            _ => return None,
+        };
+        let steps = around
+            .into_iter()
+            .chain([step])
+            .filter(|_| reached > rewound.since);
+        self.rewind_mut()?
+            .reached
+            .extend(steps.map(|it| (it, reached)));
+        Some(())
+    }
+
+    /// The step around this one, if all that it will still do follows the end of this one.
+    fn waiting_only_for(&self, step: StepIndex) -> Option<StepIndex> {
+        let (around, began) = (self.parent_of(step)?, self.step(step)?.attempted_at);
+        let function = self.code_of(around).and_then(|code| self.step(code));
+        // A function that has begun anew may yet make calls of its other branches.
+        let is_idle = function.is_none_or(|it| {
+            it.waiting == Some(StepWait::Suspended)
+                || it.until.is_some() && it.attempted_at <= began
+        });
+        let is_alone = self.part_of(step).open == 1
+            && self.facts.groups.get(&around)?.open == 1 + u32::from(function.is_some());
+        (is_idle && is_alone).then_some(around)
+    }
+}

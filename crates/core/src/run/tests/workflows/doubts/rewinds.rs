@@ -1,0 +1,159 @@
+//! Runs whose store was rewound.
+
+use super::*;
+use crate::run::{Extent, Rewinds};
+
+const HOUR: u64 = 3_600;
+
+impl Flow {
+    /// The run is loaded from a store that has lost the last hour.
+    fn rewind(&mut self, extent: Extent) -> Rewinds {
+        let mut marks = Rewinds::default();
+        self.bench.now = self.bench.now.after(Duration::from_secs(HOUR));
+        marks.mark(self.bench.now, extent, "a test");
+        assert!(self.bench.run.lags_rewinds(&marks));
+        self.bench.run.use_rewinds(&Arc::new(marks.clone()));
+        self.pass(1);
+        assert!(!self.bench.run.lags_rewinds(&marks));
+        self.crash();
+        marks
+    }
+
+    fn makes(&mut self, call: Value) -> bool {
+        !self.say(json!({"calls": [call]}))["start"].is_null()
+    }
+
+    fn waits(&mut self, calls: Value) {
+        self.say(json!({"calls": calls}));
+        self.say(json!({"suspend": true}));
+    }
+}
+
+fn sleep(id: &str, time: &str) -> Value {
+    json!({"id": id, "wait": {"for": time}})
+}
+
+#[test]
+fn the_extent_says_which_calls_are_in_doubt_before_they_start() {
+    let calls = [
+        local("p", "pay"),
+        once("p", "pay"),
+        pay("ask"),
+        pay("look_up"),
+    ];
+    for (extent, made) in [
+        (Extent::Certain, 1),
+        (Extent::Possible, 2),
+        (Extent::Resent, 3),
+    ] {
+        for (position, call) in calls.iter().enumerate() {
+            let (mut flow, mut running) = (Flow::new(), paying(call.clone()));
+            flow.rewind(extent);
+            assert_eq!(
+                flow.makes(call.clone()),
+                position < made,
+                "{extent:?} {call}"
+            );
+            running.rewind(extent);
+            assert_eq!(running.is_in_doubt(), position >= made, "{extent:?} {call}");
+        }
+    }
+}
+
+#[test]
+fn a_call_that_was_not_made_keeps_its_reference_its_attempts_and_its_way_to_fail() {
+    let mut flow = Flow::new();
+    flow.rewind(Extent::Certain);
+    assert!(!flow.makes(once("p", "pay")));
+    let reference = flow.reference(PAY);
+    flow.turn([answer(PAY, json!({"outcome": "repeat"}))]);
+    assert!(flow.makes(once("p", "pay")));
+    assert_eq!(flow.reference(PAY), reference);
+    flow.kill();
+    assert_eq!(flow.status(PAY), StepStatus::Failed);
+
+    let (mut flow, call) = (
+        Flow::new(),
+        option(pay("look_up"), "retry", json!({"max_attempts": 2})),
+    );
+    flow.rewind(Extent::Certain);
+    assert!(!flow.makes(call.clone()));
+    for is_made in [true, true, false] {
+        flow.finds(json!({"no_effect": ""}));
+        flow.pass(1);
+        assert_eq!(flow.makes(call.clone()), is_made);
+        flow.kill();
+    }
+}
+
+#[test]
+fn only_a_run_that_was_sent_again_goes_on_if_its_look_up_finds_nothing() {
+    for extent in [Extent::Resent, Extent::Possible] {
+        let mut flow = Flow::new();
+        flow.rewind(extent);
+        assert!(!flow.makes(pay("look_up")));
+        flow.turn(flow.end_of_look_up(failed(ErrorKind::Permanent)));
+        flow.pass(2);
+        flow.finds(json!({"nothing": ""}));
+        assert_eq!(flow.makes(pay("look_up")), extent == Extent::Resent);
+    }
+}
+
+#[test]
+fn deadlines_and_undos_wait_until_the_rewind_is_cleared() {
+    let mut flow = Flow::of(&order(json!({"timeout": "2h"})), Limits::default());
+    let mut marks = flow.rewind(Extent::Certain);
+    flow.pass(10 * HOUR);
+    marks.clear(flow.bench.now);
+    flow.bench.run.use_rewinds(&Arc::new(marks));
+    flow.pass(0);
+    flow.pass(HOUR - 10);
+    assert_eq!(flow.bench.run.status(), RunStatus::Running);
+    flow.pass(20);
+    assert_eq!(flow.bench.run.status(), RunStatus::Failed);
+
+    let mut flow = Flow::new();
+    flow.run_local(undoable(local("b", "book")));
+    flow.rewind(Extent::Certain);
+    flow.raise();
+    assert!(flow.bench.run.find("order.book.1:undo").is_none());
+    flow.turn([Input::Signal(Box::new(Signal::clear_rewind(None)))]);
+    assert!(flow.bench.run.find("order.book.1:undo").is_some());
+}
+
+#[test]
+fn doubt_ends_behind_sleeps_that_cannot_have_ended_before_the_mark() {
+    for (before, after, is_made) in [
+        (json!([sleep("a", "2h")]), "1s", true),
+        (json!([sleep("a", "40m")]), "10m", false),
+        (json!([sleep("a", "40m")]), "30m", true),
+        // The call may follow the other branch.
+        (
+            json!([sleep("a", "2h"), {"id": "s", "wait": {"signal": "go"}}]),
+            "1s",
+            false,
+        ),
+    ] {
+        let mut flow = Flow::new();
+        flow.waits(before.clone());
+        flow.rewind(Extent::Certain);
+        flow.pass(HOUR);
+        flow.waits(json!([sleep("b", after)]));
+        flow.pass(HOUR);
+        assert_eq!(flow.makes(once("p", "pay")), is_made, "{before} {after}");
+    }
+}
+
+#[test]
+fn a_sleep_of_a_plan_frees_only_the_steps_behind_it() {
+    let call = |id: &str, after: &str| json!({"id": id, "tool": "http", "input": {"url": "http://bank.test"}, "delivery": "at_most_once", "depends_on": [after]});
+    let steps = json!([{"id": "long", "wait": "2h"}, {"id": "short", "wait": "1m"}, call("late", "long"), call("early", "short")]);
+    let mut flow = Flow::of(&json!({"steps": steps}), Limits::default());
+    flow.rewind(Extent::Certain);
+    flow.pass(HOUR);
+    assert_eq!(flow.started(), ["late"]);
+    assert_eq!(
+        Vec::from_iter(flow.bench.run.outcome_questions()),
+        [flow.bench.index("early")]
+    );
+}
