@@ -6,4 +6,5 @@ pub mod erasure;
 pub(crate) mod evaluation;
 pub(crate) mod file_sweeper;
 pub(crate) mod job;
+pub(crate) mod rewinds;
 pub(crate) mod services;

@@ -21,6 +21,7 @@ mod people;
 mod plans;
 mod replaying;
 mod resetting;
+mod rewinds;
 mod schedules;
 mod scoring;
 mod signal;
@@ -72,6 +73,7 @@ pub use evaluations::EvaluationProgress;
 pub use journals::{Journal, JournalError};
 pub use models::{ModelTried, ModelView};
 pub use observing::Figures;
+pub use rewinds::RewindStatus;
 pub use subscriptions::SavedSubscription;
 pub use tenants::TenantFigures;
 pub use tools::{ToolView, Tried};
@@ -152,6 +154,9 @@ impl Runtime {
             .await
             .map_err(|_| StartError::Actors("a child failed to start".to_owned()))?;
         drop(held_back);
+        if restore == Restore::All {
+            crate::jobs::rewinds::start_waking(&services, &shards);
+        }
         let node = Mailbox::new(node, &services.metrics.kind(ActorKind::Node).depth);
         Ok(Self {
             services,
@@ -183,8 +188,8 @@ impl Runtime {
         self.services.proxy.is_relaying()
     }
 
-    /// Keeps this node's copies of tenants, caps and subscriptions up to date with what other nodes write. Runs until
-    /// it is dropped.
+    /// Keeps this node's copies of rewinds, tenants, caps and subscriptions up to date with what other nodes write.
+    /// Runs until it is dropped.
     pub async fn keep_shared_rows(&self) {
         loop {
             let refreshed = self.services.refresh_shared_rows().await;

@@ -22,6 +22,7 @@ pub(crate) struct Services {
 impl Services {
     /// Reads what other nodes have changed in the tables of which this node keeps copies.
     pub(crate) async fn refresh_shared_rows(&self) -> Result<(), Error> {
+        self.refresh_rewinds().await?;
         self.erasures.refresh().await?;
         self.tenants.settings.refresh().await?;
         self.caps.refresh().await?;

@@ -113,6 +113,7 @@ fn lowest(options: &Options) -> support::services::Services {
         clock: options.clock.clone(),
         limits: options.limits.clone(),
         terms: Default::default(),
+        rewinds: Default::default(),
         lease: match &options.owning {
             Owning::All => None,
             Owning::Leased(leased) => Some(Arc::new(Lease::new(leased.clone()))),

@@ -60,6 +60,10 @@ impl RunState {
     /// Takes turns as long as there is something to decide and nothing waits for the disk.
     pub(super) async fn proceed(&mut self) -> Result<(), ActorProcessingErr> {
         self.look_around();
+        // The marks may have changed before a new run could be listed and woken.
+        if self.queue.is_empty() && self.services.rewinds.is_ahead_of(&self.run) {
+            self.queue.push_back(Queued::silent(Input::TimerFired));
+        }
         while self.has_turn() {
             if self.term.is_over() {
                 self.leave();
@@ -102,6 +106,9 @@ impl RunState {
         let tracked = self.track(count);
         let now = self.services.clock.now();
         self.refresh_tools();
+        if let Some(marks) = self.services.rewinds.for_runs() {
+            self.run.use_rewinds(&marks);
+        }
         (self.run).watch_bodies(|| ReportedBodies::of(&self.services));
         let nothing_starts;
         let limits = if self.may_start() {

@@ -48,6 +48,7 @@ impl LoadedRun {
         services: &Arc<Services>,
         id: RunId,
     ) -> Result<Option<Self>, LoadError> {
+        services.learn_rewinds().await?;
         let Some(run) = services.load(id).await? else {
             return Ok(None);
         };

@@ -211,6 +211,9 @@ async fn fail(
     let Some(mut run) = services.load(id).await? else {
         return Ok(());
     };
+    if let Some(marks) = services.rewinds.for_runs() {
+        run.use_rewinds(&marks);
+    }
     let inputs = [Input::Poison(message.into())];
     run.make_spans(services.spans.is_some());
     let nothing_starts = crane_core::Limits {

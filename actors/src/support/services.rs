@@ -12,6 +12,7 @@ use super::error::ReadError;
 use super::lease::Lease;
 use super::memory::Memory;
 use super::payloads::PayloadReader;
+use super::rewinds::KnownRewinds;
 use super::term::{ShardTerm, ShardTerms};
 
 /// The lowest layer.
@@ -25,6 +26,7 @@ pub(crate) struct Services {
     pub(crate) limits: Limits,
     /// What this node owns.
     pub(crate) terms: ShardTerms,
+    pub(crate) rewinds: KnownRewinds,
     /// How long it may own anything; `None` when that does not end.
     pub(crate) lease: Option<Arc<Lease>>,
     /// Set when the node is going down.

@@ -11,7 +11,7 @@
 
 use std::collections::BTreeMap;
 
-use std::sync::atomic::{AtomicU8, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use crane_core::ids::SHARD_COUNT;
@@ -222,18 +222,24 @@ impl Drop for UnderWay {
 
 /// What a node owns, by shard. This is the truth that the shard actors follow.
 #[derive(Debug)]
-pub(crate) struct ShardTerms(Box<[RwLock<Option<Arc<ShardTerm>>>]>);
+pub(crate) struct ShardTerms {
+    places: Box<[RwLock<Option<Arc<ShardTerm>>>]>,
+    begun: AtomicU64,
+}
 
 impl Default for ShardTerms {
     fn default() -> Self {
-        Self((0..SHARD_COUNT).map(|_| RwLock::default()).collect())
+        Self {
+            places: (0..SHARD_COUNT).map(|_| RwLock::default()).collect(),
+            begun: AtomicU64::new(0),
+        }
     }
 }
 
 impl ShardTerms {
     /// The term of a shard, unless it is over.
     pub(crate) fn get(&self, shard: ShardId) -> Option<Arc<ShardTerm>> {
-        let place = self.0.get(usize::from(shard.0))?;
+        let place = self.places.get(usize::from(shard.0))?;
         let held = place.read().unwrap_or_else(PoisonError::into_inner);
         held.clone().filter(|term| !term.is_over())
     }
@@ -241,7 +247,7 @@ impl ShardTerms {
     /// The right to write to a shard that this node owns, or has owned last: the store refuses what has
     /// another owner by now.
     pub(crate) fn fence(&self, shard: ShardId) -> Option<Fence> {
-        let place = self.0.get(usize::from(shard.0))?;
+        let place = self.places.get(usize::from(shard.0))?;
         let held = place.read().unwrap_or_else(PoisonError::into_inner);
         held.as_ref().map(|term| term.fence())
     }
@@ -253,7 +259,7 @@ impl ShardTerms {
 
     /// Begins a term and ends the one before it; refuses one that is not later.
     pub(crate) fn begin(&self, term: ShardTerm) -> bool {
-        let Some(place) = self.0.get(usize::from(term.shard().0)) else {
+        let Some(place) = self.places.get(usize::from(term.shard().0)) else {
             return false;
         };
         let mut held = place.write().unwrap_or_else(PoisonError::into_inner);
@@ -263,8 +269,14 @@ impl ShardTerms {
             }
             before.end();
         }
+        self.begun.fetch_add(1, Ordering::AcqRel);
         *held = Some(Arc::new(term));
         true
+    }
+
+    /// How many terms have begun so far.
+    pub(crate) fn begun(&self) -> u64 {
+        self.begun.load(Ordering::Acquire)
     }
 
     /// Ends the term of this fence, or of an earlier epoch.

@@ -188,8 +188,17 @@ impl Sweeper {
 
     /// Makes the inputs of tasks that were found in the journal.
     async fn prepare_again(self, mut run: Run, tasks: Vec<TaskId>) {
+        let mut lags = self.services.rewinds.is_ahead_of(&run);
         for id in tasks {
             while self.services.tasks.lock().task(id).is_some() && !self.services.is_stopping() {
+                // No task leaves without its input, and the record of a rewind ends those that must not leave.
+                if lags {
+                    lags = !matches!(self.shards.ask(id.run, Input::TimerFired).await, Ok(Ok(())));
+                    if lags {
+                        tokio::time::sleep(limits::RELOAD_PAUSE).await;
+                    }
+                    continue;
+                }
                 let missing = match run.running_attempt(id.step) {
                     Ok(None) => break,
                     Ok(Some(mut start)) => {

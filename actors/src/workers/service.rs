@@ -86,11 +86,13 @@ impl TaskService {
 
     pub(crate) async fn seal(&self) -> Result<TaskSeal, Error> {
         let services = &self.0.services;
-        services
+        let mac = services
             .links
             .mac_for(services.store.as_ref(), "task ")
-            .await
-            .map(TaskSeal)
+            .await?;
+        services.learn_rewinds().await?;
+        let marks = services.rewinds.for_runs();
+        Ok(TaskSeal::new(mac, marks.and_then(|it| it.certain_at())))
     }
 
     /// Notes a request of a worker; `None` if the node has as many sessions as it may.
@@ -148,9 +150,13 @@ impl TaskService {
         seal: &TaskSeal,
     ) -> Vec<(TaskToken, StopReason)> {
         let services = &self.0.services;
-        let own = tasks.into_iter().filter(|(id, token)| {
-            !services.is_elsewhere(id.run.shard()) && seal.open(token).is_some()
-        });
+        let own = tasks
+            .into_iter()
+            .filter(|(id, _)| !services.is_elsewhere(id.run.shard()));
+        let (outdated, own): (Vec<_>, Vec<_>) = own.partition(|(_, token)| seal.is_outdated(token));
+        let own = own
+            .into_iter()
+            .filter(|(_, token)| seal.open(token).is_some());
         let journals = &Journals::default();
         let reads: Vec<_> = own
             .take(limits::TASK_LOOKUPS)
@@ -160,7 +166,11 @@ impl TaskService {
                 Some((token, read.await.ok()?.ok()??.stop()?))
             })
             .collect();
-        join_all(reads).await.into_iter().flatten().collect()
+        let ended = join_all(reads).await.into_iter().flatten();
+        let outdated = outdated
+            .into_iter()
+            .map(|(_, token)| (token, StopReason::Stale));
+        ended.chain(outdated).collect()
     }
 
     /// Sends progress to those who follow its runs at this node.
@@ -297,6 +307,8 @@ impl TaskService {
     /// # Errors
     /// When the store fails.
     pub async fn keep_late(&self, task: &str, report: Report) -> Result<Keeping, ReadError> {
+        // Only the run's owner is sure to know of a rewind already.
+        self.0.services.refresh_rewinds().await?;
         let reports = Vec::from_iter(self.seal().await?.open(task).map(|id| (id, report)));
         let fate = late::keep(&self.0.services, reports).await?.pop();
         Ok(fate.unwrap_or(Keeping::NotNeeded))

@@ -1,10 +1,13 @@
 //! The name of a task: `RUN.STEP.ATTEMPT.TOOL.PROOF`. Every node finds the run by it, and only a worker that was
 //! given the task knows the proof, an HMAC with the key of the store.
+//!
+//! In the time that a rewound store has lost, the same step and attempt may have been another call. So the proof also
+//! depends on the latest certain mark.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use crane_core::{Attempt, RunId, StepIndex, ToolName};
+use crane_core::{Attempt, RunId, StepIndex, Timestamp, ToolName};
 use hmac::{Hmac, Mac as _};
 use sha2::Sha256;
 
@@ -46,12 +49,30 @@ pub fn parts_of(token: &str) -> Option<(RunId, &str)> {
 
 /// Makes the names of tasks, and recognizes its own.
 #[derive(Clone, Debug)]
-pub(crate) struct TaskSeal(pub(crate) Hmac<Sha256>);
+pub(crate) struct TaskSeal {
+    mac: Hmac<Sha256>,
+    is_rewound: bool,
+}
 
 impl TaskSeal {
+    pub(crate) fn new(mut mac: Hmac<Sha256>, rewound_at: Option<Timestamp>) -> Self {
+        if let Some(at) = rewound_at {
+            mac.update(format!("{} ", at.0).as_bytes());
+        }
+        Self {
+            mac,
+            is_rewound: rewound_at.is_some(),
+        }
+    }
+
+    /// Whether a token may have been given out before a rewind.
+    pub(crate) fn is_outdated(&self, token: &str) -> bool {
+        self.is_rewound && self.open(token).is_none()
+    }
+
     pub(crate) fn token(&self, id: TaskId, tool: &ToolName) -> Arc<str> {
         let text = format!("{}.{}.{}.{tool}", id.run, id.step, id.attempt);
-        let mac = self.0.clone().chain_update(&text).finalize().into_bytes();
+        let mac = self.mac.clone().chain_update(&text).finalize().into_bytes();
         let proof = mac
             .iter()
             .take(16)
@@ -65,7 +86,7 @@ impl TaskSeal {
             .rsplit_once('.')
             .filter(|(_, proof)| crate::ports::links::is_proof(proof))?;
         let proof = u128::from_str_radix(proof, 16).ok()?.to_be_bytes();
-        self.0
+        self.mac
             .clone()
             .chain_update(text)
             .verify_truncated_left(&proof)

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use crane_core::run::{Control, RetryOptions};
-use crane_core::{Address, RunCommand, RunId};
+use crane_core::run::{Control, RetryOptions, Signal};
+use crane_core::{Address, RunCommand, RunId, StepIndex};
 
 use super::Router;
-use crate::error::RouteError;
+use crate::error::{ErrorKind, RouteError};
 use crate::protocol::Request;
 
 impl Router {
@@ -58,6 +58,35 @@ impl Router {
         by: Option<Arc<str>>,
     ) -> Result<Bytes, RouteError> {
         self.command(id, control.into(), by).await
+    }
+
+    /// Clears the rewind of a run, and of its children at any depth. Repeating it is harmless.
+    ///
+    /// # Errors
+    /// As [`Router::signal`].
+    pub async fn clear_rewind(&self, id: RunId, by: Option<Arc<str>>) -> Result<Bytes, RouteError> {
+        let clear = |run| self.signal(run, Signal::clear_rewind(by.clone()));
+        // Parents come first, so that their later children need no clearing.
+        let (cleared, mut parents) = (clear(id).await?, vec![id]);
+        while let Some(parent) = parents.pop() {
+            let Some(run) = Box::pin(self.runtime.load(parent)).await? else {
+                continue;
+            };
+            let steps = (0..run.steps.len()).map(StepIndex::from_position);
+            let children = Vec::from_iter(steps.filter_map(|step| run.child(step)));
+            for child in children {
+                let summary = self.runtime.summary(child).await?;
+                if summary.is_none_or(|it| it.status.is_ended()) {
+                    continue;
+                }
+                match clear(child).await {
+                    Err(error) if error.kind != ErrorKind::Conflict => return Err(error),
+                    // It has just ended, or is not rewound.
+                    Ok(_) | Err(_) => parents.push(child),
+                }
+            }
+        }
+        Ok(cleared)
     }
 
     /// Makes the next attempt of a step due now.

@@ -5,6 +5,7 @@ use std::collections::{HashMap, HashSet};
 use crane_core::Timestamp;
 
 use super::TaskQueues;
+use super::task::Task;
 use crate::tools::tasks::messages::{TaskToken, WorkerUpdate};
 use crate::tools::tasks::token::{TaskId, TaskSeal};
 
@@ -20,11 +21,17 @@ impl TaskQueues {
         let ending: HashSet<_> = update
             .ending
             .iter()
+            .filter(|token| !seal.is_outdated(token))
             .filter_map(|token| TaskId::of(token))
             .collect();
-        let holding = update.holding.iter().flatten();
+        let (holding, mut outdated) = (update.holding.iter().flatten(), Vec::new());
         let holding = holding.filter_map(|token| Some((TaskId::of(token)?, token)));
-        let holding: HashMap<_, _> = holding.filter(|(id, _)| !ending.contains(id)).collect();
+        let holding = holding.filter(|&(id, token)| {
+            let is_outdated = seal.is_outdated(token);
+            outdated.extend(is_outdated.then(|| (id, token.clone())));
+            !is_outdated && !ending.contains(&id)
+        });
+        let holding: HashMap<_, _> = holding.collect();
         let mut unknown = Vec::new();
         for (&id, &token) in &holding {
             match self.tasks.get_mut(&id) {
@@ -43,21 +50,24 @@ impl TaskQueues {
         }
         unknown.retain(|(id, _)| !self.is_acknowledged(*id));
         let relay = update.relay.as_ref();
-        let may_hold = |id: &TaskId| {
-            holding.contains_key(id) || relay.is_some_and(|relay| relay.omits(id.run.shard()))
-        };
+        let is_omitted = |id: &TaskId| relay.is_some_and(|relay| relay.omits(id.run.shard()));
+        let may_hold = |id: &TaskId| holding.contains_key(id) || is_omitted(id);
         self.end_overdue_of(&update.session, is_poll, may_hold);
         let session = self.sessions.entry(update.session.clone()).or_default();
         session.tasks.lingering.retain(may_hold);
         (session.tasks.lingering).extend(unknown.iter().map(|(id, _)| *id));
+        session.tasks.outdated.retain(is_omitted);
+        (session.tasks.outdated).extend(outdated.iter().map(|(id, _)| *id));
+        unknown.append(&mut outdated);
         unknown.retain(|(_, token)| !session.stops.contains_key(token));
         session.held_elsewhere = unknown.len() + relay.map_or(0, |relay| relay.held_elsewhere);
         // Any other request may have been sent while an answer was on its way.
         if !is_poll {
             return unknown;
         }
+        let is_named = |id: &TaskId| may_hold(id) || session.tasks.outdated.contains(id);
         session.stops.retain(|token, (_, was_sent)| {
-            TaskId::of(token).is_some_and(|id| may_hold(&id) || !*was_sent && !ending.contains(&id))
+            TaskId::of(token).is_some_and(|id| is_named(&id) || !*was_sent && !ending.contains(&id))
         });
         let missing = session
             .tasks
@@ -65,16 +75,24 @@ impl TaskQueues {
             .iter()
             .filter(|id| !may_hold(id) && !ending.contains(id));
         let missing = missing.copied().collect();
-        self.miss(update, missing, now);
+        self.miss(update, missing, seal, now);
         unknown
     }
 
     /// Keeps the tasks that never arrived for the poll, as far as it has room for them.
-    fn miss(&mut self, update: &WorkerUpdate, missing: Vec<TaskId>, now: Timestamp) {
+    fn miss(
+        &mut self,
+        update: &WorkerUpdate,
+        missing: Vec<TaskId>,
+        seal: &TaskSeal,
+        now: Timestamp,
+    ) {
         let missing = self.without_spoken(&update.session, missing);
-        let (dropped, missing): (Vec<_>, Vec<_>) = missing
-            .into_iter()
-            .partition(|id| self.may_be_dropped(*id, now));
+        // The store was marked while its worker held it.
+        let is_outdated = |task: &Task| task.token.as_ref().is_some_and(|it| seal.is_outdated(it));
+        let (dropped, missing): (Vec<_>, Vec<_>) = missing.into_iter().partition(|id| {
+            self.may_be_dropped(*id, now) || self.task(*id).is_some_and(is_outdated)
+        });
         for id in dropped {
             self.give_up(id, now);
         }

@@ -126,7 +126,7 @@ impl TaskQueues {
     }
 
     /// Whether a worker names an ended attempt of this call, or has had no chance to do so since an outage of this node,
-    /// or since it has owned the run.
+    /// or since it has owned the run. Any task of the run from before a rewind may be such an attempt.
     pub(crate) fn may_go_on(
         &self,
         run: &Run,
@@ -147,8 +147,11 @@ impl TaskQueues {
         let is_named = self.sessions.iter().any(|(id, session)| {
             let stopped = session.stops.keys().filter_map(|token| TaskId::of(token));
             let lingering = session.tasks.lingering.range(TaskId::all(run.id)).copied();
-            (stopped.chain(lingering)).any(|id| is_own(&id) && self.task(id).is_none())
-                && !self.is_gone(id, session.lease, now)
+            let mut outdated = session.tasks.outdated.range(TaskId::all(run.id));
+            let names_it = (stopped.chain(lingering))
+                .any(|id| is_own(&id) && self.task(id).is_none())
+                || outdated.any(|id| !id.attempt.is_look_up());
+            names_it && !self.is_gone(id, session.lease, now)
         });
         let has_stood_still = now.since(self.swept_at) > limits::NODE_PAUSE;
         let awake_since = if has_stood_still {
@@ -156,10 +159,11 @@ impl TaskQueues {
         } else {
             self.awake_since.max(owned_since)
         };
-        let is_unheard = now.since(awake_since) < limits::SHORTEST_LEASE
-            && run
+        let may_be_older = run.rewound().is_some()
+            || run
                 .step(call)
                 .is_some_and(|state| state.attempted_at < awake_since);
+        let is_unheard = may_be_older && now.since(awake_since) < limits::SHORTEST_LEASE;
         is_overdue || is_named || is_unheard
     }
 

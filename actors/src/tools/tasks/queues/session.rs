@@ -64,6 +64,8 @@ pub(super) struct SessionTasks {
     pub(super) omitted: HashSet<TaskId>,
     /// The tasks that it names though they are not in these queues, as it does while their bodies go on.
     pub(super) lingering: BTreeSet<TaskId>,
+    /// The tasks from before a rewind that it names. Their steps and attempts mean nothing any more.
+    pub(super) outdated: BTreeSet<TaskId>,
     pub(super) portion: Portion,
 }
 
