@@ -5,6 +5,7 @@ pub(crate) mod excuses;
 pub(crate) mod journal;
 pub(crate) mod ledger;
 pub(crate) mod outcomes;
+pub(crate) mod rewinds;
 mod situations;
 
 use std::fmt::Display;

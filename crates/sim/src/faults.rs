@@ -2,6 +2,7 @@
 
 pub(crate) mod acts;
 pub(crate) mod retention;
+pub(crate) mod rewind;
 
 use crane_server::life::Phase;
 use crane_store::memory::shared::Reply;
@@ -58,6 +59,8 @@ pub(crate) enum Fault {
     /// Workers are replaced, one by one, with another code version.
     Rollout,
     Retention,
+    /// The database goes back by some seconds, and is marked.
+    Rewind,
 }
 
 impl Fault {
@@ -111,6 +114,7 @@ impl Fault {
             Self::WorkerPause => acts::pause(&pick(&workers::living()).process, 2 * time),
             Self::Rollout => roll_out(below(3), time),
             Self::Retention => retention::sweep(),
+            Self::Rewind => rewind::begin(time),
         }
     }
 }

@@ -45,8 +45,12 @@ pub(crate) enum Program {
         names: &'static [&'static str],
         function: Function,
     },
-    /// The workflow `payout` and the tool `wire`, which pay at the bank, with their look-ups.
-    Payer { function: Function },
+    /// The workflow `payout` and the tools among `names`, which pay at the bank. The tools `wire` and `giro` have look-ups,
+    /// and `cheque` has no `reconcile`.
+    Payer {
+        names: &'static [&'static str],
+        function: Function,
+    },
 }
 
 impl Program {
@@ -54,8 +58,7 @@ impl Program {
         match self {
             Self::Tool { service, .. } => vec![service.name],
             Self::Workflow { name, .. } => vec![name],
-            Self::Workflows { names, .. } => names.to_vec(),
-            Self::Payer { .. } => vec!["wire", "payout"],
+            Self::Workflows { names, .. } | Self::Payer { names, .. } => names.to_vec(),
         }
     }
 
@@ -69,6 +72,10 @@ impl Program {
             Self::Payer { .. } if name == "wire" => {
                 json!({ "reconcile": "look_up", "approve": { "text": "Pay?" }, "timeout": format!("{}ms", bank::TIMEOUT) })
             }
+            Self::Payer { .. } if name == "giro" => {
+                json!({ "reconcile": "look_up", "timeout": format!("{}ms", bank::TIMEOUT) })
+            }
+            Self::Payer { .. } if name == "cheque" => json!({ "idempotent": false }),
             Self::Payer { .. } | Self::Workflow { thread: None, .. } | Self::Workflows { .. } => {
                 json!({ "workflow": {} })
             }

@@ -10,6 +10,7 @@ pub(crate) mod payments;
 mod payouts;
 pub(crate) mod proxy;
 mod queues;
+mod restores;
 mod runs;
 pub(crate) mod steps;
 mod threads;
@@ -50,6 +51,8 @@ pub(crate) enum Workload {
     Agents,
     Budgets,
     Erasure,
+    /// The only one that expects rewinds.
+    Restores,
 }
 
 impl Workload {
@@ -83,6 +86,7 @@ impl Workload {
             Self::Proxy => proxy::run().boxed(),
             Self::Agents => steps::every(5_000, models::agents).boxed(),
             Self::Budgets => models::budgets().boxed(),
+            Self::Restores => restores::run().boxed(),
             Self::Erasure => erasure::run().boxed(),
         }
     }

@@ -9,6 +9,7 @@ use crane_core::RunId;
 use serde_json::{Value, json};
 
 use super::excuses::Culprit;
+use super::{Situation, rewinds};
 use crate::world::scheduler::Process;
 use crate::world::{Global, Machine, Millis, below, ensure, note, now, pick, setup, sleep};
 
@@ -17,14 +18,19 @@ pub(crate) const TIMEOUT: Millis = 2_000;
 
 static CLAIMS: Global<BTreeMap<u64, Claim>> = Global::new();
 
+/// An attempt, behind the number of rewinds before it, since each rewind uses the same attempts again.
+type Order = (usize, u64);
+
 #[derive(Default)]
 pub(crate) struct Claim {
     pub(crate) is_approved: bool,
     pub(crate) is_paid: bool,
+    /// Whether a rewind has lost its run, so that a new one knows nothing of its attempts.
+    pub(crate) is_resent: bool,
     /// The attempts that the bank has promised not to pay any more.
-    voided: BTreeSet<u64>,
+    voided: BTreeSet<Order>,
     /// Where and since when each attempt is in progress.
-    running: BTreeMap<u64, (Machine, Millis)>,
+    running: BTreeMap<Order, (Machine, Millis)>,
 }
 
 /// Looks at the claim in the input of a call.
@@ -33,18 +39,25 @@ pub(crate) fn claim<T>(input: &Value, look: impl FnOnce(&mut Claim) -> T) -> T {
     CLAIMS.with(|claims| look(claims.entry(number).or_default()))
 }
 
-/// The body of a payment. Returns its receipt, or the message of its error.
+/// The body of a payment. Returns its receipt, or the message of its error. A `sure` one does not fail.
 pub(crate) async fn pay(run: RunId, input: &Value, attempt: u64) -> Result<Value, &'static str> {
-    let fate = match now() < setup().end && attempt < 3 {
+    let fate = match now() < setup().end && attempt < 3 && input["sure"] != true {
         true => pick(&["paid", "paid", "slow", "500", "lost", "refused"]),
         false => "paid",
     };
     note!("{run} pays {input} in attempt {attempt}: {fate}");
+    let order = (rewinds::count(), attempt);
     claim(input, |claim| {
         ensure!(claim.is_approved, run, "pays without an approval");
-        for (earlier, (worker, since)) in claim.running.range(..attempt) {
-            let culprits = [Culprit::Only(*worker), Culprit::Cluster];
-            let is_excused = culprits.into_iter().any(|it| it.is_excused(*since, now()));
+        ensure!(
+            order.0 == 0 || !claim.is_paid,
+            run,
+            "pays {input} again after a rewind"
+        );
+        for ((era, earlier), (worker, since)) in claim.running.range(..order) {
+            let may_be_forgotten = *era == order.0 || claim.is_resent;
+            let is_excused = Culprit::Only(*worker).is_excused(*since, now())
+                || may_be_forgotten && Culprit::Cluster.is_excused(*since, now());
             ensure!(
                 is_excused,
                 run,
@@ -53,7 +66,7 @@ pub(crate) async fn pay(run: RunId, input: &Value, attempt: u64) -> Result<Value
         }
         claim
             .running
-            .insert(attempt, (Process::current().machine, now()));
+            .insert(order, (Process::current().machine, now()));
     });
     sleep(if fate == "slow" {
         TIMEOUT + below(6_000)
@@ -62,11 +75,13 @@ pub(crate) async fn pay(run: RunId, input: &Value, attempt: u64) -> Result<Value
     })
     .await;
     claim(input, |claim| {
-        claim.running.remove(&attempt);
+        claim.running.remove(&order);
+        Situation::RewindMetBody.count_if(order.0 < rewinds::count());
+        let is_voided = claim.voided.iter().any(|it| *it == order || it.0 > order.0);
         match fate {
             "lost" => return Err("the connection was reset"),
             "refused" => return Err("no effect: the connection was refused"),
-            _ if claim.voided.contains(&attempt) => return Err("no effect: it was voided"),
+            _ if is_voided => return Err("no effect: it was voided"),
             _ => {}
         }
         ensure!(!claim.is_paid, run, "has paid its claim twice");
@@ -75,14 +90,19 @@ pub(crate) async fn pay(run: RunId, input: &Value, attempt: u64) -> Result<Value
     })
 }
 
+/// How many claims are paid.
+pub(crate) fn payments() -> usize {
+    CLAIMS.with(|claims| claims.values().filter(|claim| claim.is_paid).count())
+}
+
 pub(crate) fn receipt(input: &Value) -> Value {
     json!({ "receipt": input["claim"] })
 }
 
-/// The receipt of a claim. If it has none, this attempt will not pay it either.
+/// The receipt of a claim. If it has none, neither this attempt nor one from before a rewind will pay it.
 pub(crate) fn find_or_void(input: &Value, attempt: u64) -> Option<Value> {
     claim(input, |claim| {
-        claim.voided.insert(attempt);
+        claim.voided.insert((rewinds::count(), attempt));
         claim.is_paid.then(|| receipt(input))
     })
 }

@@ -9,11 +9,13 @@ use crane_core::{Epoch, Event, Plan, Record, Run, RunId, RunStatus, StepIndex};
 use crane_store::{Append, Fence, codec};
 use tokio::sync::Notify;
 
-use super::{Situation, in_time};
+use super::{Situation, in_time, rewinds};
 use crate::world::scheduler::{Process, absorb};
 use crate::world::{Global, Machine, Millis, ensure, fail, note, now};
 
 static RUNS: Global<BTreeMap<RunId, Journal>> = Global::new();
+/// The runs as they were before each rewind.
+static FORMER: Global<Vec<Journal>> = Global::new();
 static WRITERS: Global<BTreeMap<Fence, Arc<Process>>> = Global::new();
 /// By their text, so that each is compiled once.
 static PLANS: Global<BTreeMap<String, Arc<Plan>>> = Global::new();
@@ -33,6 +35,14 @@ pub(crate) struct Entry {
 }
 
 impl Journal {
+    fn new(id: RunId) -> Self {
+        Self {
+            run: Run::empty(id),
+            entries: Vec::new(),
+            grown: Arc::default(),
+        }
+    }
+
     pub(crate) fn label(&self, name: &str) -> Option<&str> {
         self.run
             .accepted
@@ -61,7 +71,7 @@ impl Journal {
         self.entries[self.entries.len() - 1].writer
     }
 
-    fn apply(&mut self, record: Record, writer: Machine) -> String {
+    fn apply(&mut self, record: Record, at: Millis, writer: Machine) -> String {
         let compiled = self.run.apply_with(&record, |text| {
             PLANS.with(|plans| {
                 if !plans.contains_key(text.as_str()) {
@@ -91,11 +101,7 @@ impl Journal {
             line += &format!(" by {worker}");
         }
         Situation::RunMoved.count_if(!self.entries.is_empty() && self.owner() != writer);
-        self.entries.push(Entry {
-            record,
-            at: now(),
-            writer,
-        });
+        self.entries.push(Entry { record, at, writer });
         line
     }
 }
@@ -108,14 +114,7 @@ pub(crate) fn appended(append: &Append, writer: &Arc<Process>, current: Epoch) {
     RUNS.with(|runs| {
         if append.expected.0 == 0 {
             Situation::RunQueued.count_if(append.summary.status == RunStatus::Pending);
-            runs.insert(
-                id,
-                Journal {
-                    run: Run::empty(id),
-                    entries: Vec::new(),
-                    grown: Arc::default(),
-                },
-            );
+            runs.insert(id, Journal::new(id));
         }
         let journal = runs
             .get_mut(&id)
@@ -123,7 +122,7 @@ pub(crate) fn appended(append: &Append, writer: &Arc<Process>, current: Epoch) {
         let lines = Vec::from_iter(
             records
                 .into_iter()
-                .map(|record| journal.apply(record, node)),
+                .map(|record| journal.apply(record, now(), node)),
         );
         note!(
             "{id} stored by n{node} in epoch {}: {}",
@@ -136,6 +135,9 @@ pub(crate) fn appended(append: &Append, writer: &Arc<Process>, current: Epoch) {
             id,
             "folds to {folded:?}, and is stored as {stored:?}"
         );
+        for entry in &journal.entries[append.expected.0 as usize..] {
+            rewinds::check(&journal.run, &entry.record);
+        }
         journal.grown.notify_waiters();
     });
     ensure!(
@@ -150,6 +152,27 @@ pub(crate) fn appended(append: &Append, writer: &Arc<Process>, current: Epoch) {
         "was written in an epoch of n{}",
         first.machine
     );
+}
+
+/// Takes back what a rewind has lost. `kept` says how many events the database still has of a run.
+pub(crate) fn rewind(kept: impl Fn(RunId) -> usize) {
+    for (id, former) in RUNS.with(std::mem::take) {
+        let mut journal = Journal::new(id);
+        note!("{id} keeps {} of {} events", kept(id), former.entries.len());
+        for entry in &former.entries[..kept(id)] {
+            journal.apply(entry.record.clone(), entry.at, entry.writer);
+        }
+        if !journal.entries.is_empty() {
+            RUNS.with(|runs| runs.insert(id, journal));
+        }
+        FORMER.with(|all| all.push(former));
+    }
+}
+
+/// Whether rewinds have lost all runs with a label.
+pub(crate) fn is_lost(name: &str, value: &str) -> bool {
+    labeled(name, value).is_empty()
+        && FORMER.with(|all| all.iter().any(|it| it.label(name) == Some(value)))
 }
 
 /// Looks at a run, which must be stored.
@@ -178,6 +201,9 @@ pub(crate) fn all() -> Vec<RunId> {
 
 /// Invariant: nobody outside learns of an event before it is durable.
 pub(crate) fn require_durable(id: RunId, seq: u64) {
+    if FORMER.with(|all| all.iter().any(|it| it.run.id == id && seq <= it.run.seq.0)) {
+        return;
+    }
     let stored = look(id, |journal| journal.run.seq.0);
     ensure!(
         seq <= stored,

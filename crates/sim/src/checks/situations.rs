@@ -34,6 +34,12 @@ pub(crate) enum Situation {
     QuestionRepeated,
     ResultLate,
     ResultRefused,
+    // Only the profile `rewinds` meets those that begin so.
+    RewindHeldUndo,
+    RewindLostPayment,
+    RewindLostRun,
+    RewindMetBody,
+    RewindOutlastedDeadline,
     RunHeld,
     RunMoved,
     RunQueued,

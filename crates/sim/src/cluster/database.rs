@@ -4,9 +4,10 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use crane_core::ids::SHARD_COUNT;
+use crane_core::run::Extent;
 use crane_core::{Epoch, RunId, ShardId, Timestamp};
 use crane_store::leases::StoreClock;
-use crane_store::memory::shared::{Connection, Database, Reply, SharedStore, Statement};
+use crane_store::memory::shared::{Backup, Connection, Database, Reply, SharedStore, Statement};
 use crane_store::{Append, Fence, RunStore, Write};
 use futures_util::future::{self, BoxFuture};
 use futures_util::{FutureExt, StreamExt};
@@ -151,6 +152,41 @@ impl Connection for Wire {
     fn appended(&self, append: &Append) {
         journal::appended(append, &self.0, STORE.epoch(append.fence.shard));
     }
+}
+
+/// The way of a command on the database's own machine.
+#[derive(Debug)]
+struct Local;
+
+impl Connection for Local {
+    fn exchange(
+        &self,
+        _: Statement<'_>,
+        work: BoxFuture<'static, ()>,
+    ) -> BoxFuture<'static, Reply> {
+        work.map(|()| Reply::Answered).boxed()
+    }
+}
+
+/// Goes back to a backup, and marks that as `crane store rewound` does. No node may reach the database meanwhile.
+pub(crate) async fn rewind(backup: &Backup, extent: Extent) {
+    STORE.rewind(backup).expect("no run was removed");
+    journal::rewind(|run| match STORE.contents().summary(run).now_or_never() {
+        Some(Ok(Some(summary))) => summary.seq.0 as usize,
+        _ => 0,
+    });
+    let time = || Timestamp(0).after(true_time());
+    let clock = Arc::new(StoreClock::new(Arc::new(time)));
+    let store = Arc::new(SharedStore::new(
+        STORE.clone(),
+        Arc::new(Local),
+        "operator",
+        clock,
+    ));
+    let writers = Process::outside().spawn(store.clone().work());
+    let marked = crane_store::rewinds::mark(&*store, time(), extent, "the simulation").await;
+    marked.expect("memory can be written");
+    writers.abort();
 }
 
 async fn delay(time: Millis) {

@@ -46,6 +46,7 @@ impl Tally {
         Situation::VARIANTS
             .iter()
             .copied()
+            .filter(|name| !name.starts_with("rewind_"))
             .filter(is_missing)
             .collect()
     }

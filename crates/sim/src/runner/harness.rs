@@ -41,7 +41,20 @@ fn tests() -> Vec<Test> {
     narrow
         .env("CRANE_SIM_WORKLOADS", "reused_keys")
         .env("CRANE_SIM_FAULTS", "");
+    let rewound = |number| {
+        let mut command = seed::command(number);
+        command.env("CRANE_SIM_PROFILE", "rewinds");
+        command
+    };
     let seeds = [
+        Test {
+            name: "seeds::a_few_hold_through_rewinds",
+            commands: (1..=3).map(rewound).collect(),
+            passes: Box::new(|reports| {
+                let has_lost = |it: &Report| it.field("situations").contains("rewind_lost_");
+                all_hold(reports) && reports.iter().any(has_lost)
+            }),
+        },
         Test {
             name: "seeds::a_few_hold",
             commands: (1..=4).map(seed::command).collect(),

@@ -9,6 +9,10 @@ use crate::workloads::Workload::{self, *};
 use crate::world::setup::{START, Setup};
 use crate::world::{below, one_in, pick};
 
+/// What any profile may draw. The last fault and the last workload belong to [`Profile::Rewinds`].
+const FAULTS: &[Fault] = Fault::VARIANTS.split_at(Rewind as usize).0;
+const WORKLOADS: &[Workload] = Workload::VARIANTS.split_at(Restores as usize).0;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Display, EnumString, VariantArray)]
 #[strum(serialize_all = "snake_case")]
 pub(crate) enum Profile {
@@ -34,12 +38,14 @@ pub(crate) enum Profile {
     Degraded,
     /// All workloads at once, for a few seconds.
     Everything,
+    /// Payments, while the database loses what it has acknowledged. No seed takes it by itself.
+    Rewinds,
 }
 
 impl Profile {
     /// Odd seeds are mixed, and even ones take the narrow profiles in turn.
     pub(crate) fn of(seed: u64) -> Self {
-        let narrow = &Self::VARIANTS[1..];
+        let narrow = &Self::VARIANTS[1..Self::Rewinds as usize];
         match seed % 2 {
             0 => narrow[(seed / 2 % narrow.len() as u64) as usize],
             _ => Self::Mixed,
@@ -71,10 +77,10 @@ impl Profile {
     fn features(self) -> (Vec<Fault>, Vec<Workload>) {
         match self {
             Self::Mixed => (
-                some(Fault::VARIANTS, pick(&[2, 4, 8])),
-                some(Workload::VARIANTS, pick(&[4, 8])),
+                some(FAULTS, pick(&[2, 4, 8])),
+                some(WORKLOADS, pick(&[4, 8])),
             ),
-            Self::Everything => (Fault::VARIANTS.to_vec(), Workload::VARIANTS.to_vec()),
+            Self::Everything => (FAULTS.to_vec(), WORKLOADS.to_vec()),
             Self::Submissions => (
                 vec![Ambush, Ambush, FullDisk, SlowStore],
                 vec![Twins, Unkeyed],
@@ -93,13 +99,17 @@ impl Profile {
                 vec![Orders, Claims, pick(&[Threads, Proxy, Payments])],
             ),
             Self::Ledger => (
-                vec![
-                    WorkerKill,
-                    WorkerPause,
-                    pick(&[Kill, Ambush]),
-                    pick(Fault::VARIANTS),
-                ],
+                vec![WorkerKill, WorkerPause, pick(&[Kill, Ambush]), pick(FAULTS)],
                 vec![Payouts],
+            ),
+            Self::Rewinds => (
+                vec![
+                    Rewind,
+                    Rewind,
+                    pick(&[Rewind, Kill, Drain, WorkerKill, ActorPanic]),
+                    pick(&[FailedReads, LostAnswers, LostResponses, SlowStore]),
+                ],
+                vec![Restores],
             ),
             Self::Partitions => (
                 vec![CutPair, Isolate, Resets],
@@ -129,9 +139,9 @@ impl Profile {
             Self::Takeover => (Vec::new(), vec![Agents]),
             Self::Degraded => {
                 // Retention waits for a calm that never comes.
-                let mut workloads = Workload::VARIANTS.to_vec();
+                let mut workloads = WORKLOADS.to_vec();
                 workloads.retain(|workload| *workload != ReusedKeys);
-                (some(Fault::VARIANTS, 8), some(&workloads, 6))
+                (some(FAULTS, 8), some(&workloads, 6))
             }
         }
     }
@@ -176,6 +186,10 @@ impl Profile {
                 nodes: pick(&[1, 2, 3]),
                 task_lease: 8_000,
                 ..usual
+            },
+            Self::Rewinds => Setup {
+                active_runs: pick(&[4, usual.active_runs, usual.active_runs]),
+                ..Self::Ledger.setup()
             },
             Self::Rolling => Setup {
                 is_orderly: true,

@@ -83,8 +83,14 @@ impl Worker {
         };
         let slots = if *self.is_stopping.borrow() { 0 } else { slots };
         body[member] = json!(slots.saturating_sub(holding.len()));
-        if let Program::Payer { .. } = self.program {
-            body["tools"] = json!(["wire", "payout", "reconcile:wire", "reconcile:payout"]);
+        if let Program::Payer { names, .. } = self.program {
+            let looking = names.iter().filter(|name| **name != "cheque");
+            let look_ups = looking.map(|name| format!("reconcile:{name}"));
+            body["tools"] = names
+                .iter()
+                .map(ToString::to_string)
+                .chain(look_ups)
+                .collect();
             body["slots"] = json!(slots);
         }
         self.request(body).patience(2_500)
@@ -171,7 +177,7 @@ impl Worker {
                     Program::Payer { .. } if task["workflow"].is_null() => {
                         payer::carry_out(&worker, &task).await
                     }
-                    Program::Payer { function }
+                    Program::Payer { function, .. }
                     | Program::Workflow { function, .. }
                     | Program::Workflows { function, .. } => {
                         Attempt::new(worker.clone(), task, news).run(function).await

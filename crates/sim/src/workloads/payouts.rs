@@ -18,6 +18,7 @@ use crate::world::{below, ensure, one_in, pick, sleep};
 
 const RESERVE: Service = Service::idempotent("reserve");
 const PROGRAM: Program = Program::Payer {
+    names: &["wire", "payout"],
     function: |attempt| Box::pin(payout(attempt)),
 };
 

@@ -138,6 +138,11 @@ impl Data {
     /// Changes rows of a table.
     pub(super) fn write_rows(&mut self, write: &RowWrite) -> Result<(), Error> {
         write.check_fence(|shard| self.epochs[usize::from(shard.0)])?;
+        self.write_rows_unfenced(write)
+    }
+
+    /// The same, whoever owns their shard.
+    pub(super) fn write_rows_unfenced(&mut self, write: &RowWrite) -> Result<(), Error> {
         if self.rows.check(write)? {
             self.rows.apply(write);
         }

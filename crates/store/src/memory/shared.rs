@@ -22,7 +22,7 @@ use tokio::sync::oneshot;
 
 use crate::leases::{Lease, Owner, StoreClock};
 use crate::{Append, Error, Write};
-pub use database::Database;
+pub use database::{Backup, Database};
 use writer::Lane;
 
 /// The way from a node to the database.

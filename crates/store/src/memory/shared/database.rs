@@ -7,13 +7,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crane_core::ids::SHARD_COUNT;
-use crane_core::{Epoch, Generation, RunId, ShardId, Timestamp};
+use crane_core::{Epoch, Generation, Json, RunId, ShardId, Timestamp};
 use crane_system::boot_time;
 
 use super::Connection;
 use crate::embedded::{Clock, lock};
 use crate::leases::{Death, NodeLease, Owner, ShardTable};
 use crate::memory::MemoryStore;
+use crate::memory::data::Data;
 use crate::replicated::command::Change;
 use crate::replicated::ownership::Ownership;
 use crate::{Error, Fence, Write};
@@ -28,6 +29,14 @@ pub struct Database {
     /// The lease of each life, from its beginning to its end.
     terms: Mutex<BTreeMap<u64, std::ops::Range<Duration>>>,
     is_unfenced: AtomicBool,
+    /// The writes that it has taken.
+    log: Mutex<Vec<Write>>,
+}
+
+/// An earlier state of a [`Database`]. It has no files, and still has the runs that were removed.
+#[derive(Clone, Debug)]
+pub struct Backup {
+    log: Vec<Write>,
 }
 
 impl Database {
@@ -40,6 +49,7 @@ impl Database {
             ownership: Mutex::default(),
             terms: Mutex::default(),
             is_unfenced: AtomicBool::new(false),
+            log: Mutex::default(),
         };
         database.change(&Change::Reset { epoch: 0 });
         database
@@ -58,6 +68,31 @@ impl Database {
     /// Removes those of the runs that retention may remove, and returns them.
     pub fn retire(&self, runs: Vec<RunId>) -> Vec<RunId> {
         self.contents.lock().retire(runs)
+    }
+
+    /// The present state.
+    pub fn backup(&self) -> Backup {
+        Backup {
+            log: lock(&self.log).clone(),
+        }
+    }
+
+    /// Goes back to the runs and rows of a backup. As a mark does on PostgreSQL, it ends all leases and raises all epochs.
+    ///
+    /// # Errors
+    /// If a write of the backup needs the removal of a run.
+    pub fn rewind(&self, backup: &Backup) -> Result<(), Error> {
+        let mut data = Data::default();
+        for write in &backup.log {
+            match write {
+                Write::Append(append) => data.append_unfenced(append)?,
+                Write::Rows(rows) => data.write_rows_unfenced(rows)?,
+            }
+        }
+        *self.contents.lock() = data;
+        lock(&self.log).clone_from(&backup.log);
+        self.change(&Change::Reset { epoch: 0 });
+        Ok(())
     }
 
     /// The epoch of a shard's present owner.
@@ -181,7 +216,7 @@ impl Database {
         }
         let mut data = self.contents.lock();
         let append = match write {
-            Write::Rows(rows) => return data.write_rows(rows),
+            Write::Rows(rows) => return data.write_rows(rows).map(|()| self.remember(write)),
             Write::Append(append) => append,
         };
         let stored = data.runs.get(&append.run).map_or(0, |events| events.count);
@@ -191,9 +226,21 @@ impl Database {
         }
         drop(data);
         if u64::from(stored) == append.expected.0 {
+            self.remember(write);
             from.appended(append);
         }
         Ok(())
+    }
+
+    fn remember(&self, write: &Write) {
+        let mut write = write.clone();
+        if let Write::Append(append) = &mut write {
+            // A clone would count against the node's memory.
+            for payload in &mut append.payloads {
+                payload.value = Json::from_trusted(payload.value.as_str());
+            }
+        }
+        lock(&self.log).push(write);
     }
 }
 

@@ -1,0 +1,80 @@
+//! A database that loses what it has acknowledged: by a restore while the nodes are down, or by a failover beneath them.
+
+use std::sync::LazyLock;
+
+use crane_core::run::Extent;
+use crane_store::memory::shared::Backup;
+use tokio::sync::Mutex;
+
+use super::acts;
+use crate::checks::{Situation, bank, journal, rewinds};
+use crate::cluster::database::{self, STORE};
+use crate::workers;
+use crate::world::conditions::Condition;
+use crate::world::scheduler::Process;
+use crate::world::{Millis, below, history, now, one_in, pick, setup, sleep};
+
+/// No node reaches the database for longer than this before it goes back.
+pub(crate) const OUTAGE: Millis = 1_000;
+
+/// Whether the marks of this seed are certain.
+pub(crate) static IS_CERTAIN: LazyLock<bool> = LazyLock::new(|| !one_in(5));
+/// Held to restore and to clear, so that no clearing is meant for an earlier mark.
+pub(crate) static OPERATOR: Mutex<()> = Mutex::const_new(());
+/// Held from a backup until its last use.
+static BACKUP: Mutex<()> = Mutex::const_new(());
+
+/// Takes a backup and goes back to it after so long, and sometimes once more.
+pub(super) fn begin(time: Millis) {
+    let Ok(turn) = BACKUP.try_lock() else { return };
+    history::fault(format_args!("a backup is taken"));
+    let (backup, paid) = (STORE.backup(), bank::payments());
+    Process::outside().spawn(async move {
+        sleep(time).await;
+        go_back(&backup).await;
+        Situation::RewindLostPayment.count_if(bank::payments() > paid);
+        sleep(below(15_000)).await;
+        if one_in(4) {
+            go_back(&backup).await;
+        }
+        drop(turn);
+    });
+}
+
+/// Whether no further rewind will come.
+pub(crate) fn is_over() -> bool {
+    now() >= setup().end && BACKUP.try_lock().is_ok()
+}
+
+async fn go_back(backup: &Backup) {
+    let _turn = OPERATOR.lock().await;
+    let is_offline = !*IS_CERTAIN || one_in(2);
+    // The statements of a dead node are under way for up to a lease.
+    let time = 100
+        + if is_offline {
+            setup().lease
+        } else {
+            pick(&[OUTAGE, 4 * OUTAGE])
+        };
+    acts::cut_database(setup().all_nodes(), time + 100);
+    for node in setup().all_nodes().filter(|_| is_offline) {
+        Condition::Down(node).hold(time + 100);
+        acts::kill(node);
+    }
+    for worker in workers::living().iter().filter(|_| one_in(3)) {
+        acts::kill_process(&worker.process);
+    }
+    sleep(time).await;
+    let extent = if *IS_CERTAIN {
+        Extent::Certain
+    } else {
+        Extent::Possible
+    };
+    history::fault(format_args!("the database goes back: {extent:?}"));
+    database::rewind(backup, extent).await;
+    rewinds::add(if *IS_CERTAIN {
+        journal::all()
+    } else {
+        Vec::new()
+    });
+}
