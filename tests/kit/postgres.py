@@ -38,7 +38,7 @@ class Postgres:
         port: int | None = None,
         standby_of: "Postgres | None" = None,
     ) -> None:
-        self.programs = _programs()
+        self.programs, self._superuser = _programs(), superuser
         self.variables: dict[str, str] = {}
         """The environment of its next start."""
         # PostgreSQL refuses to run as root.
@@ -56,7 +56,7 @@ class Postgres:
             if standby_of:
                 self._spawn("pg_basebackup", "-d", standby_of.url, "-R", "--checkpoint=fast", "--no-sync")
             else:
-                self._spawn("initdb", "-U", superuser, "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync")
+                self._create()
             stack.callback(self.kill)
             assert self.process.wait() == 0, self.log
             self.start()
@@ -88,6 +88,46 @@ class Postgres:
         self.process.send_signal(signal.SIGQUIT)
         self.process.wait(PATIENCE)
 
+    def stop(self) -> None:
+        """Shuts the server down cleanly, whereby its standbys get all commits."""
+        self.process.send_signal(signal.SIGINT)
+        self.process.wait(PATIENCE)
+
+    def upgrade(self) -> None:
+        """Stops the server, moves its data into a new cluster with `pg_upgrade`, and starts that."""
+        self.stop()
+        (self.folder / "data").rename(self.folder / "old")
+        self._create()
+        assert self.process.wait() == 0, self.log
+        self._spawn("pg_upgrade", "-d", "old", "-b", str(self.programs), "-U", self._superuser, "--no-sync")
+        assert self.process.wait() == 0, self.log
+        self.start()
+
+    def dump(self, *flags: str) -> str:
+        """What `pg_dump` prints of Crane's schema."""
+        command = [self.programs / "pg_dump", "-d", self.url, "-n", "crane", *flags]
+        return subprocess.check_output(command, text=True, timeout=PATIENCE)
+
+    def load(self, dump: str) -> None:
+        """Carries out a script, and fails at its first error."""
+        command = [self.programs / "psql", "-Xq", "-v", "ON_ERROR_STOP=1", "-d", self.url]
+        subprocess.check_output(command, input=dump, text=True, timeout=PATIENCE)
+
+    def catch_up(self, primary: "Postgres") -> None:
+        """Waits until this standby has what `primary` has committed so far."""
+        position = primary.sql("SELECT pg_current_wal_flush_lsn()")
+        eventually(lambda: self.sql(f"SELECT pg_last_wal_replay_lsn() >= '{position}'") == "t")
+
+    def detach(self) -> None:
+        """Makes this standby lag: it receives nothing more."""
+        self.sql("ALTER SYSTEM SET primary_conninfo = ''")
+        self.stop()
+        self.start()
+
+    def promote(self) -> None:
+        """Makes this standby a primary."""
+        assert self.sql("SELECT pg_promote()") == "t", self.log
+
     def sql(self, statement: str) -> str:
         """Runs a statement as the superuser, and returns its rows as lines."""
         command = [self.programs / "psql", "-XAt", "-d", self.url, "-c", statement]
@@ -108,6 +148,9 @@ class Postgres:
             yield
         finally:
             send(signal.SIGCONT)
+
+    def _create(self) -> None:
+        self._spawn("initdb", "-U", self._superuser, "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync")
 
     def _spawn(self, name: str, *arguments: str) -> None:
         command = [self.programs / name, "-D", "data", *arguments]

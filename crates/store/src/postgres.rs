@@ -30,6 +30,7 @@
 //! event, and retention are the exceptions).
 
 mod batch;
+mod commits;
 mod connect;
 mod counts;
 mod describe;
@@ -51,6 +52,7 @@ mod queue;
 mod reads;
 mod renewal;
 mod retention;
+mod rewound;
 mod rows;
 mod scores;
 mod server;
@@ -78,6 +80,7 @@ pub use crate::embedded::Clock;
 use crate::leases::StoreClock;
 use crate::{Error, Retention};
 pub use failover::failover_warning;
+pub use rewound::rewinds;
 pub use store::PostgresStore;
 pub use verify::{Finding, Report, verify};
 

@@ -52,6 +52,8 @@ POSTGRESQL_TABLES = {
     "runs": "every run",
     "shards": "has only the owners",
     "table_rows": "all of TABLES",
+    "commits": "has only numbers",
+    "marker": "has only numbers",
     "timeline": "has only a number",
 }
 

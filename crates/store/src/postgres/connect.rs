@@ -21,8 +21,9 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, Config, Row, RowStream, Statement};
 
+use super::commits::Confirmed;
 use super::problem::Problem;
-use super::{LEASE_TTL, Options, lock, server, url};
+use super::{LEASE_TTL, Options, lock, rewound, server, url};
 use crate::Error;
 use source::Source;
 
@@ -65,6 +66,8 @@ pub(crate) struct Connector {
     pub(crate) application: Arc<str>,
     /// Where it led at the start, for messages.
     pub(crate) place: Arc<str>,
+    /// What the server must still have.
+    pub(crate) confirmed: std::sync::Mutex<Confirmed>,
 }
 
 impl Connector {
@@ -81,10 +84,19 @@ impl Connector {
             cut: watch::Sender::new(Duration::ZERO),
             engine,
             application: application.into(),
+            confirmed: Default::default(),
         })
     }
 
-    /// A new connection.
+    /// A new connection of an open store. Its server has all commits of the store, or is marked as rewound.
+    pub(crate) async fn connect_checked(&self, purpose: Purpose) -> Result<Conn, Problem> {
+        let conn = self.connect(purpose).await?;
+        let checked = Box::pin(rewound::check(&conn, &self.confirmed));
+        within(self.patience(), checked).await?;
+        Ok(conn)
+    }
+
+    /// A new connection, for which nothing is written.
     pub(crate) async fn connect(&self, purpose: Purpose) -> Result<Conn, Problem> {
         Box::pin(self.open(Some(purpose))).await
     }

@@ -11,8 +11,8 @@ use super::types::{from_text, to_text};
 use crate::{Error, Row, RowQuery};
 
 /// Writes of rows, as [`super::rows::Call`] has them.
-pub(crate) const WRITES: &str =
-    "SELECT outcome, size FROM large_writes($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)";
+pub(crate) const WRITES: &str = "SELECT outcome, size, (SELECT note_commit($11, $12)) \
+     FROM large_writes($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)";
 const ROW: &str = "SELECT value FROM large_rows WHERE key = $1";
 /// The rows from $1 to $2 without $3, at most $4. With both ends, the index is read only between them.
 const ROWS: &str = "SELECT key, value FROM large_rows \

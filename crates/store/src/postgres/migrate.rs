@@ -48,6 +48,7 @@ const ADDITIONS: &[(&str, &str)] = &[
         "nodes.keeps_additions",
         include_str!("migrations/additions.sql"),
     ),
+    ("commits", include_str!("migrations/rewinds.sql")),
 ];
 
 /// Key of the advisory lock: `crane` as a number.
@@ -133,10 +134,10 @@ async fn leave_format_1(client: &Client, connector: &Connector) -> Result<Vec<St
 
 /// Applies the steps that are missing, and commits.
 async fn apply(client: &Client, connector: &Connector, upto: usize) -> Result<(), Problem> {
-    // The row that is left out keeps versions without the large table from a database that has used it.
+    // The rows that are left out keep older versions from a database that has used the large table, or was rewound.
     let applied = client
         .query(
-            "SELECT name, checksum FROM migrations WHERE name <> 'large_table' ORDER BY version",
+            "SELECT name, checksum FROM migrations WHERE name NOT IN ('large_table', 'rewound') ORDER BY version",
             &[],
         )
         .await?;

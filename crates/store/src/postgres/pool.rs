@@ -45,7 +45,7 @@ impl Pool {
         }
         let conn = match idle {
             Some(conn) => conn,
-            None => connector.connect(self.purpose).await?,
+            None => connector.connect_checked(self.purpose).await?,
         };
         Ok(Loan {
             pool: self,

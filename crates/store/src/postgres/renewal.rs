@@ -8,17 +8,18 @@ use std::time::Duration;
 use crane_core::Generation;
 use tokio::sync::Mutex;
 
+use super::commits::Commit;
 use super::connect::{Conn, Params, Purpose, within};
 use super::problem::Problem;
 use super::shared::{Delays, Shared};
-use super::{shards, sql};
+use super::{lock, shards, sql};
 use crate::Error;
 use crate::metrics::{self, Trouble};
 use crane_system::boot_time;
 
-/// The connection for renewals.
+/// The connection for renewals, and the last one that was sent.
 #[derive(Default)]
-pub(crate) struct RenewalConn(Mutex<Option<Conn>>);
+pub(crate) struct RenewalConn(Mutex<Option<Conn>>, std::sync::Mutex<Commit>);
 
 /// Renews the lease. While the database does not answer it tries again, until the lease is over.
 pub(crate) async fn renew(shared: &Shared) -> Result<(), Error> {
@@ -83,7 +84,10 @@ async fn ask(
         other => other.insert(connect(shared).await?),
     };
     let (sent, ttl) = (boot_time(), shared.lease.ttl());
-    let params: Params<'_> = &[&super::types::big(generation.0), &shards::millis(ttl)];
+    // An idle node thereby notices a loss, which may include the writes of a node that has died with the server.
+    let commit = lock(&shared.renewal.1).advance();
+    let me = super::types::big(generation.0);
+    let params: Params<'_> = &[&me, &shards::millis(ttl), &commit.series, &commit.number];
     let rest_of_lease = shared.lease.left() + ttl / 10;
     let replacement = async {
         tokio::time::sleep(shared.connector.longest(Purpose::Renew)).await;
@@ -92,7 +96,11 @@ async fn ask(
     let new = tokio::select! {
         biased;
         changed = within(rest_of_lease, conn.execute(sql::RENEW, params)) => {
-            return Ok(if changed? > 0 { Answer::Renewed { sent } } else { Answer::Ended });
+            if changed? == 0 {
+                return Ok(Answer::Ended);
+            }
+            lock(&shared.connector.confirmed).note(commit);
+            return Ok(Answer::Renewed { sent });
         }
         Ok(new) = replacement => new,
     };
@@ -101,7 +109,7 @@ async fn ask(
 }
 
 async fn connect(shared: &Shared) -> Result<Conn, Problem> {
-    let conn = shared.connector.connect(Purpose::Renew).await?;
+    let conn = shared.connector.connect_checked(Purpose::Renew).await?;
     // It may be another server than before.
     within(shared.connector.patience(), shards::follow_timeline(&conn)).await?;
     Ok(conn)

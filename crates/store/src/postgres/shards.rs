@@ -9,14 +9,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crane_core::{Epoch, Generation, NodeName, ShardId};
+use crane_core::{Epoch, Generation, NodeName, ShardId, limits};
 use tokio_postgres::Row;
 
 use super::connect::Conn;
 use super::problem::Problem;
 use super::shared::Shared;
-use super::sql;
 use super::types::{big, unsigned};
+use super::{lock, sql};
 use crate::leases::{Death, NodeLease, Owner, ShardRow, ShardTable};
 use crate::{Error, Fence};
 use crane_system::boot_time;
@@ -41,6 +41,7 @@ pub(crate) async fn join(shared: &Shared) -> Result<Owner, Error> {
             let conn = loan.conn()?;
             follow_timeline(conn).await?;
             conn.execute(sql::FORGET_NODES, &[]).await?;
+            conn.execute(sql::FORGET_COMMITS, &[]).await?;
             let ttl = millis(shared.lease.ttl());
             let (node, application) = (&**shared.lease.node(), &*shared.connector.application);
             let sent = boot_time();
@@ -49,6 +50,7 @@ pub(crate) async fn join(shared: &Shared) -> Result<Owner, Error> {
             Ok((Generation(unsigned(row.try_get(0)?)), sent))
         };
         if let Some((generation, sent)) = retries.judge(result.await).await? {
+            lock(&shared.connector.confirmed).incarnation = big(generation.0);
             let owner = shared.lease.granted(generation, sent);
             // It has just written something.
             shared.outage.end();
@@ -125,6 +127,10 @@ async fn take(
     let rows = conn
         .query(sql::OWNERS, &[&wanted, &me, &owner.node.as_str(), &ttl])
         .await?;
+    if rows.is_empty() {
+        // A node is awaited, and the caller asks again at once.
+        tokio::time::sleep(limits::STORE_PAUSE).await;
+    }
     let candidates = candidates(&rows)?;
     if candidates.shards.is_empty() {
         return Ok(Vec::new());

@@ -14,17 +14,18 @@ pub(crate) struct AppendSql {
 macro_rules! append {
     ($fence:literal) => {
         AppendSql {
-            plain: append!($fence;),
-            with_payloads: append!($fence; "sql/append_payloads.sql", "sql/payloads_insert.sql"),
+            plain: append!($fence, "$25, $26";),
+            with_payloads: append!($fence, "$33, $34"; "sql/append_payloads.sql", "sql/payloads_insert.sql"),
         }
     };
-    ($fence:literal; $($file:literal),*) => {
+    ($fence:literal, $commit:literal; $($file:literal),*) => {
         concat!(
             include_str!("sql/append_input.sql"),
             $fence,
             include_str!("sql/append_insert.sql"),
             $(include_str!($file),)*
-            include_str!("sql/append_result.sql")
+            include_str!("sql/append_result.sql"),
+            "(SELECT note_commit(", $commit, ")) FROM looked l ORDER BY l.place"
         )
     };
 }
@@ -95,7 +96,7 @@ pub(crate) const RANGE: &str = "SELECT after, seq, events FROM journal \
 pub(crate) const PROBE: &str = "SELECT pg_logical_emit_message(true, 'crane', '')::text";
 
 /// Writes of rows; see the migration.
-pub(crate) const ROW_WRITES: &str = "SELECT outcome, size FROM row_writes(\
+pub(crate) const ROW_WRITES: &str = "SELECT outcome, size, (SELECT note_commit($18, $19)) FROM row_writes(\
      $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17)";
 
 /// What a write with an idempotency key has returned.
@@ -169,23 +170,25 @@ pub(crate) const COUNTS: &str = r#"SELECT status, sum(runs)::bigint FROM (
 pub(crate) const UNFINISHED_COUNTS: &str = r#"SELECT status, count(*) FROM runs
     WHERE status < 10 AND NOT labels @> '{"=delivery": ""}' GROUP BY status"#;
 
-/// Raises all epochs and ends all leases when the server's timeline is another than it was.
+/// Raises all epochs and ends all leases when the server's timeline is another than it was. The nodes get time
+/// to give up a silent server and to check this one.
 pub(crate) const FOLLOW_TIMELINE: &str = "WITH now AS (
         SELECT ('x' || substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8))::bit(32)::bigint AS id
     ), moved AS (
         UPDATE timeline t SET id = now.id FROM now, (SELECT id FROM timeline) before
         WHERE t.id <> now.id RETURNING before.id
     ), ended AS (
-        UPDATE nodes SET dead = true WHERE EXISTS (SELECT FROM moved WHERE id <> 0)
+        UPDATE nodes SET dead = true, awaited_until = clock_timestamp() + interval '6 seconds'
+        WHERE NOT dead AND EXISTS (SELECT FROM moved WHERE id <> 0)
     )
     UPDATE shards SET epoch = epoch + (1::bigint << 32), incarnation = NULL
     WHERE EXISTS (SELECT FROM moved WHERE id <> 0)";
 
 /// A new lease.
 pub(crate) const JOIN: &str = "INSERT INTO nodes (incarnation, node, application, joined_at, lease_until, \
-                        keeps_large_tables, keeps_additions) \
+                        keeps_large_tables, keeps_additions, knows_rewinds) \
      VALUES (nextval('incarnations'), $1, $2, clock_timestamp(), \
-             clock_timestamp() + $3::bigint * interval '1 millisecond', true, true) \
+             clock_timestamp() + $3::bigint * interval '1 millisecond', true, true, true) \
      RETURNING incarnation";
 
 /// Whether every node with a lease keeps additions.
@@ -196,14 +199,21 @@ pub(crate) const KEEPS_ADDITIONS: &str = "SELECT NOT EXISTS (SELECT FROM nodes \
 pub(crate) const FORGET_NODES: &str = "DELETE FROM nodes n WHERE n.lease_until < clock_timestamp() - interval '1 day' \
      AND NOT EXISTS (SELECT FROM shards s WHERE s.incarnation = n.incarnation)";
 
+/// Keeps only the last commit of each series, for which its node may ask after any time.
+pub(crate) const FORGET_COMMITS: &str = "DELETE FROM commits WHERE ctid = ANY (ARRAY( \
+     SELECT ctid FROM commits c WHERE number < (SELECT max(number) FROM commits WHERE series = c.series) \
+     FOR UPDATE SKIP LOCKED))";
+
 /// Renews a lease that has not run out.
 pub(crate) const RENEW: &str = "UPDATE nodes SET lease_until = clock_timestamp() + $2::bigint * interval '1 millisecond' \
-     WHERE incarnation = $1 AND NOT dead AND lease_until > clock_timestamp()";
+     WHERE incarnation = $1 AND NOT dead AND lease_until > clock_timestamp() RETURNING note_commit($3, $4)";
 
 /// For each shard of $1: epoch; whether nobody owns it, or we ($2) do; whether the lease of its
 /// owner has run out and it may be declared dead. That goes at once for an earlier start of the
 /// same node ($3); others must wait until we have been a member for as long as a lease ($4): after
 /// an outage all leases have run out, and the first to return must not take everything.
+///
+/// It has no rows while a node is awaited after a failover.
 pub(crate) const OWNERS: &str = "SELECT s.shard, s.epoch, \
             coalesce(n.dead, true) OR s.incarnation = $2 AS free, \
             coalesce(NOT n.dead AND n.lease_until <= clock_timestamp() AND ( \
@@ -213,7 +223,10 @@ pub(crate) const OWNERS: &str = "SELECT s.shard, s.epoch, \
             ), false) AS expired, \
             s.incarnation, n.application \
      FROM shards s LEFT JOIN nodes n ON n.incarnation = s.incarnation \
-     WHERE s.shard = ANY ($1) ORDER BY s.shard";
+     WHERE s.shard = ANY ($1) AND NOT EXISTS ( \
+         SELECT FROM nodes away WHERE away.awaited_until > clock_timestamp() \
+         AND NOT EXISTS (SELECT FROM nodes back WHERE back.node = away.node AND NOT back.dead)) \
+     ORDER BY s.shard";
 
 /// Declares incarnations dead whose leases have run out, or ($2) also those that have time left.
 pub(crate) const DECLARE_DEAD: &str = "UPDATE nodes SET dead = true WHERE incarnation = ANY ($1) AND NOT dead \

@@ -20,12 +20,13 @@ use std::sync::Arc;
 use crane_core::{Seq, limits};
 
 use super::batch::{Columns, Group, Row, Verdict};
+use super::commits::Commit;
 use super::connect::{Conn, Params, Purpose, within};
 use super::problem::Problem;
 use super::queue::{Job, Queue, Task};
 use super::shared::{Delays, Shared};
 use super::types::{Uuid, big, unsigned};
-use super::{batch, rows, sql};
+use super::{batch, lock, rows, sql};
 use crate::metrics::{self, Trouble};
 use crate::{Append, Error, Write, codec, files};
 
@@ -42,6 +43,8 @@ pub(crate) struct Writer {
     shared: Arc<Shared>,
     queue: Arc<Queue>,
     conn: Option<Conn>,
+    /// The last one that was sent.
+    commit: Commit,
     /// They take turns with each other, and with all other writes.
     uploads: VecDeque<uploads::Upload>,
 }
@@ -53,6 +56,7 @@ impl Writer {
             shared,
             queue,
             conn: None,
+            commit: Commit::default(),
             uploads: VecDeque::new(),
         }
     }
@@ -275,10 +279,10 @@ impl Writer {
                 &columns.code_versions,
             ];
             let answer = if columns.payloads.is_empty() {
-                self.query(statement.plain, params).await
+                self.write(statement.plain, params).await
             } else {
                 let params = [params, &columns.payloads.params()].concat();
-                self.query(statement.with_payloads, &params).await
+                self.write(statement.with_payloads, &params).await
             };
             let answer = answer.and_then(|answer| {
                 let verdicts = answer.iter().map(Verdict::read);
@@ -355,6 +359,21 @@ impl Writer {
         Ok(same())
     }
 
+    /// Sends a statement that notes its commit with its first row.
+    async fn write(
+        &mut self,
+        statement: &'static str,
+        params: Params<'_>,
+    ) -> Result<Vec<tokio_postgres::Row>, Problem> {
+        let commit = self.commit.advance();
+        let noted: Params<'_> = &[&commit.series, &commit.number];
+        let rows = self.query(statement, &[params, noted].concat()).await?;
+        if !rows.is_empty() {
+            lock(&self.shared.connector.confirmed).note(commit);
+        }
+        Ok(rows)
+    }
+
     async fn query(
         &mut self,
         statement: &'static str,
@@ -363,7 +382,12 @@ impl Writer {
         let longest = self.shared.connector.longest(Purpose::Write);
         let conn = match &mut self.conn {
             Some(conn) if !conn.is_closed() => conn,
-            other => other.insert(self.shared.connector.connect(Purpose::Write).await?),
+            other => other.insert(
+                self.shared
+                    .connector
+                    .connect_checked(Purpose::Write)
+                    .await?,
+            ),
         };
         within(longest, conn.query(statement, params)).await
     }

@@ -7,6 +7,4 @@ SELECT l.owned,
              AND j.events = l.events)
        ELSE false END AS same,
        CASE WHEN NOT l.owned THEN (
-           SELECT s.epoch FROM shards s WHERE s.shard = l.shard) END AS current
-FROM looked l
-ORDER BY l.place
+           SELECT s.epoch FROM shards s WHERE s.shard = l.shard) END AS current,

@@ -44,7 +44,7 @@ impl Writer {
                 None => 0,
             };
             let (statement, params) = call.statement(&me);
-            let answer = self.query(statement, &params).await;
+            let answer = self.write(statement, &params).await;
             let answer = answer.and_then(|rows| call.outcomes(&rows));
             match self.endure(answer, &mut delays).await {
                 Ok(Some(outcomes)) => return Ok(outcomes),
