@@ -76,7 +76,7 @@ pub(crate) async fn migrate(connector: &Connector, upto: usize) -> Result<(), Pr
 }
 
 /// Opens the transaction in Crane's schema, when no other node has one.
-async fn begin(client: &Client, connector: &Connector) -> Result<(), Problem> {
+pub(super) async fn begin(client: &Client, connector: &Connector) -> Result<(), Problem> {
     // It sees what another node has migrated meanwhile, and takes as long as the data requires.
     client
         .batch_execute(
@@ -134,10 +134,11 @@ async fn leave_format_1(client: &Client, connector: &Connector) -> Result<Vec<St
 
 /// Applies the steps that are missing, and commits.
 async fn apply(client: &Client, connector: &Connector, upto: usize) -> Result<(), Problem> {
-    // The rows that are left out keep older versions from a database that has used the large table, or was rewound.
+    super::import::admit(client, connector).await?;
+    // The rows that are left out keep older versions away: from the large table, a rewind, or an unfinished copy.
     let applied = client
         .query(
-            "SELECT name, checksum FROM migrations WHERE name NOT IN ('large_table', 'rewound') ORDER BY version",
+            "SELECT name, checksum FROM migrations WHERE version < 2147483000 ORDER BY version",
             &[],
         )
         .await?;
