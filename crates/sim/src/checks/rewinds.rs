@@ -33,9 +33,9 @@ pub(crate) fn release(runs: &[RunId]) {
 
 /// Sees each event as it becomes durable.
 pub(super) fn check(run: &Run, record: &Record) {
-    let Some((step, _)) = record.step.filter(|_| holds(run.id)) else {
+    if !holds(run.id) {
         return;
-    };
+    }
     if let Event::StepFailed { error, .. } = &record.event {
         ensure!(
             error.kind != ErrorKind::Timeout,
@@ -44,6 +44,7 @@ pub(super) fn check(run: &Run, record: &Record) {
             error.message
         );
     }
-    let undoes = record.event.name() == "step_started" && run.is_in_undo(step);
+    // An undo that the backup has as begun is a call like any other.
+    let undoes = matches!(record.event, Event::StepUndoing);
     ensure!(!undoes, run.id, "undoes a step before the clearing");
 }

@@ -8,7 +8,7 @@ use tokio::sync::Mutex;
 
 use super::acts;
 use crate::checks::{Situation, bank, journal, rewinds};
-use crate::cluster::database::{self, STORE};
+use crate::cluster::database::{self, Fate, STORE};
 use crate::workers;
 use crate::world::conditions::Condition;
 use crate::world::scheduler::Process;
@@ -24,8 +24,21 @@ pub(crate) static OPERATOR: Mutex<()> = Mutex::const_new(());
 /// Held from a backup until its last use.
 static BACKUP: Mutex<()> = Mutex::const_new(());
 
-/// Takes a backup and goes back to it after so long, and sometimes once more.
+/// Begins while a write is on its way, so that the backup has a run between two of its moves.
 pub(super) fn begin(time: Millis) {
+    let (mut spared, wants_new_run) = (0..below(8), one_in(3));
+    database::set_trap(move |_, statement| {
+        database::appends(statement).find(|append| match wants_new_run {
+            true => append.expected.0 == 0,
+            false => spared.next().is_none(),
+        })?;
+        back_up(time);
+        Some(Fate::PROMPT)
+    });
+}
+
+/// Takes a backup and goes back to it after so long, and sometimes once more.
+fn back_up(time: Millis) {
     let Ok(turn) = BACKUP.try_lock() else { return };
     history::fault(format_args!("a backup is taken"));
     let (backup, paid) = (STORE.backup(), bank::payments());

@@ -7,12 +7,13 @@ mod cases;
 
 use std::collections::BTreeSet;
 
-use crane_core::{Event, Run, RunId, RunStatus};
+use crane_core::{Event, Run, RunId, RunStatus, StepIndex};
 use serde_json::{Value, json};
 
 use super::steps::{self, submission};
 use crate::checks::journal::{self, Journal};
 use crate::checks::{Situation, bank, outcomes, rewinds};
+use crate::cluster::database;
 use crate::cluster::http::Request;
 use crate::faults::rewind::{self, OPERATOR, OUTAGE};
 use crate::workers::Program;
@@ -48,7 +49,7 @@ async fn clear() {
         }
         if !one_in(3) && now() < setup().end + 30_000 {
             let run = pick(&runs);
-            rewinds::release(&[run]);
+            rewinds::release(&with_children(run));
             order(Request::post(format!("runs/{run}/clear-rewind"), "")).await;
         } else if !RESENT.with(|keys| keys.iter().any(|key| journal::is_lost(LABEL, key))) {
             rewinds::release(&runs);
@@ -56,6 +57,15 @@ async fn clear() {
             cleared = rewinds::count();
         }
     }
+}
+
+fn with_children(id: RunId) -> Vec<RunId> {
+    let children = journal::look(id, |Journal { run, .. }| {
+        let steps = (0..run.steps.len()).map(StepIndex::from_position);
+        Vec::from_iter(steps.filter_map(|step| run.child(step)))
+    });
+    let stored = children.into_iter().filter(|child| database::has(*child));
+    stored.flat_map(with_children).chain([id]).collect()
 }
 
 /// Tries once and briefly, so that nothing that was decided before a rewind arrives after it.
