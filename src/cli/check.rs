@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use crane_actors::clock::Clock;
+use crane_core::run::{Extent, Rewinds};
 use crane_store::embedded::{self, Finding, Report};
 use crane_store::{postgres, replicated};
 use serde_json::{Value, json};
@@ -65,6 +66,30 @@ struct Checked {
     medium: Medium,
     /// What is not wrong yet, but may make the store lose data.
     warnings: Vec<String>,
+    rewind: Option<Rewind>,
+}
+
+/// The mark of a rewind that nobody has cleared.
+struct Rewind {
+    is_certain: bool,
+    cause: String,
+}
+
+impl Rewind {
+    fn among(marks: &Rewinds) -> Option<Self> {
+        marks.shown().map(|mark| Self {
+            is_certain: mark.extent == Extent::Certain,
+            cause: mark.cause.to_string(),
+        })
+    }
+
+    fn text(&self) -> String {
+        let is = if self.is_certain { "is" } else { "may be" };
+        format!(
+            "the store {is} rewound ({}); see its runs with `crane store rewound --list`",
+            self.cause
+        )
+    }
 }
 
 /// The kind of place that was read.
@@ -95,7 +120,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
             for finding in &checked.report.findings {
                 output::print(&line(finding))?;
             }
-            for warning in &checked.warnings {
+            for warning in checked.all_warnings() {
                 output::note(&format!("warning: {warning}"));
             }
             output::print(&checked.summary())?;
@@ -109,7 +134,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
 
 fn files(path: &Path) -> Result<Checked, Failure> {
     session::require(path)?;
-    let mut report = embedded::verify(path)?;
+    let (mut report, marks) = embedded::verify_with_rewinds(path, Clock::system().now())?;
     if embedded::is_replicated(path) {
         output::note(
             "this is a member of a cluster; if it was killed, the numbers lack its last writes",
@@ -121,24 +146,35 @@ fn files(path: &Path) -> Result<Checked, Failure> {
         report,
         medium: Medium::Files,
         warnings: Vec::new(),
+        rewind: Rewind::among(&marks),
     })
 }
 
-async fn tables(database: &PostgresConfig) -> Result<Checked, Failure> {
+/// The name of a database for messages, and the options with which a command reaches it.
+pub(super) fn database_options(
+    database: &PostgresConfig,
+    command: &str,
+) -> Result<(String, postgres::Options), Failure> {
     let url = database.url.reveal();
     let place = postgres::place(url).map_err(|error| Failure::usage(error.to_string()))?;
     let clock = Clock::system();
-    let mut options = postgres::Options::new(url, "check", Arc::new(move || clock.now()));
+    let mut options = postgres::Options::new(url, command, Arc::new(move || clock.now()));
     options.schema.clone_from(&database.schema);
     options.ca.clone_from(&database.ca);
-    // Only to read, which is safe on any server.
+    // A command acknowledges no run.
     options.allow_unsafe = true;
+    Ok((place, options))
+}
+
+async fn tables(database: &PostgresConfig) -> Result<Checked, Failure> {
+    let (place, options) = database_options(database, "check")?;
     let warning = postgres::failover_warning(&options).await?;
     Ok(Checked {
         place,
-        report: postgres::verify(options).await?,
+        report: postgres::verify(options.clone()).await?,
         medium: Medium::Tables,
         warnings: Vec::from_iter(warning.map(str::to_owned)),
+        rewind: Rewind::among(&postgres::rewinds(&options).await?),
     })
 }
 
@@ -149,11 +185,17 @@ async fn api(client: &crane_client::Client) -> Result<Checked, Failure> {
         .into_iter()
         .flatten()
         .find(|(name, _)| name == "storage");
+    // An older node lacks the route.
+    let shown = client.rewind().await.ok().and_then(|rewind| rewind.shown);
     Ok(Checked {
         place: client.server().to_string(),
         report,
         medium: Medium::Api,
         warnings: Vec::from_iter(storage.and_then(|(_, check)| check.detail)),
+        rewind: shown.map(|mark| Rewind {
+            is_certain: mark.extent == "certain",
+            cause: mark.cause,
+        }),
     })
 }
 
@@ -169,6 +211,11 @@ fn line(finding: &Finding) -> String {
 }
 
 impl Checked {
+    fn all_warnings(&self) -> Vec<String> {
+        let rewind = self.rewind.as_ref().map(Rewind::text);
+        self.warnings.iter().cloned().chain(rewind).collect()
+    }
+
     fn summary(&self) -> String {
         let Report {
             frames,
@@ -198,6 +245,12 @@ impl Checked {
             _ => format!(", {}", counted(*files, "file")),
         };
         let wrong = match (findings.len(), self.warnings.len()) {
+            (0, 0) if self.rewind.as_ref().is_some_and(|it| it.is_certain) => {
+                "the data is sound, but the store is rewound".to_owned()
+            }
+            (0, 0) if self.rewind.is_some() => {
+                "nothing is wrong, but the store may be rewound".to_owned()
+            }
             (0, 0) => "nothing is wrong".to_owned(),
             (0, count) => format!("the data is sound, {}", counted(count, "warning")),
             (count, _) => counted(count, "finding"),
@@ -223,8 +276,9 @@ impl Checked {
             "events": report.events,
             "findings": findings.collect::<Vec<_>>(),
         });
-        if !self.warnings.is_empty() {
-            view["warnings"] = json!(self.warnings);
+        let warnings = self.all_warnings();
+        if !warnings.is_empty() {
+            view["warnings"] = json!(warnings);
         }
         if !matches!(self.medium, Medium::Api) {
             view["frames"] = report.frames.into();

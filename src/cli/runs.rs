@@ -31,6 +31,7 @@ use send::{Answer, Approve, Decide, SendSignal};
 
 pub(super) use filters::Filters;
 pub(super) use reference::Reference;
+pub(super) use show::list as table_of_runs;
 
 /// List, show and change runs
 #[derive(Debug, Subcommand)]

@@ -2,6 +2,7 @@
 
 mod backup;
 mod recover;
+mod rewound;
 mod scrub;
 
 use clap::Subcommand;
@@ -21,6 +22,8 @@ pub(super) enum Command {
     Restore(backup::Restore),
     /// Continue a cluster from one stopped node after a majority is lost for good
     Recover(recover::Recover),
+    /// Mark a store that has lost its latest writes, list the runs concerned, or clear the mark
+    Rewound(rewound::Rewound),
     /// Remove the bytes of erased runs from the data directory of a stopped node
     Scrub(scrub::Scrub),
 }
@@ -31,6 +34,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
         Command::Backup(arguments) => block_on(backup::backup(arguments)),
         Command::Restore(arguments) => backup::restore(&arguments),
         Command::Recover(arguments) => recover::run(&arguments),
+        Command::Rewound(arguments) => block_on(rewound::run(arguments)),
         Command::Scrub(arguments) => scrub::run(&arguments),
     }
 }

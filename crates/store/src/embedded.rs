@@ -39,6 +39,7 @@ mod readers;
 mod rebuild;
 pub(crate) mod record;
 mod recovery;
+pub(crate) mod rewound;
 mod scan;
 mod scrub;
 mod segments;
@@ -59,13 +60,14 @@ use crane_core::Timestamp;
 use crate::Retention;
 use crate::faults::Faults;
 use crate::history::{FaultHook, HistoryOptions, SEGMENT_BYTES as HISTORY_SEGMENT_BYTES};
-pub use backup::restore;
+pub use backup::{restore, restore_as};
 pub use layout::{holder, is_replicated, is_store};
+pub use rewound::mark_rewound;
 pub(crate) use scrub::for_scrub;
 pub use scrub::{Scrubbed, scrub};
 use shared::Shared;
 pub use store::EmbeddedStore;
-pub use verify::{Finding, Report, verify};
+pub use verify::{Finding, Report, verify, verify_with_rewinds};
 
 /// The clock of a store; UTC.
 pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
@@ -90,7 +92,7 @@ pub struct Options {
     /// Free bytes of the disk below which new runs are refused; at least two segments.
     pub disk_reserve: u64,
     /// Continue past a damaged place of the journal, dropping what is behind it. For an operator who
-    /// has decided that.
+    /// has decided that. A loss marks the store as [rewound](crate::rewinds).
     pub accept_corruption: bool,
     /// Where the tests make it fail.
     #[cfg(any(test, feature = "testing"))]

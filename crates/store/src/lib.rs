@@ -44,7 +44,6 @@ pub mod metrics;
 mod named;
 pub mod postgres;
 pub mod replicated;
-pub mod rewinds;
 pub mod rows;
 pub mod scores;
 pub mod tables;
@@ -76,7 +75,7 @@ pub use erasure::attachments::{attach, attachment};
 pub use erasure::unchecked::{checks_key, late_results_name};
 pub use erasure::{LabelQuery, LabeledRun};
 pub use error::Error;
-pub use rows::{Receipt, Row, RowQuery, RowWrite, Table};
+pub use rows::{Receipt, Row, RowQuery, RowWrite, Table, rewinds};
 pub use waiter::wakes::{wake, wake_together};
 
 /// Bytes of events that every store can hold of one run, without its payloads. A single event must stay below

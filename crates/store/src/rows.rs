@@ -12,6 +12,7 @@
 mod change;
 mod data;
 mod large;
+pub mod rewinds;
 mod stored;
 
 use std::collections::BTreeMap;

@@ -5,15 +5,19 @@ use std::time::Duration;
 
 use clap::Args;
 use crane_actors::clock::Clock;
+use crane_core::run::Extent;
 use crane_store::{embedded, replicated};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use super::rewound::MARKED;
 use super::{config_of_files, require_stopped};
 use crate::backup::check_target;
+use crate::cli::blocking::block_on;
 use crate::cli::failure::Failure;
 use crate::cli::place::{Data, quoted};
 use crate::cli::remote::{Remote, attend};
+use crate::cli::screen::terminal::Terminal;
 use crate::cli::session::{self, Access, LocalNode};
 use crate::cli::target::{Place, Target};
 use crate::node::store_options;
@@ -45,15 +49,25 @@ pub(in crate::cli) struct Backup {
 #[command(
     after_help = "The backup is verified and copied, and stays as it is. The data directory \
     must not hold a store; move an old one away first. Runs that were unfinished at the time of the \
-    backup continue from there when the node starts, so later effects may repeat.\n\n\
+    backup continue from there when the node starts.\n\n\
+    Without --rewound or --nothing-lost, the command asks on a terminal. In a script it marks a \
+    possible rewind: calls with `reconcile` are in doubt, and other effects may repeat.\n\n\
     To restore a cluster: stop all nodes, restore on one, empty the data directories of the others, \
     and start all.\n\n\
-    Example:\n  crane store restore /var/backups/crane/monday --data /var/lib/crane/crane-data"
+    Example:\n  crane store restore /var/backups/crane/monday --data /var/lib/crane/crane-data --rewound"
 )]
 pub(in crate::cli) struct Restore {
     /// Directory that `crane store backup` has written
     #[arg(value_name = "DIR")]
     backup: PathBuf,
+
+    /// Work has continued after the backup: unfinished runs reconcile or ask before at-most-once calls
+    #[arg(long, conflicts_with = "nothing_lost")]
+    rewound: bool,
+
+    /// No node has run since the backup began, as in a move to another machine
+    #[arg(long)]
+    nothing_lost: bool,
 
     #[command(flatten)]
     data: Data,
@@ -131,8 +145,26 @@ async fn of_node(server: &Remote, target: &Path) -> Result<String, Failure> {
     }
 }
 
+impl Restore {
+    /// The mark that the restored store gets.
+    fn rewind(&self) -> Result<Option<Extent>, Failure> {
+        if self.rewound || self.nothing_lost {
+            return Ok(self.rewound.then_some(Extent::Certain));
+        }
+        let Some(terminal) = Terminal::of_this_process() else {
+            return Ok(Some(Extent::Possible));
+        };
+        let question = "If work has continued after this backup, its runs could repeat payments and \
+            other effects, so the store must be marked as rewound. If in doubt, answer n.\n\
+            Have all nodes been stopped since before the backup was made?";
+        let is_whole = block_on(async { Ok(terminal.confirms(question).await) })?;
+        Ok((!is_whole).then_some(Extent::Certain))
+    }
+}
+
 /// Copies a backup into a data directory.
-pub(super) fn restore(Restore { backup, data }: &Restore) -> Result<u8, Failure> {
+pub(super) fn restore(arguments: &Restore) -> Result<u8, Failure> {
+    let Restore { backup, data, .. } = arguments;
     let config = config_of_files(data)?;
     require_stopped(&config)?;
     let directory = &config.node.data;
@@ -148,10 +180,21 @@ pub(super) fn restore(Restore { backup, data }: &Restore) -> Result<u8, Failure>
             directory.display()
         )));
     }
-    let restored = embedded::restore(backup, directory)?;
+    let rewind = arguments.rewind()?;
+    let restored = embedded::restore_as(backup, directory, rewind)?;
+    let consequence = match rewind {
+        None => "Unfinished runs continue where they were.".to_owned(),
+        Some(Extent::Certain) => MARKED.to_owned(),
+        Some(_) => format!(
+            "Unfinished runs continue from the time of the backup, so later effects may repeat.\n\
+             A possible rewind is marked, which protects only calls with `reconcile`. If work has\n\
+             continued after the backup, run this before the start: crane store rewound{}",
+            data.option()
+        ),
+    };
     output::print(&format!(
         "backup restored to {}: {}\n\
-         Unfinished runs continue from the time of the backup, so later effects may repeat.\n\
+         {consequence}\n\
          In a cluster, first stop all other nodes and empty their data directories.\n\
          to start the node: crane serve{}",
         directory.display(),

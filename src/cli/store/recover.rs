@@ -8,6 +8,7 @@ use crane_actors::clock::Clock;
 use crane_store::embedded;
 use crane_store::replicated::{self, LogPosition};
 
+use super::rewound::MARKED;
 use super::{config_of_files, require_stopped};
 use crate::cli::failure::{Failure, USAGE};
 use crate::cli::place::{Data, quoted};
@@ -37,7 +38,7 @@ pub(in crate::cli) struct Recover {
 
 const LOSS: &str = "\
 All that this node had not received is lost, even runs that were acknowledged.
-Steps whose results are lost run again, so their effects may repeat.";
+Repeatable steps whose results are lost run again, so their effects may repeat.";
 
 /// Prints the position of the node, and recovers if the loss is accepted.
 pub(super) fn run(Recover { accept_loss, data }: &Recover) -> Result<u8, Failure> {
@@ -121,6 +122,7 @@ node {node} is now the only member of a new cluster, from term {last_term}, inde
 
 Never start a node with its old data directory again. If a majority of the old
 members came back, they would execute the same runs as a second cluster.
-{LOSS}"
+{LOSS}
+{MARKED}"
     )
 }

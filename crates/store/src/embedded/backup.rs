@@ -1,17 +1,20 @@
 //! Backups: a copy of a store in a directory of its own, and the way back.
 //!
 //! `FORMAT` is written last, so a directory that has it was complete. `FILES` shows whether it still is after it was
-//! moved or copied; opening the backup as a store removes that list.
+//! moved or copied; opening the backup as a store removes that list, and marks a possible rewind.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crane_core::run::Extent;
+
 use super::applier::STAGING;
 use super::copy::{self, Receiver, Sender, contents};
 use super::layout::{
-    At, FORMAT_1, create_parts, has_format, is_replicated, is_store, remove_all, replace_file,
-    set_format, write_format,
+    At, FORMAT_1, create_parts, create_private, format_for, has_format, is_replicated, is_store,
+    locks_out_older, put_format, remove_all, replace_file,
 };
+use super::rewound::{self, Note};
 use super::{EmbeddedStore, Finding, verify};
 use crate::{Backup, Error};
 
@@ -21,18 +24,21 @@ pub(super) const FILES: &str = "FILES";
 /// Writes a backup of `store` into `to`.
 pub(super) async fn write(store: &EmbeddedStore, to: PathBuf) -> Result<Backup, Error> {
     require_empty(&to)?;
+    let note = Note::read(store.root())?;
     let outgoing = store.copy().await?;
+    let is_rewound = locks_out_older(store.root());
     let written = tokio::task::spawn_blocking(move || {
         let size = transfer(outgoing.dir(), &to, |_| true);
         let written = size.and_then(|size| {
             copy::complete(&to)
                 .and_then(|()| list_files(&to))
-                .and_then(|()| write_format(&to, false))
+                .and_then(|()| note.map_or(Ok(()), |note| note.leave(&to)))
+                .and_then(|()| put_format(&to, format_for(&to, false), is_rewound))
                 .map(|()| size)
         });
         if written.is_err() {
             // It may have filled the disk. The directory was empty before.
-            for part in contents().chain([STAGING, FILES]) {
+            for part in contents().chain([STAGING, FILES, rewound::FILE]) {
                 let _ = remove_all(&to.join(part));
             }
         }
@@ -80,12 +86,30 @@ pub(super) fn missing_files(dir: &Path) -> Result<Vec<Finding>, Error> {
     Ok(list.lines().filter_map(finding).collect())
 }
 
-/// Verifies the backup in `backup` and copies it into `dir`, which must be empty or missing. Blocks.
+/// Makes a store of the backup in `dir`, if it is one. The store that it was taken from may have continued.
+pub(super) fn adopt(dir: &Path) -> Result<(), Error> {
+    let list = dir.join(FILES);
+    if list.exists() {
+        Note::new(Extent::Possible, "a backup was opened as a store").leave(dir)?;
+    }
+    remove_all(&list)
+}
+
+/// Verifies the backup in `backup` and copies it into `dir`, which must be empty or missing. The store gets the
+/// mark of a possible [rewind](crate::rewinds). Blocks.
 ///
 /// # Errors
 /// [`Error::Unsuitable`] for a directory that is not a backup or not empty, [`Error::Corrupt`] with the first
 /// finding of a damaged backup, [`Error::Io`].
 pub fn restore(backup: &Path, dir: &Path) -> Result<Backup, Error> {
+    restore_as(backup, dir, Some(Extent::Possible))
+}
+
+/// As [`restore`], with this mark, or without a new one if nothing was lost.
+///
+/// # Errors
+/// As [`restore`].
+pub fn restore_as(backup: &Path, dir: &Path, rewind: Option<Extent>) -> Result<Backup, Error> {
     if !is_store(backup) || is_replicated(backup) {
         let problem = format!(
             "{} is not a complete backup; make one with crane store backup",
@@ -101,13 +125,21 @@ pub fn restore(backup: &Path, dir: &Path) -> Result<Backup, Error> {
             detail: finding.detail,
         });
     }
+    // Before the data, since a node would also start on an interrupted copy.
+    create_private(dir)?;
+    let new = rewind.map(|extent| Note::new(extent, "crane store restore"));
+    for note in Note::read(backup)?.into_iter().chain(new) {
+        note.leave(dir)?;
+    }
     let is_content = |name: &Path| contents().any(|part| name.starts_with(part));
     let size = transfer(backup, dir, is_content)?;
     create_parts(dir)?;
-    match has_format(backup, FORMAT_1) {
-        true => set_format(dir, FORMAT_1)?,
-        false => write_format(dir, false)?,
-    }
+    let format = match has_format(backup, FORMAT_1) {
+        true => FORMAT_1,
+        false => format_for(dir, false),
+    };
+    let is_rewound = rewind == Some(Extent::Certain) || locks_out_older(backup);
+    put_format(dir, format, is_rewound)?;
     Ok(size)
 }
 

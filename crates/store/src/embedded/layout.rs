@@ -3,6 +3,7 @@
 //! ```text
 //!   LOCK         flock, with the holder's pid inside
 //!   FORMAT       version of everything beside it
+//!   REWOUND      the note of a rewind, until the next start
 //!   journal/     00000001.segment ...
 //!   snapshots/   sled
 //!   export/      <cursor>.export
@@ -44,6 +45,8 @@ const LARGE_REPLICATED_FORMAT: &str = "crane store 3, replicated\n";
 pub(crate) const FORMAT_1: &str = "crane store 1\n";
 /// The version of a directory whose migrated parts are being moved into place.
 pub(crate) const MIGRATING_FORMAT: &str = "crane store 2, migrating\n";
+/// What follows any version once the store is certainly rewound, so that releases which ignore the mark refuse it.
+const REWOUND: &str = ", rewound";
 /// The directories with the contents of a store.
 pub(crate) const PARTS: [&str; 5] = ["journal", "snapshots", "export", "history", "payloads"];
 /// The directory of the large table.
@@ -160,23 +163,49 @@ pub(crate) fn mark_large(dir: &Path) -> Result<(), Error> {
 
 /// Whether the store in `dir` has this version.
 pub(crate) fn has_format(dir: &Path, format: &str) -> bool {
-    fs::read_to_string(dir.join(FORMAT_FILE)).is_ok_and(|found| found == format)
+    fs::read_to_string(dir.join(FORMAT_FILE))
+        .is_ok_and(|found| found.replace(REWOUND, "") == format)
+}
+
+/// Whether the version of the store in `dir` says that it was rewound.
+pub(crate) fn locks_out_older(dir: &Path) -> bool {
+    fs::read_to_string(dir.join(FORMAT_FILE)).is_ok_and(|found| found.contains(REWOUND))
+}
+
+/// Makes it say that, for good.
+pub(crate) fn lock_out_older(dir: &Path) -> Result<(), Error> {
+    let path = dir.join(FORMAT_FILE);
+    let found = fs::read_to_string(&path).at("cannot read", &path)?;
+    match found.contains(REWOUND) {
+        true => Ok(()),
+        false => put_format(dir, &found, true),
+    }
 }
 
 /// Makes `dir` the directory of a store, with or without a cluster.
 pub(crate) fn write_format(dir: &Path, is_replicated: bool) -> Result<(), Error> {
-    let format = match (has_large_table(dir), is_replicated) {
+    set_format(dir, format_for(dir, is_replicated))
+}
+
+/// The version that suits the contents of `dir`.
+pub(crate) fn format_for(dir: &Path, is_replicated: bool) -> &'static str {
+    match (has_large_table(dir), is_replicated) {
         (false, false) => FORMAT,
         (false, true) => REPLICATED_FORMAT,
         (true, false) => LARGE_FORMAT,
         (true, true) => LARGE_REPLICATED_FORMAT,
-    };
-    set_format(dir, format)
+    }
 }
 
 /// Gives the store in `dir` this version.
 pub(crate) fn set_format(dir: &Path, format: &str) -> Result<(), Error> {
-    replace_file(&dir.join(FORMAT_FILE), format)
+    put_format(dir, format, locks_out_older(dir))
+}
+
+/// The same for a directory that may have no version yet.
+pub(crate) fn put_format(dir: &Path, format: &str, is_rewound: bool) -> Result<(), Error> {
+    let (version, suffix) = (format.trim_end(), if is_rewound { REWOUND } else { "" });
+    replace_file(&dir.join(FORMAT_FILE), &format!("{version}{suffix}\n"))
 }
 
 /// Replaces a small file atomically and durably.
@@ -417,7 +446,8 @@ fn expect_format(root: &Path, found: &str) -> Result<(), Error> {
         LARGE_FORMAT,
         LARGE_REPLICATED_FORMAT,
     ];
-    if current.contains(&found) || [FORMAT_1, MIGRATING_FORMAT].contains(&found) {
+    let version = &*found.replace(REWOUND, "");
+    if current.contains(&version) || [FORMAT_1, MIGRATING_FORMAT].contains(&version) {
         return Ok(());
     }
     let (root, found, known) = (root.display(), found.trim(), FORMAT.trim());

@@ -11,14 +11,16 @@ use super::checkpointer::{Parts, Settings};
 use super::disk::Disk;
 use super::frame::Builder;
 use super::journal::Journal;
-use super::layout::{At, Layout, is_replicated};
+use super::layout::{At, Layout, is_replicated, lock_out_older};
 use super::live::LiveTable;
 use super::payloads::PayloadFiles;
 use super::recovery::{self, Recovered};
+use super::rewound::{self, Note};
 use super::segments::Segments;
 use super::shared::{ClockHolder, Directories, Rows, Shared};
 use super::store::EmbeddedStore;
 use super::{Mutex, Options, RwLock, copy, migration, readers, record, threads};
+use crate::catalog::Catalog;
 use crate::metrics::Metrics;
 use crate::rows::RowData;
 use crate::{Error, files};
@@ -75,7 +77,7 @@ impl EmbeddedStore {
         migration::run(options)?;
         let begun = (options.now)();
         copy::remove_leftovers(&options.dir)?;
-        super::layout::remove_all(&options.dir.join(super::backup::FILES))?;
+        super::backup::adopt(&options.dir)?;
         let recovered = recovery::recover(&layout, options)?;
         let unfinished = recovered.catalog.count_unfinished();
         let horizon = recovered.horizon.clone().unwrap_or_default();
@@ -130,7 +132,7 @@ fn assemble(
     metrics: Metrics,
 ) -> Result<(Shared, Journal, Parts), Error> {
     let faults = options.faults.clone();
-    let epoch = recovered.epoch_to_open();
+    let (epoch, lsn) = (recovered.epoch_to_open(), recovered.lsn);
     let segments = Arc::new(Segments::new(
         layout.journal(),
         options.segment_bytes,
@@ -140,15 +142,16 @@ fn assemble(
     ));
     let (active, offset) = match recovered.end {
         Some(end) => end,
-        None => (segments.take(0, recovered.lsn)?, 0),
+        None => (segments.take(0, lsn)?, 0),
     };
-    let lsn = recovered.lsn;
     recovered.large.resume_at(lsn)?;
     let mut journal = Journal::new(Arc::clone(&segments), active, offset, lsn, faults.clone());
     faults.pass("open.boot").at("cannot write", layout.root())?;
     let payloads = PayloadFiles::open(layout.payloads(), recovered.unsaved, options.segment_bytes)?;
     let unknown = payloads.reconcile(&recovered.catalog, &mut recovered.history);
-    journal.commit(&mut boot_frame(epoch, &unknown, &recovered.rows))?;
+    let frame = boot_frame(epoch, &unknown, &recovered.rows);
+    let (catalog, rows) = (&recovered.catalog, &mut recovered.rows);
+    boot(&mut journal, frame, catalog, rows, options)?;
     let reserve = options.disk_reserve.max(2 * options.segment_bytes);
     let root = layout.root().to_owned();
     let shared = Shared {
@@ -198,6 +201,28 @@ fn assemble(
         outdated: recovered.outdated,
     };
     Ok((shared, journal, parts))
+}
+
+/// Commits the first frame, with the mark of a rewind if the directory has a note. A member's goes through its log.
+fn boot(
+    journal: &mut Journal,
+    mut frame: Builder,
+    catalog: &Catalog,
+    rows: &mut RowData,
+    options: &Options,
+) -> Result<(), Error> {
+    let dir = &options.dir;
+    let note = Note::read(dir)?.filter(|_| !is_replicated(dir));
+    if let Some(note) = &note {
+        let write = note.to_write((options.now)(), catalog, rows)?;
+        frame.record(|out| record::put_rows(out, &write));
+        rows.apply(&write);
+    }
+    if rewound::marks_in(rows)?.certain_at().is_some() {
+        lock_out_older(dir)?;
+    }
+    journal.commit(&mut frame)?;
+    note.map_or(Ok(()), |_| Note::remove(dir))
 }
 
 /// The first frame of an epoch. It retires the runs that are about to lose their payloads: a crash may have kept

@@ -13,7 +13,7 @@ use super::export::{self, Export};
 use super::layout::{At, Layout, create_private, sync_dir};
 use super::scan::free_name;
 use super::snapshots::{Contents, Cursor, Snapshots};
-use super::{Options, segments};
+use super::{Options, rewound, segments};
 use crate::Error;
 use crate::metrics::Trouble;
 
@@ -142,7 +142,7 @@ fn build(layout: &Layout, options: &Options, export: Option<Export>) -> Result<L
         match export::rebuild(&export.path, &snapshots, &options.faults) {
             Ok(()) => {}
             Err(error @ Error::Corrupt { .. }) if options.accept_corruption => {
-                crate::metrics::error(Trouble::CorruptionAccepted);
+                rewound::accept_loss(&options.dir)?;
                 tracing::error!(%error, "the export is damaged; its runs are dropped, as was asked for");
             }
             Err(error) => return Err(error),

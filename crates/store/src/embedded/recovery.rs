@@ -32,11 +32,10 @@ use super::readers::thawed;
 use super::record::{self, Image, Record, Retired};
 use super::scan::{self, Found};
 use super::segments::{self, Segment, Used};
-use super::snapshots::{Contents, Cursor, Snapshots};
-use super::{Options, export, horizon, rebuild};
+use super::snapshots::{Batch, Contents, Cursor, Snapshots};
+use super::{Options, export, horizon, rebuild, rewound};
 use crate::catalog::Catalog;
 use crate::history::{History, HistoryReader};
-use crate::metrics::Trouble;
 use crate::rows::RowData;
 use crate::{Encoded, Error, codec, erasure};
 use expired::Expired;
@@ -113,8 +112,21 @@ pub(crate) fn recover(layout: &Layout, options: &Options) -> Result<Recovered, E
             if !options.accept_corruption {
                 return Err(damage.into_error(&journal));
             }
+            let end = found.next_lsn.unwrap_or(cursor.lsn);
+            if end < cursor.reaches && !ids.contains(&cursor.segment) {
+                return Err(Error::Corrupt {
+                    file: segments::path(&journal, cursor.segment)
+                        .display()
+                        .to_string(),
+                    offset: 0,
+                    detail:
+                        "the journal cannot continue without this segment; restore it, or a backup"
+                            .to_owned(),
+                });
+            }
+            rewound::accept_loss(&options.dir)?;
+            expect_no_more(&loaded, cursor, end)?;
             let aside = scan::cut(&journal, &ids, &damage)?;
-            crate::metrics::error(Trouble::CorruptionAccepted);
             tracing::error!(
                 segment = damage.segment,
                 offset = damage.offset,
@@ -128,6 +140,17 @@ pub(crate) fn recover(layout: &Layout, options: &Options) -> Result<Recovered, E
         replay.check_orphans(&journal, options)?;
         return assemble(&journal, history, loaded, cursor, replay, &ids, &found);
     }
+}
+
+/// Tells the snapshots that the journal is cut at the record `end`. New records get the numbers of the dropped ones,
+/// and a start must not take their rows for those that it has.
+fn expect_no_more(loaded: &rebuild::Loaded, cursor: Cursor, end: u64) -> Result<(), Error> {
+    let mut batch = Batch::default();
+    batch.rows_lsn(loaded.contents.rows_lsn.min(end));
+    loaded.snapshots.apply(batch)?;
+    let reaches = cursor.reaches.min(end);
+    loaded.snapshots.set_cursor(Cursor { reaches, ..cursor })?;
+    loaded.snapshots.flush()
 }
 
 fn assemble(
@@ -396,7 +419,7 @@ impl Replay {
                     detail,
                 });
             }
-            crate::metrics::error(Trouble::CorruptionAccepted);
+            rewound::accept_loss(&options.dir)?;
             tracing::error!(%run, detail, "what follows in this run is dropped, as was asked for");
         }
         Ok(())

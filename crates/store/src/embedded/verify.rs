@@ -14,6 +14,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crane_core::run::Rewinds;
 use crane_core::{Epoch, Event, RunId, Seq, Timestamp};
 
 use super::frame::Frame;
@@ -23,6 +24,7 @@ use super::live::RunMap;
 use super::payloads::journaled::Unsaved;
 use super::payloads::{PayloadDir, file};
 use super::record::{self, Image, Record};
+use super::rewound::{self, Note};
 use super::snapshots::{Cursor, Snapshots};
 use super::{Options, backup, export, horizon, migration, scan, segments};
 use crate::named::NamedPayloads;
@@ -70,9 +72,25 @@ pub struct Report {
 /// [`Error::InUse`] when it is open, [`Error::Io`] when it cannot be read, [`Error::Corrupt`] when
 /// it is not the directory of a store this program knows. Damage inside is a finding.
 pub fn verify(dir: &Path) -> Result<Report, Error> {
+    Ok(verify_contents(dir)?.0)
+}
+
+/// As [`verify`], with the marks of the store's rewinds. One that its next start will add has the time `now`.
+///
+/// # Errors
+/// As [`verify`].
+pub fn verify_with_rewinds(dir: &Path, now: Timestamp) -> Result<(Report, Rewinds), Error> {
+    let (report, mut marks) = verify_contents(dir)?;
+    if let Some(note) = Note::read(dir)? {
+        marks.mark(now, note.extent, &note.cause);
+    }
+    Ok((report, marks))
+}
+
+fn verify_contents(dir: &Path) -> Result<(Report, Rewinds), Error> {
     let layout = Layout::inspect(dir)?;
     if has_format(dir, FORMAT_1) {
-        return verify_migrated(dir);
+        return Ok((verify_migrated(dir)?, Rewinds::default()));
     }
     migration::finish(dir, &Default::default())?;
     super::copy::install(dir, &Default::default())?;
@@ -112,7 +130,7 @@ pub fn verify(dir: &Path) -> Result<Report, Error> {
     }
     check.files.check(&dir, &mut check.report)?;
     check.report.runs = check.known.len();
-    Ok(check.report)
+    Ok((check.report, check.rewinds))
 }
 
 fn verify_migrated(dir: &Path) -> Result<Report, Error> {
@@ -167,6 +185,7 @@ struct Check {
     files: KnownFiles,
     /// The runs that have a mark.
     erased: HashSet<RunId>,
+    rewinds: Rewinds,
     epoch: Epoch,
     /// That of the snapshots, if they can be read.
     cursor: Option<Cursor>,
@@ -249,6 +268,7 @@ impl Check {
             self.cursor = snapshots.cursor().ok().flatten();
             let rows = rows_of(&snapshots);
             self.files = KnownFiles::of(&rows);
+            self.rewinds = rewound::marks_in(&rows)?;
             let marks = erasure::marks(|query| rows.rows(query));
             self.erased = marks.into_iter().map(|(run, _)| run).collect();
             snapshots.check_all(|row| match row {
@@ -409,6 +429,9 @@ impl Check {
                 true => self.erased.insert(run),
                 false => self.erased.remove(&run),
             };
+        }
+        if let Some(marks) = rewound::marks_of(write)? {
+            self.rewinds = marks;
         }
         self.files.apply(write)
     }

@@ -18,6 +18,8 @@ use super::ownership::{Outcome, Ownership};
 use super::session::{Session, respond};
 use crate::embedded::applier::{Applier, Verdict};
 use crate::embedded::horizon::Horizon;
+use crate::embedded::layout::lock_out_older;
+use crate::embedded::rewound::marks_of;
 use crate::embedded::{EmbeddedStore, read, write};
 use crate::{Error, Write};
 use crane_system::boot_time;
@@ -226,6 +228,9 @@ impl Machine {
                 }
             }
             Entry::Write(Write::Rows(rows)) => {
+                if marks_of(&rows)?.is_some_and(|marks| marks.certain_at().is_some()) {
+                    lock_out_older(self.local.root())?;
+                }
                 let written = match rows.check_fence(|shard| ownership.epoch(shard)) {
                     Ok(()) if rows.table.is_large() => applier.large_rows(&rows)?,
                     fenced => fenced.and_then(|()| applier.rows(&rows)),

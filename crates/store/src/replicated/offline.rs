@@ -5,11 +5,13 @@ use std::sync::Arc;
 
 use crane_consensus::{Error as LogError, LogInfo, Replica, segment_file_name};
 use crane_core::NodeName;
+use crane_core::run::Extent;
 
 use super::LOG_BYTES;
 use super::directory::{self, NodeFile, name_and_address};
 use super::machine::Machine;
 use crate::embedded::layout::Layout;
+use crate::embedded::rewound::Note;
 use crate::embedded::{self, EmbeddedStore, Finding, Scrubbed, is_replicated};
 use crate::engine::block_on;
 use crate::{Backup, Error, RunStore as _};
@@ -61,7 +63,8 @@ pub fn verify_log(root: &Path) -> Result<Option<Finding>, Error> {
 }
 
 /// Makes a member the only one of a new cluster, after a majority is lost for good. **Writes that it has not received
-/// are lost**, even acknowledged ones. Returns its position before that.
+/// are lost**, even acknowledged ones, so the store is marked as [rewound](crate::rewinds). Returns its position
+/// before that.
 ///
 /// # Errors
 /// As [`inspect`] and [`EmbeddedStore::open`]. After an error or a crash, call it again.
@@ -88,6 +91,8 @@ pub fn recover(local: embedded::Options) -> Result<LogPosition, Error> {
     );
     let label = label.unwrap_or_else(|| directory::label(before.node.as_str(), ""));
     NodeFile::update(&local.dir, |file| file.is_recovering = true)?;
+    let note = Note::new(Extent::Certain, "crane store recover");
+    note.leave(&local.dir)?;
     Replica::recover(
         disk,
         machine,
@@ -96,6 +101,7 @@ pub fn recover(local: embedded::Options) -> Result<LogPosition, Error> {
         label,
         &reset,
     )?;
+    store.mark_only_member(&note, (local.now)())?;
     block_on(store.close())?;
     NodeFile::update(&local.dir, |file| file.is_recovering = false)?;
     Ok(before)

@@ -13,6 +13,7 @@ use super::protocol::Hello;
 use super::{Options, Replication};
 use crate::Error;
 
+use crate::embedded::layout::locks_out_older;
 use crate::embedded::{EmbeddedStore, lock, read, write};
 use crate::leases::{Lease, StoreClock};
 use crate::lifecycle::Lifecycle;
@@ -115,6 +116,12 @@ impl Shared {
 
     /// Why a node must get neither a place among the members nor a copy, if that is so.
     pub(super) fn too_old(&self, node: &Hello) -> Option<String> {
+        if !node.keeps_additions && locks_out_older(&self.options.local.dir) {
+            return Some(format!(
+                "the store of this cluster was rewound, which the version of crane on {} would ignore; upgrade that node",
+                node.node
+            ));
+        }
         (!node.keeps_large_tables && self.has_large_table()).then(|| {
             format!(
                 "this cluster has threads, which the version of crane on {} lacks; upgrade that node",

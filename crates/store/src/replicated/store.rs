@@ -4,6 +4,7 @@ mod erasure;
 mod files;
 mod large;
 mod leases;
+mod rewound;
 mod runs;
 
 use std::fmt;
@@ -72,6 +73,7 @@ impl ReplicatedStore {
             let local = opening
                 .await
                 .map_err(|error| Error::Fatal(error.to_string().into()))??;
+            let known = local.rewinds()?;
             let shared = Arc::new(Shared::new(options, clock, engine.handle().clone(), local));
             let driven = Arc::clone(&shared);
             let driver = thread::Builder::new()
@@ -86,7 +88,7 @@ impl ReplicatedStore {
                 driver: Some(driver),
                 _engine: engine,
             };
-            match store.until_ready().await {
+            match store.until_marked(&known).await {
                 Ok(()) => Ok(store),
                 Err(Error::Fatal(reason)) => Err(Error::Unsuitable(reason)),
                 Err(error) => Err(error),

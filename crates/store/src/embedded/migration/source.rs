@@ -15,8 +15,7 @@ use crate::embedded::live::RunMap;
 use crate::embedded::record::{self, Image, Record};
 use crate::embedded::snapshots::{Cursor, Snapshots};
 use crate::embedded::verify::copy::copy_dir;
-use crate::embedded::{Options, export, rebuild, scan, segments};
-use crate::metrics::Trouble;
+use crate::embedded::{Options, export, rebuild, rewound, scan, segments};
 use crate::{Error, Summary, codec, format1, history};
 
 /// Where the first events of a run are.
@@ -230,7 +229,7 @@ fn accept(options: &Options, damage: Error) -> Result<(), Error> {
     if !options.accept_corruption {
         return Err(damage);
     }
-    crate::metrics::error(Trouble::CorruptionAccepted);
+    rewound::accept_loss(&options.dir)?;
     tracing::error!(%damage, "damaged data is not migrated, as was asked for");
     Ok(())
 }

@@ -4,7 +4,7 @@ use crane_core::run::{Extent, Rewinds};
 use crane_core::{Json, Timestamp};
 
 use crate::tables::REWINDS;
-use crate::{Error, Filter, Page, RowWrite, RunStore, Table, rows};
+use crate::{Error, Filter, Listing, Page, RowWrite, RunStore, Table, rows};
 
 /// The key of the row in [`REWINDS`].
 pub const KEY: &str = "marks";
@@ -29,7 +29,7 @@ pub async fn mark(
     cause: &str,
 ) -> Result<Rewinds, Error> {
     let at = after_all_runs(store, now).await?;
-    change(store, |marks| marks.mark(at, extent, cause)).await
+    change(store, &|marks: &mut Rewinds| marks.mark(at, extent, cause)).await
 }
 
 /// Clears all marks, and returns them. If none is shown, it writes nothing.
@@ -37,7 +37,7 @@ pub async fn mark(
 /// # Errors
 /// Those of [`rows::update`].
 pub async fn clear(store: &dyn RunStore, now: Timestamp) -> Result<Rewinds, Error> {
-    change(store, |marks| marks.clear(now)).await
+    change(store, &|marks: &mut Rewinds| marks.clear(now)).await
 }
 
 /// The time for a new mark.
@@ -49,8 +49,13 @@ pub(crate) async fn after_all_runs(
         skips_total: true,
         ..Filter::default()
     };
-    let newest = store.list(all, Page::new(0, 1)).await?.runs.pop();
-    Ok(newest.map_or(now, |(_, run)| now.max(Timestamp(run.created_at.0 + 1))))
+    Ok(after(&store.list(all, Page::new(0, 1)).await?, now))
+}
+
+/// The same, from the top of the list of all runs.
+pub(crate) fn after(newest: &Listing, now: Timestamp) -> Timestamp {
+    let times = newest.runs.iter().map(|(_, run)| run.created_at.0 + 1);
+    times.map(Timestamp).fold(now, Ord::max)
 }
 
 /// The marks in the row.
@@ -69,9 +74,10 @@ pub(crate) fn encode(marks: &Rewinds) -> Json {
     Json::from_value(&serde_json::json!(marks))
 }
 
-async fn change(
+/// Changes the marks, and returns them.
+pub(crate) async fn change(
     store: &dyn RunStore,
-    edit: impl Fn(&mut Rewinds) + Copy,
+    edit: &(dyn Fn(&mut Rewinds) + Sync),
 ) -> Result<Rewinds, Error> {
     let stage = move |mut write: RowWrite| async move {
         let row = store.row(&write.table, KEY).await?;
