@@ -3,7 +3,7 @@
 const ROLES = ["read", "submit", "operate", "admin"];
 /** The paths of the API that a user who is bound to a tenant can use. As in the node, any other path is closed. */
 const OF_A_TENANT = /^\/(me|sign-in|runs|waits|files|threads|stats)(\/|$)/;
-const EXCEPT = /^\/runs\/(bulk|[^/]+\/(fork|case|comparison))$|^\/(runs|threads)\/[^/]+\/erase$/;
+const EXCEPT = /^\/runs\/(bulk|[^/]+\/(fork|case|comparison|clear-rewind))$|^\/(runs|threads)\/[^/]+\/erase$/;
 
 /**
  * @typedef {object} Identity The response of `GET /me`.

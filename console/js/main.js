@@ -10,6 +10,7 @@ import { paced, poll } from "./pace.js";
 import { obstacle, openPages, pageAt } from "./pages.js";
 import { askForAccount, signInPage, useToken } from "./pages/sign-in.js";
 import { listWaits } from "./parts/question.js";
+import { shownMark, storeNotice } from "./parts/rewind.js";
 import { button, notify } from "./parts/widgets.js";
 import { EXPIRED, finishSignIn, leaveFor } from "./provider.js";
 
@@ -21,6 +22,8 @@ const signedIn = new AbortController();
 let [shown, leave, questions] = [null, new AbortController(), 0];
 /** The button that signs in again, while a page stays on the screen although its token has expired. */
 let renewal = null;
+/** The mark of a rewind that nobody has cleared. */
+let rewind = null;
 
 function drawTop() {
   const theme = (document.documentElement.dataset.theme = localStorage.getItem("theme") ?? "auto");
@@ -54,6 +57,7 @@ function drawTop() {
       hasToken && button(signOut, () => useToken(""), ".quiet"),
     ),
     h(".trouble", { role: "status" }, trouble),
+    session.me && rewind && address().parts[0] !== "rewind" && storeNotice(rewind),
   );
 }
 
@@ -141,6 +145,12 @@ async function start(provider) {
     drawTop();
   });
   session.addEventListener("answered", recount);
+  if (isBound()) return;
+  const recheck = poll(signedIn.signal, 15_000, async () => {
+    rewind = await shownMark(signedIn.signal);
+    drawTop();
+  });
+  session.addEventListener("cleared", recheck);
 }
 
 async function enter() {

@@ -9,6 +9,7 @@ import { evaluationsPage } from "./pages/evaluations.js";
 import { newRunPage } from "./pages/new.js";
 import { namedRunPage } from "./pages/new/named.js";
 import { plansPage } from "./pages/plans.js";
+import { rewindPage } from "./pages/rewind.js";
 import { runPage } from "./pages/run.js";
 import { runsPage } from "./pages/runs.js";
 import { schedulesPage } from "./pages/schedules.js";
@@ -57,13 +58,19 @@ const PAGES = [
 const INBOX = { name: "waiting", title: "Approvals", key: "w", api: "/waits", show: waitingPage };
 
 /**
+ * It has no tab, since the notice of a rewind leads to it.
+ * @type {Page}
+ */
+const REWIND = { name: "rewind", title: "Rewound runs", key: "", api: "/rewind", show: rewindPage };
+
+/**
  * The page for the parts of an address.
  * @param {string[]} parts
  * @returns {Page | undefined}
  */
 export function pageAt([name, id, view]) {
   if (onlyApproves()) return INBOX;
-  const page = PAGES.find((one) => one.name === (name || "runs"));
+  const page = [...PAGES, REWIND].find((one) => one.name === (name || "runs"));
   if (page && view === "comparison") return { ...page, api: `/runs/${id}/comparison`, show: comparisonPage };
   return page && { ...page, show: (id && page.one) || page.show };
 }

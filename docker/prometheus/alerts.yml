@@ -407,6 +407,15 @@ groups:
           command: "crane waits --kind outcome"
           runbook_url: "docs/alerts-outages.md#craneoutcomequestions"
 
+      - alert: CraneStoreIsRewound
+        expr: max by (job, extent) (crane_store_rewound) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "the store of {{ $labels.job }} is marked as rewound ({{ $labels.extent }})"
+          description: "Its runs may have come further than it has recorded. A person has to check and clear that."
+          command: "crane store rewound --list"
+          runbook_url: "docs/alerts-outages.md#cranestoreisrewound"
+
       - alert: CraneRunIsHeld
         expr: max by (job) (crane_waits{kind="diverged"}) > 0
         for: 1m

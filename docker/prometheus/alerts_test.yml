@@ -994,6 +994,23 @@ tests:
         exp_samples:
           - { labels: '{job="crane"}', value: 1 }
 
+  - name: one alert for a rewind on all nodes, until it is cleared
+    interval: 15s
+    input_series:
+      - series: 'crane_store_rewound{job="crane",instance="a",extent="certain"}'
+        values: "1x10 0x10"
+      - series: 'crane_store_rewound{job="crane",instance="b",extent="certain"}'
+        values: "1x11 0x9"
+      - series: 'crane_store_rewound{job="crane",instance="a",extent="possible"}'
+        values: "0x21"
+    alert_rule_test:
+      - { alertname: CraneStoreIsRewound, eval_time: 4m, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count by (extent) (ALERTS{alertname="CraneStoreIsRewound",alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - { labels: '{extent="certain"}', value: 1 }
+
   - name: one held run, a clock that is behind, and the loss of the synchronous standby
     interval: 15s
     input_series:

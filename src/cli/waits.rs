@@ -213,6 +213,9 @@ fn details(listed: &ListedWait) -> String {
             .map(|call| calls::arguments(&call.arguments)),
     );
     text.extend(listed.outcome.iter().map(calls::outcome));
+    if let Some(warning) = listed.json["warning"].as_str() {
+        text += &format!("\n{}", one_line(warning, usize::MAX));
+    }
     if !listed.excluded.is_empty() {
         text += &format!(
             "\nIt cannot be decided by {}.",

@@ -3,11 +3,12 @@
 use crane_api_types::OutcomeQuestion;
 use crane_core::event::{Addition, Settled};
 use crane_core::run::view::outcome_question_view;
+use crane_core::run::{Extent, Rewound};
 use crane_core::tool::CallToApprove;
 use crane_core::{Record, Run, StepIndex};
 use serde_json::{Map, Value, json};
 
-use crate::output::{Paint, one_line};
+use crate::output::{Paint, one_line, seconds};
 
 /// Longest error in a line, in characters.
 const ERROR_CHARS: usize = 300;
@@ -52,7 +53,7 @@ pub(crate) fn outcome(call: &OutcomeQuestion) -> String {
         ("arguments", Some(call.arguments.to_string())),
         ("reference", call.reference.clone()),
         ("attempt", Some(call.attempt.to_string())),
-        ("error", Some(call.error.clone())),
+        (if call.rewound { "cause" } else { "error" }, Some(call.error.clone())),
         ("last look-up", call.problem.clone()),
         ("late result", late),
     ];
@@ -67,6 +68,21 @@ pub(crate) fn outcome_question(run: &Run, step: StepIndex) -> Option<String> {
     let view = serde_json::to_value(outcome_question_view(run, step)?).ok()?;
     let call = serde_json::from_str(&view["outcome"].to_string()).ok()?;
     Some(one_line(view["text"].as_str()?, usize::MAX) + &outcome(&call))
+}
+
+/// What a rewind means for a run.
+pub(crate) fn rewound(run: &Run, rewound: &Rewound) -> String {
+    let calls = match rewound.extent == Extent::Certain {
+        true => "at-most-once calls",
+        false => "calls with reconcile",
+    };
+    let (extent, at) = (rewound.extent.as_str(), seconds(rewound.marked_at));
+    let is_open = !run.status().is_ended();
+    let mut text = format!("{extent}, marked at {at}");
+    text.extend(rewound.is_cleared.then_some(", cleared"));
+    text.extend(is_open.then(|| format!("; {calls} are in doubt before they start")));
+    text.extend((is_open && run.is_held_by_rewind()).then_some(", and deadlines and undos wait"));
+    text
 }
 
 /// How a doubt has ended.

@@ -152,7 +152,7 @@ impl QuestionGrant {
             step: Address::new("question"),
             attempt: state.attempt,
             kind: WaitKind::Ask,
-            text: state.question.clone(),
+            text: run.warned_question(step),
             schema: self.schema(run),
             until: state.until,
         })

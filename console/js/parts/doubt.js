@@ -41,10 +41,16 @@ const CHOICES = {
   },
 };
 
+/** After a rewind, there may have been no first call. */
+const MAKE = {
+  verb: "Make the call",
+  consequence: "The call is made with the reference below. If it was made before, it may take effect twice.",
+};
+
 /** @param {Doubt} wait */
 export function doubt({ outcome, isLooking }) {
   return [
-    h("p.asked", {}, "Has this call of ", h("code", {}, outcome.target), " had its effect?"),
+    outcome.rewound ? h("p.asked", {}, "Was ", h("code", {}, outcome.target), " already called, in a time whose records may be lost?") :     h("p.asked", {}, "Has this call of ", h("code", {}, outcome.target), " had its effect?"),
     evidence(outcome, ["Last look-up", outcome.problem && cut(outcome.problem, 600)]),
     note(
       isLooking
@@ -83,6 +89,7 @@ export function settling(wait, send) {
       return send(`${url}/answer`, { outcome, attempt, output: output?.read(), comment: comment.value || undefined });
     });
   }
-  const answers = Object.entries(CHOICES).map((choice) => button(`${choice[1].verb}…`, () => open(choice)));
+  const choices = wait.outcome.rewound ? { ...CHOICES, repeat: MAKE } : CHOICES;
+  const answers = Object.entries(choices).map((choice) => button(`${choice[1].verb}…`, () => open(choice)));
   return h(".row.answers", {}, again, answers);
 }

@@ -12,7 +12,7 @@ import { facts, note } from "./widgets.js";
 
 /**
  * @typedef {{run_id: string, step: string, via?: string}} Place `via` is the step that a retry names for it.
- * @typedef {{arguments: unknown, reference?: string, error?: string}} Attempt
+ * @typedef {{arguments: unknown, reference?: string, error?: string, rewound?: boolean}} Attempt
  * @typedef {Attempt & {target: string, late_result?: import("./late.js").LateResult}} Call
  */
 
@@ -77,6 +77,7 @@ export async function readCall({ run_id: run, step }) {
     arguments: detail.tool_input,
     reference: detail.reference,
     error: detail.in_doubt?.error ?? detail.error,
+    rewound: detail.in_doubt?.rewound,
     late_result: late.find((one) => one.step === step),
   };
 }
@@ -85,11 +86,11 @@ export async function readCall({ run_id: run, step }) {
  * What a person needs to find the call in another system.
  * @type {(call: Call, ...more: [string, unknown][]) => unknown[]}
  */
-export const evidence = ({ arguments: input, reference, error, late_result: late }, ...more) => [
+export const evidence = ({ arguments: input, reference, error, rewound, late_result: late }, ...more) => [
   namedArguments(input),
   facts([
     ["Reference", reference && h("code.reference", {}, reference)],
-    ["Error", error && h("span.error", {}, cut(error, 600))],
+    rewound ? ["Cause", error] : ["Error", error && h("span.error", {}, cut(error, 600))],
     ...more,
   ]),
   late && lateResult(late),

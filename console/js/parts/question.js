@@ -33,13 +33,18 @@ export function deadline(at) {
 
 /** What is asked. It is never shortened, since a person decides by it. `edited` replaces the arguments of a call. */
 export function question(wait, edited) {
+  // The warning of a call includes that of its wait.
+  const warning = wait.call?.warning ?? wait.warning;
+  return [warning && h("p.error", {}, warning), subject(wait, edited)];
+}
+
+function subject(wait, edited) {
   if (wait.divergence) return comparison(wait);
   if (wait.outcome) return doubt(wait);
   if (wait.kind === "signal") return h("p.asked", {}, "Waits for the signal ", h("code", {}, wait.text));
   const { call, run_id: run } = wait;
   const { text, values } = withFileNames((call ?? wait).text ?? "");
   return [
-    call?.warning && h("p.error", {}, call.warning),
     h("p.asked", {}, call && (edited || !text) ? sentenceFor(call, edited) : text),
     call && namedArguments(edited ?? call.arguments),
     gallery(filesIn([values, edited ?? call?.files]).map((file) => ({ ...file, run }))),

@@ -1,6 +1,7 @@
-//! Backups of a node's store.
+//! Backups of a node's store, and the rewinds that restoring one causes.
 
 use crane_core::Timestamp;
+use crane_core::run::{Rewind, Rewinds};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -32,4 +33,58 @@ pub struct Backup {
     pub bytes: Option<u64>,
     /// Why it failed; otherwise null.
     pub error: Option<String>,
+}
+
+/// Whether the store has lost what it had acknowledged.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct StoreRewind {
+    /// The gravest mark that is not cleared; null if there is none.
+    pub shown: Option<RewindMark>,
+    /// The marks that the store keeps, oldest first.
+    pub marks: Vec<RewindMark>,
+}
+
+/// One rewind of the store.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct RewindMark {
+    /// When it was marked.
+    #[schema(value_type = String, format = DateTime)]
+    pub at: Timestamp,
+    /// `certain`, or `possible` if the store may be whole.
+    pub extent: String,
+    /// What has marked it.
+    pub cause: String,
+    /// When an operator has cleared it.
+    #[schema(value_type = Option<String>, format = DateTime)]
+    pub cleared_at: Option<Timestamp>,
+}
+
+/// How a rewind of the store concerns a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct RunRewind {
+    /// When the rewind was marked.
+    #[schema(value_type = String, format = DateTime)]
+    pub marked_at: Timestamp,
+    /// `certain`: all at-most-once calls are in doubt. `possible`: only those with `reconcile` are.
+    pub extent: String,
+    /// Whether an operator has cleared it. Until then, a certain rewind stops deadlines and undos.
+    pub cleared: bool,
+}
+
+impl From<&Rewinds> for StoreRewind {
+    fn from(rewinds: &Rewinds) -> Self {
+        let view = |mark: &Rewind| RewindMark {
+            at: mark.at,
+            extent: mark.extent.as_str().to_owned(),
+            cause: mark.cause.to_string(),
+            cleared_at: mark.cleared_at,
+        };
+        Self {
+            shown: rewinds.shown().map(view),
+            marks: rewinds.all().iter().map(view).collect(),
+        }
+    }
 }

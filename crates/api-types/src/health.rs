@@ -75,6 +75,7 @@ pub struct Health {
     pub node: String,
     /// The process and its machine.
     pub system: System,
-    /// `application`, `shards`, `journal`, `storage`, `tools`, and `cluster` for a member of one.
+    /// `application`, `shards`, `journal`, `storage`, `tools`, `cluster` for a member of one, and `rewind` until
+    /// a rewind of the store is cleared.
     pub checks: BTreeMap<String, Check>,
 }

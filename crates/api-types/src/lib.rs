@@ -62,7 +62,7 @@ pub use access::{Identity, Role, SignInCode, SignInProvider, SignedIn};
 pub use activity::{AuditEntry, Stats, StatsPoint, ToolStats};
 pub use agent::{BudgetLimits, Message, MessageCall, Spent, StepUsage};
 pub use answer::ReceivedAnswer;
-pub use backup::{Backup, NewBackup};
+pub use backup::{Backup, NewBackup, RewindMark, RunRewind, StoreRewind};
 pub use bulk::{BulkPreview, BulkRequest};
 pub use cap::{Cap, CapSettings};
 pub use check::effects::{CallDoubt, OutcomeQuestion, PossibleEffect, UndoOptions};

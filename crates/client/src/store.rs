@@ -1,6 +1,7 @@
-//! Members of the replicated store, and backups.
+//! Members of the replicated store, backups and rewinds.
 
-use crane_api_types::{Backup, ChangedMember, NewBackup, NewMember};
+use crane_api_types::{Backup, ChangedMember, NEXT, NewBackup, NewMember, RunSummary, StoreRewind};
+use crane_core::RunId;
 
 use super::{Client, Error};
 
@@ -44,5 +45,46 @@ impl Client {
     /// As [`Client::run`].
     pub async fn backups(&self) -> Result<Vec<Backup>, Error> {
         self.get(self.route(&["admin", "backups"])).await
+    }
+
+    /// The rewinds of the server's store.
+    ///
+    /// # Errors
+    /// As [`Client::run`].
+    pub async fn rewind(&self) -> Result<StoreRewind, Error> {
+        self.get(self.route(&["rewind"])).await
+    }
+
+    /// A page of at most 100 open runs whose rewind is not cleared, and the `before` of the next page. A page may be
+    /// empty although more follow.
+    ///
+    /// # Errors
+    /// As [`Client::run`].
+    pub async fn rewound_runs(&self, limit: usize, before: Option<&str>) -> Result<(Vec<RunSummary>, Option<String>), Error> {
+        let mut url = self.route(&["rewind", "runs"]);
+        url.query_pairs_mut()
+            .append_pair("limit", &limit.to_string())
+            .extend_pairs(before.map(|before| ("before", before)));
+        let answer = self.repeat(self.0.http.get(url)).await?;
+        let next = answer.headers.get(NEXT).and_then(|it| it.to_str().ok());
+        Ok((self.read(&answer.body)?, next.map(str::to_owned)))
+    }
+
+    /// Clears the rewind for all runs. The call is not repeated, since an outage may end with another rewind.
+    ///
+    /// # Errors
+    /// As [`Client::run`].
+    pub async fn clear_rewind(&self) -> Result<StoreRewind, Error> {
+        let url = self.route(&["rewind", "clear"]);
+        self.read(&self.once(self.0.http.post(url)).await?.body)
+    }
+
+    /// The same for one run.
+    ///
+    /// # Errors
+    /// As [`Client::run`].
+    pub async fn clear_run_rewind(&self, id: RunId) -> Result<RunSummary, Error> {
+        let url = self.route(&["runs", &id.to_string(), "clear-rewind"]);
+        self.read(&self.once(self.0.http.post(url)).await?.body)
     }
 }

@@ -20,7 +20,7 @@ use serde_json::Value;
 
 use super::waiting;
 use crate::cli::{waits, watch};
-use crate::live::thread_of;
+use crate::live::{calls, thread_of};
 use crate::output::{COLORS, Table, caveats, duration, fitted, one_line, seconds, spending};
 
 pub(super) use events::{EventPrinter, print_events};
@@ -182,7 +182,7 @@ pub(super) fn run(
         match name {
             _ if value.is_empty() => {}
             // Its end often has the cause, and what to do.
-            "error" | "warning" | "checked" | "withdrawn" | "score" => lines.push(text),
+            "error" | "warning" | "checked" | "withdrawn" | "score" | "rewound" => lines.push(text),
             _ => lines.push(fitted(&text)),
         }
     };
@@ -249,7 +249,7 @@ pub(super) fn run(
 fn steps(run: &Run, all: bool) -> Vec<String> {
     let (table, listed) = step_table(run, all);
     let cut = table.cut_rows();
-    let is_more = |row: &usize| cut.contains(row) || run.call_to_approve(listed[*row]).is_some();
+    let is_more = |row: &usize| cut.contains(row) || run.call_to_approve(listed[*row]).is_some() || run.question_warning().is_some();
     let questions = waiting::questions(
         run,
         (0..listed.len()).filter(is_more).map(|row| listed[row]),
@@ -267,7 +267,7 @@ fn steps(run: &Run, all: bool) -> Vec<String> {
     lines
 }
 
-/// When a run was due, how urgent it is, whom it is for, and which code it runs.
+/// When a run was due, how urgent it is, whom it is for, which code it runs, and whether it was rewound.
 fn settings(run: &Run) -> impl Iterator<Item = (&'static str, String)> {
     let priority = run.priority();
     [
@@ -276,6 +276,7 @@ fn settings(run: &Run) -> impl Iterator<Item = (&'static str, String)> {
         (!priority.is_normal()).then(|| ("priority", priority.to_string())),
         (run.on_behalf_of()).map(|name| ("for", one_line(name, usize::MAX))),
         (run.code_version()).map(|version| ("version", one_line(version, usize::MAX))),
+(run.shown_rewind()).map(|it| ("rewound", calls::rewound(run, it))),
     ]
     .into_iter()
     .flatten()

@@ -143,7 +143,7 @@ fn running_call(run: &Run, step: StepIndex) -> Option<&StepState> {
 pub(super) fn questions(run: &Run, steps: impl Iterator<Item = StepIndex>) -> Vec<String> {
     let questions = steps.filter_map(|step| {
         let (address, state) = (run.address(step)?, run.step(step)?);
-        let mut question = one_line(state.question.as_deref()?, usize::MAX);
+        let mut question = one_line(&run.warned_question(step)?, usize::MAX);
         question.extend(
             run.call_to_approve(step)
                 .map(|call| calls::arguments(&call.arguments)),
@@ -320,6 +320,12 @@ pub(super) async fn hints(run: &Run, client: &Client, option: &str) -> Vec<Strin
             .take(WHOLE_ERRORS)
             .map(|step| watch::how_to_settle(run.id, &step, option)),
     );
+    if run.is_held_by_rewind() && !run.status().is_ended() {
+        let id = run.id;
+        hints.push(format!(
+            "hint: to let its deadlines and undos go on: crane store rewound --clear {id}{option}"
+        ));
+    }
     hints.extend(asked_file(run).map(|id| {
         format!("hint: to save a file of a question: crane files get {id} PATH{option}")
     }));

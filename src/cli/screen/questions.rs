@@ -100,7 +100,7 @@ impl Question {
             kind,
             text: match &call {
                 Some(call) => calls::approval(call),
-                None => harmless(state.question.as_deref().unwrap_or_default()),
+                None => harmless(&run.warned_question(index).unwrap_or_default()),
             },
             schema: wait.schema.clone(),
             editable,

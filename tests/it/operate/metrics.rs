@@ -18,7 +18,7 @@ const NAMES: &str = "
     waits wait_oldest_seconds signals_total undos_failed_total budget_exhausted_total schedule_skipped_total
     run_queue_wait_seconds runs_rejected_total runs_deduplicated_total runs_erased_total
     steps_total step_duration_seconds step_schedule_to_start_seconds step_retries_total
-    step_timeouts_total unknown_outcomes_total store_unavailable_seconds
+    step_timeouts_total unknown_outcomes_total store_unavailable_seconds store_rewound
     actors actor_spawns_total actor_restarts_total actor_failures_total
     restart_budget_exhausted_total mailbox_depth message_handle_seconds
     tool_calls_total tool_breaker_state tool_breaker_transitions_total tool_rejected_total

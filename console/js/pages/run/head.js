@@ -9,6 +9,7 @@ import { elapsed, hasEnded } from "../../model.js";
 import { budgetFields, dialog } from "../../parts/forms.js";
 import { lateResult } from "../../parts/late.js";
 import { retry } from "../../parts/retry.js";
+import { runNotice } from "../../parts/rewind.js";
 import { scoreButton, scoreTiles } from "../../parts/scores.js";
 import { copy } from "../../parts/value.js";
 import { badge, button, labels, meter, moment, note, soft, threadLabel, tile } from "../../parts/widgets.js";
@@ -58,6 +59,7 @@ export function head(run, retried, reload) {
       h(".row", {}, actions(view, retried), scoreButton(view, reload)),
     ),
     purpose(view),
+    runNotice(view),
     why(run),
     view.late_results?.filter(({ step }) => !view.calls_in_doubt?.includes(step)).map(lateResult),
     undos(view, retried),

@@ -20,12 +20,12 @@ export function questionsPanel({ run, url, signal, chosen, reload, link = here }
   const element = h(".questions");
   let waits = [];
 
-  async function read({ id, waiting_for: { kind, since }, in_doubt: doubt }) {
+  async function read({ id, waiting_for: { kind, since, warning }, in_doubt: doubt }) {
     const place = { run_id: run.id, step: id };
     if (kind === "outcome") {
       return { ...place, kind, outcome: { ...(await readCall(place)), ...doubt }, isLooking: !doubt.asked_at };
     }
-    const known = waits.find((wait) => wait.step === id && wait.since === since);
+    const known = waits.find((wait) => wait.step === id && wait.since === since && wait.warning === warning);
     if (known) return known;
     const { waiting_for: wait, options, divergence } = await get(url + path`/steps/${id}`, signal);
     if (!isAnswerable(wait)) return null;

@@ -27,6 +27,9 @@ pub struct CallDoubt {
     pub asked_at: Option<Timestamp>,
     /// What identifies the call to the outside.
     pub reference: Option<String>,
+    /// Whether only a rewind of the store has put it in doubt. The call may never have been made.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rewound: bool,
 }
 
 /// The call that a wait of the kind `outcome` asks about.
@@ -48,6 +51,9 @@ pub struct OutcomeQuestion {
     /// The last result that has come too late, which may be that of an earlier attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub late_result: Option<LateResult>,
+    /// Whether only a rewind of the store has put it in doubt. The call may never have been made.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rewound: bool,
 }
 
 /// An at-most-once call that may have had an effect, and would be made again.

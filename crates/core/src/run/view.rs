@@ -14,6 +14,7 @@ mod outline;
 mod preview;
 pub mod read;
 mod replay;
+mod rewind;
 mod search;
 mod spans;
 mod step;

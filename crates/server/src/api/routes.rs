@@ -28,6 +28,7 @@ mod passes;
 pub(super) mod plans;
 pub(super) mod proxy;
 mod replication;
+mod rewind;
 pub(super) mod runs;
 pub(super) mod schedules;
 mod sign_in;
@@ -52,6 +53,7 @@ pub(super) fn documented() -> Routes {
         .merge(cluster::routes())
         .merge(replication::routes())
         .merge(backups::routes())
+        .merge(rewind::routes())
         .merge(operate::routes())
         .merge(identity::routes())
         .merge(sign_in::routes())

@@ -202,7 +202,7 @@ function typed(line: string, { schema }: OpenWait): unknown {
   }
 }
 
-function describe({ run_id, step, kind, text, divergence, call, outcome }: OpenWait): string {
+function describe({ run_id, step, kind, text, divergence, call, outcome, warning }: OpenWait): string {
   const show = ({ target, input }: DivergentCall) => `${target} ${encode(input, 'input') ?? ''}`
   const lines = [`${step} of run ${run_id} ${kind === 'signal' ? 'waits for the signal' : 'asks:'} ${text ?? ''}`]
   if (divergence) {
@@ -218,6 +218,7 @@ function describe({ run_id, step, kind, text, divergence, call, outcome }: OpenW
     const given = Object.entries(fields).filter(([, value]) => value !== undefined)
     lines.push(...given.map(([name, value]) => `  ${name.replaceAll('\n', ' ')}: ${encode(value, name)}`))
   }
+  if (warning) lines.push(`  ${warning}`)
   // The text may come from a model or a web page, and must not steer the terminal.
   return lines.join('\n').replace(/(?!\n)\p{Cc}/gu, ' ')
 }

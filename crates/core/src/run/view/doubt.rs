@@ -24,6 +24,8 @@ pub(super) struct DoubtView<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     asked_at: Option<Timestamp>,
     reference: Option<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    rewound: bool,
 }
 
 impl<'a> DoubtView<'a> {
@@ -36,6 +38,7 @@ impl<'a> DoubtView<'a> {
             looks: doubt.looks,
             problem: doubt.problem.as_deref(),
             asked_at: doubt.asked_at,
+rewound: doubt.is_of_rewind,
             reference: run.reference(step),
         })
     }
@@ -53,6 +56,8 @@ struct QuestionView<'a> {
     expires_at: (),
     labels: &'a Labels,
     outcome: CallView<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warning: Option<&'static str>,
 }
 
 #[derive(Serialize)]
@@ -65,6 +70,8 @@ struct CallView<'a> {
     problem: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     late_result: Option<&'a LateResult>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    rewound: bool,
 }
 
 fn target(run: &Run, step: StepIndex) -> Option<&ToolName> {
@@ -74,10 +81,11 @@ fn target(run: &Run, step: StepIndex) -> Option<&ToolName> {
 
 /// What a person is asked about a call in doubt.
 pub(super) fn question_text(run: &Run, step: StepIndex) -> Option<String> {
-    Some(format!(
-        "Did the call of {} take effect?",
-        target(run, step)?
-    ))
+    let target = target(run, step)?;
+    Some(match run.doubt(step)?.is_of_rewind {
+        true => format!("Was {target} already called, in a time whose records may be lost?"),
+        false => format!("Did the call of {target} take effect?"),
+    })
 }
 
 /// The question about the outcome of a call, as an entry of a list of waits; `None` unless a person is asked.
@@ -100,7 +108,9 @@ pub fn outcome_question_view(run: &Run, step: StepIndex) -> Option<impl Serializ
             error: &doubt.error.message,
             problem: doubt.problem.as_deref(),
             late_result: late.rfind(|late| late.step == address),
+rewound: doubt.is_of_rewind,
         },
         step: address,
+warning: run.question_warning(),
     })
 }

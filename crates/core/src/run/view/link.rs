@@ -105,7 +105,7 @@ fn open_wait(run: &Run, step: StepIndex) -> Option<OpenWait> {
         step: run.address(step)?,
         attempt: state.attempt,
         kind: wait.kind(),
-        text: state.question.clone(),
+        text: run.warned_question(step),
         schema: wait.schema.clone(),
         until: state.until,
     })

@@ -123,6 +123,8 @@ pub struct Waiting<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     call: Option<Box<CallToApprove>>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    warning: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     turn: Option<RunId>,
     #[serde(skip_serializing_if = "Option::is_none")]
     turn_waits_for: Option<&'a Json>,
@@ -159,6 +161,7 @@ impl Waiting<'_> {
             next_call_at: None,
             approvers: None,
             call: None,
+warning: None,
             turn: None,
             turn_waits_for: None,
         }
@@ -338,6 +341,7 @@ pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
         next_call_at: run.next_call_at(step),
         approvers: run.approvers(step),
         call: run.call_to_approve(step).map(Box::new),
+warning: state.question.as_ref().and(run.question_warning()),
         turn: None,
         turn_waits_for: None,
     })

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use serde::Serialize;
 
 use super::preview::Preview;
+use super::rewind::RewoundView;
 use super::step::{Waiting, run_waits_for};
 use super::{NO_LABELS, addresses};
 use crate::budget::Budget;
@@ -61,6 +62,8 @@ pub(super) struct Footer<'a> {
     calls_in_doubt: Vec<Address>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     undos_kept_back: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rewound: Option<RewoundView>,
     error: Option<&'a str>,
     reason: Option<FailureReason>,
     budget: Option<Budget>,
@@ -96,6 +99,7 @@ impl<'a> Footer<'a> {
             warnings: run.warnings().collect(),
             calls_in_doubt: addresses(run, run.calls_in_doubt()),
             undos_kept_back: run.keeps_undos_back() && run.has_undos_left(),
+            rewound: RewoundView::of(run),
             error: run.error.as_deref(),
             reason: run.failure,
             budget: run.budget(None),

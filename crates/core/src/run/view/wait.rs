@@ -33,6 +33,8 @@ pub struct WaitView<'a> {
     approvers: Option<&'a Approvers>,
     #[serde(skip_serializing_if = "Option::is_none")]
     call: Option<Box<CallToApprove>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warning: Option<&'static str>,
 }
 
 /// The wait of a step, whose kind [`Run::open_waits`] gives; `None` for a step that does not wait.
@@ -50,6 +52,7 @@ pub fn wait_view(run: &Run, step: StepIndex, kind: WaitKind) -> Option<WaitView<
         divergence: run.divergence(step).map(DivergenceView::of),
         approvers: run.approvers(step),
         call: run.call_to_approve(step).map(Box::new),
+        warning: run.question_warning(),
     })
 }
 
@@ -67,7 +70,10 @@ impl Run {
         Some(CallToApprove {
             target: self.approval_target(step).to_owned(),
             text: terms.text,
-            warning: terms.warning,
+            warning: match (terms.warning, self.question_warning()) {
+(Some(own), Some(more)) => Some(format!("{own} {more}").into()),
+(own, more) => own.or(more.map(Into::into)),
+},
             arguments: terms.arguments,
             files: terms.files,
             editable: self.is_input_editable(step),

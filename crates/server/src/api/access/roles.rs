@@ -103,6 +103,9 @@ const TABLE: &[(&str, &str, Need, Reach)] = &[
     ("POST", "/runs/{id}/steps/{address}/approve", Need::Approver, OwnRun),
     ("POST", "/runs/{id}/steps/{address}/reject", Need::Approver, OwnRun),
     ("POST", "/runs/bulk", OPERATE, Closed),
+    // Only the operators of the installation know what its store has lost.
+    ("POST", "/rewind/clear", OPERATE, Closed),
+    ("POST", "/runs/{id}/clear-rewind", OPERATE, Closed),
     ("POST", "/threads/{name}/stop", OPERATE, Scoped),
     ("PUT", "/threads/{name}/state", OPERATE, ScopedRuns),
     ("POST", "/evals", OPERATE, Closed),

@@ -24,7 +24,7 @@ use crate::api::state::Api;
 use crate::token::approver::Grant;
 
 /// The members of a wait that the role `approve` sees. One that is added to waits is thus hidden from it.
-const FOR_APPROVERS: [&str; 9] = [
+const FOR_APPROVERS: [&str; 10] = [
     "run_id",
     "step",
     "kind",
@@ -34,6 +34,7 @@ const FOR_APPROVERS: [&str; 9] = [
     "expires_at",
     "approvers",
     "call",
+    "warning",
 ];
 
 pub(super) fn routes() -> Routes {

@@ -272,7 +272,8 @@ def _describe(wait: _Wait) -> str:
     if wait["kind"] != "diverged":
         # Without a sentence of its author, the text has the arguments.
         call: dict[str, Any] = wait.get("call") or {}
-        return f"{step} asks: {text}{_listed(call.get('arguments', {})) if call.get('text') else ''}"
+        warning = f"\n  {wait['warning']}" if wait.get("warning") else ""
+        return f"{step} asks: {text}{_listed(call.get('arguments', {})) if call.get('text') else ''}{warning}"
     divergence: dict[str, Any] = wait.get("divergence") or {}
     lines = [f"{step} is held: {divergence.get('reason') or text}"]
     lines += [f"  recorded: {_call(call)}" for call in divergence.get("recorded", ())]
