@@ -53,7 +53,10 @@ pub(crate) fn outcome(call: &OutcomeQuestion) -> String {
         ("arguments", Some(call.arguments.to_string())),
         ("reference", call.reference.clone()),
         ("attempt", Some(call.attempt.to_string())),
-        (if call.rewound { "cause" } else { "error" }, Some(call.error.clone())),
+        (
+            if call.rewound { "cause" } else { "error" },
+            Some(call.error.clone()),
+        ),
         ("last look-up", call.problem.clone()),
         ("late result", late),
     ];
@@ -77,7 +80,7 @@ pub(crate) fn rewound(run: &Run, rewound: &Rewound) -> String {
         false => "calls with reconcile",
     };
     let (extent, at) = (rewound.extent.as_str(), seconds(rewound.marked_at));
-    let is_open = !run.status().is_ended();
+    let is_open = !rewound.is_cleared && !run.status().is_ended();
     let mut text = format!("{extent}, marked at {at}");
     text.extend(rewound.is_cleared.then_some(", cleared"));
     text.extend(is_open.then(|| format!("; {calls} are in doubt before they start")));

@@ -137,8 +137,10 @@ fn of_run(run: &Run, record: &Record, paint: Paint) -> Option<String> {
         Event::SignalReceived { name, data, .. } => received(run, record, name, data),
         Event::BudgetSet { budget, .. } => format!("the budget is {}", spending::limits(budget)),
         event => match (event.addition()?, run.shown_rewind()?) {
-            (Addition::RunRewound { .. }, it) => format!("run {id} is rewound: {}", calls::rewound(run, it)),
-            (Addition::RewindCleared { .. }, _) => format!("the rewind of run {id} is cleared"),
+            (Addition::RunRewound(_), it) => {
+                format!("run {id} is rewound: {}", calls::rewound(run, it))
+            }
+            (Addition::RewindCleared {}, _) => format!("the rewind of run {id} is cleared"),
             _ => return None,
         },
     })

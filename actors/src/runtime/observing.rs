@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crane_core::run::Extent;
 use crane_core::{Record, Run, RunId, RunStatus, Timestamp, limits};
 use crane_store::codec;
 
@@ -183,6 +184,11 @@ impl Runtime {
         self.services.tasks.lock().show_metrics(now);
         self.services.caps.show_metrics();
         self.show_tenant_load();
+        let shown = self.rewinds().shown().map(|mark| mark.extent);
+        for extent in [Extent::Possible, Extent::Certain] {
+            metrics::gauge!("crane_store_rewound", "extent" => extent.as_str())
+                .set(u8::from(shown == Some(extent)));
+        }
         let memory = self.services.memory.in_use();
         metrics::gauge!("crane_memory_held_bytes").set(memory.bytes as f64);
         metrics::gauge!("crane_memory_waiters").set(memory.waiters as f64);

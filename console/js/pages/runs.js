@@ -276,7 +276,9 @@ class RunList {
           scoreTags(run.scores),
           run.unknown_outcome_count > 0 && h("span.badge", { "data-status": "waiting" }, "unknown outcome"),
           run.undos_kept_back && h("span.badge", { "data-status": "waiting" }, "undos kept back"),
-          run.rewound?.cleared === false && !run.completed_at && h("span.badge", { "data-status": "waiting" }, "rewound"),
+          run.rewound?.cleared === false &&
+            !run.completed_at &&
+            h("span.badge", { "data-status": "waiting" }, "rewound"),
           run.warnings && warningMark(run.warnings),
         ),
         gist(run),

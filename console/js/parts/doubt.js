@@ -50,7 +50,9 @@ const MAKE = {
 /** @param {Doubt} wait */
 export function doubt({ outcome, isLooking }) {
   return [
-    outcome.rewound ? h("p.asked", {}, "Was ", h("code", {}, outcome.target), " already called, in a time whose records may be lost?") :     h("p.asked", {}, "Has this call of ", h("code", {}, outcome.target), " had its effect?"),
+    outcome.rewound
+      ? h("p.asked", {}, "Was ", h("code", {}, outcome.target), " already called, in a time whose records may be lost?")
+      : h("p.asked", {}, "Has this call of ", h("code", {}, outcome.target), " had its effect?"),
     evidence(outcome, ["Last look-up", outcome.problem && cut(outcome.problem, 600)]),
     note(
       isLooking

@@ -47,13 +47,13 @@ export function storeNotice(mark) {
 
 /** @param {Run} run */
 export function runNotice(run) {
-  if (!run.rewound || hasEnded(run)) return null;
-  const [{ title, doubt, standstill }, isShown] = [wording(run.rewound), !run.rewound.cleared];
+  if (!run.rewound || run.rewound.cleared || hasEnded(run)) return null;
+  const { title, doubt, standstill } = wording(run.rewound);
   return h(
     ".callout.row.spread.rewound",
     { "data-status": "waiting" },
-    h("span", {}, h("b", {}, `${title}. `), doubt, isShown && standstill),
-    isShown && clearButton(run.rewound, run.run_id),
+    h("span", {}, h("b", {}, `${title}. `), doubt, standstill),
+    clearButton(run.rewound, run.run_id),
   );
 }
 

@@ -60,7 +60,11 @@ impl Client {
     ///
     /// # Errors
     /// As [`Client::run`].
-    pub async fn rewound_runs(&self, limit: usize, before: Option<&str>) -> Result<(Vec<RunSummary>, Option<String>), Error> {
+    pub async fn rewound_runs(
+        &self,
+        limit: usize,
+        before: Option<&str>,
+    ) -> Result<(Vec<RunSummary>, Option<String>), Error> {
         let mut url = self.route(&["rewind", "runs"]);
         url.query_pairs_mut()
             .append_pair("limit", &limit.to_string())

@@ -249,7 +249,11 @@ pub(super) fn run(
 fn steps(run: &Run, all: bool) -> Vec<String> {
     let (table, listed) = step_table(run, all);
     let cut = table.cut_rows();
-    let is_more = |row: &usize| cut.contains(row) || run.call_to_approve(listed[*row]).is_some() || run.question_warning().is_some();
+    let is_more = |row: &usize| {
+        cut.contains(row)
+            || run.call_to_approve(listed[*row]).is_some()
+            || run.question_warning(listed[*row]).is_some()
+    };
     let questions = waiting::questions(
         run,
         (0..listed.len()).filter(is_more).map(|row| listed[row]),
@@ -276,7 +280,7 @@ fn settings(run: &Run) -> impl Iterator<Item = (&'static str, String)> {
         (!priority.is_normal()).then(|| ("priority", priority.to_string())),
         (run.on_behalf_of()).map(|name| ("for", one_line(name, usize::MAX))),
         (run.code_version()).map(|version| ("version", one_line(version, usize::MAX))),
-(run.shown_rewind()).map(|it| ("rewound", calls::rewound(run, it))),
+        (run.shown_rewind()).map(|it| ("rewound", calls::rewound(run, it))),
     ]
     .into_iter()
     .flatten()

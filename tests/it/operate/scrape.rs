@@ -108,6 +108,34 @@ const REASONS: &[&str] = &[
     "not_accepted",
 ];
 
+/// The kinds of actors, and of other things.
+const KINDS: &[&str] = &[
+    "node",
+    "journal",
+    "tool_supervisor",
+    "tool",
+    "shard",
+    "run",
+    "step",
+    "task",
+    // unknown outcomes
+    "undo",
+    // waits
+    "signal",
+    "approval",
+    "ask",
+    "diverged",
+    "outcome",
+    // budgets
+    "usd",
+    "tokens",
+    "model_calls",
+    "tool_calls",
+    "time",
+    // warnings of later SDKs
+    "other",
+];
+
 /// The parts of a data directory.
 const CLASSES: &[&str] = &[
     "journal",
@@ -146,33 +174,9 @@ const OUTCOMES: &[&str] = &[
 fn is_known(label: &str, value: &str) -> bool {
     let among = |known: &[&str]| known.contains(&value);
     match label {
+        "extent" => among(&["possible", "certain"]),
         "kind" if among(crane_core::warning::WarningKind::NAMES) => true,
-        "kind" => among(&[
-            "node",
-            "journal",
-            "tool_supervisor",
-            "tool",
-            "shard",
-            "run",
-            "step",
-            "task",
-            // unknown outcomes
-            "undo",
-            // waits
-            "signal",
-            "approval",
-            "ask",
-            "diverged",
-            "outcome",
-            // budgets
-            "usd",
-            "tokens",
-            "model_calls",
-            "tool_calls",
-            "time",
-            // warnings of later SDKs
-            "other",
-        ]),
+        "kind" => among(KINDS),
         "tool" => among(&[
             "agent",
             "llm",

@@ -225,6 +225,10 @@ const GAUGES: &[(&str, &str)] = &[
          (pending, running, waiting).",
     ),
     (
+        "crane_store_rewound",
+        "1 from a rewind of the store until it is cleared. Labels: extent (possible, certain).",
+    ),
+    (
         "crane_waits",
         "Open waits in the store, and held workflows; timers are not counted. Labels: kind \
          (signal, approval, ask, diverged, outcome).",

@@ -14,6 +14,8 @@ const CHANGES: &[(&str, &str, Role)] = &[
     ("put", "/runs/{id}/scores/{name}", Role::Submit),
     ("post", "/files", Role::Submit),
     ("post", "/runs/bulk", Role::Operate),
+    ("post", "/rewind/clear", Role::Operate),
+    ("post", "/runs/{id}/clear-rewind", Role::Operate),
     ("post", "/evals", Role::Operate),
     ("delete", "/runs/{id}", Role::Operate),
     ("post", "/runs/{id}/pause", Role::Operate),

@@ -38,7 +38,7 @@ impl<'a> DoubtView<'a> {
             looks: doubt.looks,
             problem: doubt.problem.as_deref(),
             asked_at: doubt.asked_at,
-rewound: doubt.is_of_rewind,
+            rewound: doubt.is_of_rewind,
             reference: run.reference(step),
         })
     }
@@ -108,9 +108,9 @@ pub fn outcome_question_view(run: &Run, step: StepIndex) -> Option<impl Serializ
             error: &doubt.error.message,
             problem: doubt.problem.as_deref(),
             late_result: late.rfind(|late| late.step == address),
-rewound: doubt.is_of_rewind,
+            rewound: doubt.is_of_rewind,
         },
         step: address,
-warning: run.question_warning(),
+        warning: run.question_warning(step),
     })
 }

@@ -193,7 +193,14 @@ impl Notice<'_> {
         match (&self.question, self.step, &record.event) {
             (Some(asked), Some(step), _) => {
                 data.kind = Some(asked.kind);
-                data.text = asked.text.as_deref().map(shortened);
+                // The warning comes first, since a long text is cut.
+                let warning = run
+                    .question_warning(step)
+                    .filter(|_| self.topic == Topic::WaitOpened);
+                data.text = asked.text.as_deref().map(|text| match warning {
+                    Some(warning) => shortened(&format!("{warning}\n{text}")),
+                    None => shortened(text),
+                });
                 if asked.kind == OUTCOME_KIND {
                     // It never expires, and no link answers it.
                     data.reason =

@@ -9,8 +9,7 @@ use crate::ids::StepIndex;
 use crate::run::{Extent, Rewound, Run};
 use crate::time::Timestamp;
 
-const ANSWERED_BEFORE: &str =
-    "This may have been answered before: the latest records were lost, as happens when a backup is restored.";
+const ANSWERED_BEFORE: &str = "This may have been answered before: the latest records were lost, as happens when a backup is restored.";
 
 /// How a rewind concerns a run.
 #[derive(Debug, Serialize)]
@@ -47,17 +46,17 @@ impl Run {
         self.rewound().filter(|it| it.extent != Extent::Resent)
     }
 
-    /// What a person should know before answering a question of this run. Clearing a rewind brings no answer back, so
+    /// What a person should know before answering the question of a step. Clearing a rewind brings no answer back, so
     /// the warning stays.
-    pub fn question_warning(&self) -> Option<&'static str> {
-        (self.rewound()?.extent == Extent::Certain).then_some(ANSWERED_BEFORE)
+    pub fn question_warning(&self, step: StepIndex) -> Option<&'static str> {
+        (self.rewind_for(step)?.extent == Extent::Certain).then_some(ANSWERED_BEFORE)
     }
 
     /// The question of a step with that warning below it, for pages whose views have no member for one.
     pub fn warned_question(&self, step: StepIndex) -> Option<Arc<str>> {
         let text = self.step(step)?.question.clone()?;
         let is_name = (self.wait(step)).is_some_and(|wait| wait.kind() == WaitKind::Signal);
-        Some(match self.question_warning().filter(|_| !is_name) {
+        Some(match self.question_warning(step).filter(|_| !is_name) {
             Some(warning) => format!("{text}\n{warning}").into(),
             None => text,
         })

@@ -161,7 +161,7 @@ impl Waiting<'_> {
             next_call_at: None,
             approvers: None,
             call: None,
-warning: None,
+            warning: None,
             turn: None,
             turn_waits_for: None,
         }
@@ -341,7 +341,7 @@ pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
         next_call_at: run.next_call_at(step),
         approvers: run.approvers(step),
         call: run.call_to_approve(step).map(Box::new),
-warning: state.question.as_ref().and(run.question_warning()),
+        warning: state.question.as_ref().and(run.question_warning(step)),
         turn: None,
         turn_waits_for: None,
     })

@@ -52,7 +52,7 @@ pub fn wait_view(run: &Run, step: StepIndex, kind: WaitKind) -> Option<WaitView<
         divergence: run.divergence(step).map(DivergenceView::of),
         approvers: run.approvers(step),
         call: run.call_to_approve(step).map(Box::new),
-        warning: run.question_warning(),
+        warning: run.question_warning(step),
     })
 }
 
@@ -70,10 +70,10 @@ impl Run {
         Some(CallToApprove {
             target: self.approval_target(step).to_owned(),
             text: terms.text,
-            warning: match (terms.warning, self.question_warning()) {
-(Some(own), Some(more)) => Some(format!("{own} {more}").into()),
-(own, more) => own.or(more.map(Into::into)),
-},
+            warning: match (terms.warning, self.question_warning(step)) {
+                (Some(own), Some(more)) => Some(format!("{own} {more}").into()),
+                (own, more) => own.or(more.map(Into::into)),
+            },
             arguments: terms.arguments,
             files: terms.files,
             editable: self.is_input_editable(step),

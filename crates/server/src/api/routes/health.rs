@@ -28,7 +28,7 @@ use crate::api::middleware::NotAFailure;
 use crate::api::state::Api;
 use crate::cluster::Cluster;
 use crate::life::Phase;
-use crate::output::counted;
+use crate::output::{counted, seconds};
 use crate::token::Caller;
 use crate::tool_view::milliseconds;
 
@@ -130,6 +130,13 @@ async fn get_health(State(api): State<Api>, caller: Option<Extension<Caller>>) -
             .or_else(|| unconnected(cluster))
             .or_else(|| cluster.warning());
         checks.push(("cluster", check(trouble, Condition::Degraded)));
+    }
+    if let Some(mark) = runtime.rewinds().shown() {
+        let (extent, at) = (mark.extent.as_str(), seconds(mark.at));
+        let trouble = format!(
+            "the store was marked as rewound ({extent}) at {at}; see crane store rewound --list"
+        );
+        checks.push(("rewind", check(Some(trouble), Condition::Degraded)));
     }
     let worst = checks.iter().map(|(_, check)| check.status).max();
     let status = worst.unwrap_or(Condition::Healthy);

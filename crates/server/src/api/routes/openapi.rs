@@ -187,6 +187,7 @@ fn complete(path: &str, operation: &mut Value, need: Option<Need>) {
         "/runs",
         "/threads",
         "/waits",
+        "/rewind",
         "/files",
         "/plans",
         "/schedules",

@@ -32,8 +32,15 @@ fn add_to_views(schemas: &mut Value) {
     put(schemas, &runs[..2], "possible_effects", addresses(), text);
     let text = "Set if the run may have come further than the store has recorded.";
     put(schemas, &runs, "rewound", named("RunRewind"), text);
-    let text = "What a person should know first: after a rewind, that it may have been answered before.";
-    put(schemas, &["OpenWait", "Waiting"], "warning", plain("string"), text);
+    let text =
+        "What a person should know first: after a rewind, that it may have been answered before.";
+    put(
+        schemas,
+        &["OpenWait", "Waiting"],
+        "warning",
+        plain("string"),
+        text,
+    );
     let text = "Set while the call is in doubt.";
     put(schemas, &steps, "in_doubt", named("CallDoubt"), text);
     let text =
