@@ -14,6 +14,7 @@ mod outage;
 mod paused;
 mod payloads;
 mod proxy;
+mod rewound;
 mod server;
 mod setup;
 mod shards;
