@@ -72,8 +72,10 @@ pub(crate) async fn check(conn: &Conn, confirmed: &Mutex<Confirmed>) -> Result<(
     let known = lock(confirmed).clone();
     let checked = async {
         let signs = signs(conn, &known).await?;
-        if signs.unmarked.is_some() {
-            mark(conn, &known).await?;
+        if signs.unmarked.is_some()
+            && let Some(commit) = mark(conn, &known).await?
+        {
+            lock(confirmed).note(commit);
         }
         if signs.has_lost {
             lock(confirmed).forget(&known);
@@ -115,11 +117,11 @@ async fn signs(conn: &Conn, known: &Confirmed) -> Result<Signs, Problem> {
 }
 
 /// Writes the missing mark. The row is read before the signs, so that only one of several nodes adds it.
-async fn mark(conn: &Conn, known: &Confirmed) -> Result<(), Problem> {
+async fn mark(conn: &Conn, known: &Confirmed) -> Result<Option<Commit>, Problem> {
     let before = stored(conn).await?;
     let mut marks = parse(before.as_ref())?;
     let Some(cause) = add_missing(conn, known, &mut marks).await? else {
-        return Ok(());
+        return Ok(None);
     };
     let row = [(KEY.to_owned(), Some(encode(&marks)))];
     let mut write = RowWrite::new(Table::shared(REWINDS), row.into());
@@ -137,7 +139,7 @@ async fn mark(conn: &Conn, known: &Confirmed) -> Result<(), Problem> {
         return Err(Problem::Lost(text.into()));
     }
     tracing::warn!(cause, "marked the database as rewound");
-    Ok(())
+    Ok(Some(commit))
 }
 
 /// Adds the mark that the signs call for, and returns its cause.
