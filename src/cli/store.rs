@@ -1,6 +1,7 @@
 //! `crane store`: back up, restore and scrub a data directory, and recover a cluster that has lost its majority.
 
 mod backup;
+mod copy;
 mod recover;
 mod rewound;
 mod scrub;
@@ -26,6 +27,8 @@ pub(super) enum Command {
     Rewound(rewound::Rewound),
     /// Remove the bytes of erased runs from the data directory of a stopped node
     Scrub(scrub::Scrub),
+    /// Move the data directory of a stopped node into an empty PostgreSQL schema
+    Copy(copy::Arguments),
 }
 
 /// Executes one of the commands.
@@ -36,6 +39,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
         Command::Recover(arguments) => recover::run(&arguments),
         Command::Rewound(arguments) => block_on(rewound::run(arguments)),
         Command::Scrub(arguments) => scrub::run(&arguments),
+        Command::Copy(arguments) => copy::run(arguments),
     }
 }
 

@@ -32,6 +32,7 @@ mod large;
 pub(crate) mod layout;
 mod live;
 mod migration;
+pub(crate) mod moving;
 mod open;
 mod payloads;
 mod queue;

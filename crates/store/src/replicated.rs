@@ -29,6 +29,7 @@ pub(crate) mod ownership;
 mod protocol;
 mod session;
 mod shared;
+pub(crate) mod sole;
 mod store;
 mod transfer;
 

@@ -124,3 +124,15 @@ pub const LABEL_BUDGET_TRIES: u32 = ROW_TRIES;
 pub const ALWAYS_COUNTED_RUNS: usize = 10_000;
 /// With more, a node keeps the numbers of ended runs for so long.
 pub const COUNTS_AGE: Duration = Duration::from_secs(30);
+/// Runs that `crane store copy` reads at once, and tables that it copies at once.
+pub const COPY_READS: usize = 8;
+/// Runs that it writes and verifies at once.
+pub const COPY_WRITES: usize = STATEMENT_ROWS;
+/// Bytes of their events and payloads. A larger run is copied alone.
+pub const COPY_BYTES: usize = 8 << 20;
+/// Receipts of one table that it writes at once.
+pub const COPY_RECEIPTS: usize = 128;
+/// Its lease, and so the longest outage of the database that it survives.
+pub const COPY_LEASE: Duration = Duration::from_secs(60);
+/// How often it shows its progress.
+pub const COPY_PROGRESS: Duration = Duration::from_secs(2);

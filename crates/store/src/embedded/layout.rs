@@ -440,6 +440,9 @@ fn check_format(root: &Path, faults: &Faults) -> Result<(), Error> {
 }
 
 fn expect_format(root: &Path, found: &str) -> Result<(), Error> {
+    if let Some(moved) = super::moving::Moved::parse(found) {
+        return Err(moved.refusal(root));
+    }
     let current = [
         FORMAT,
         REPLICATED_FORMAT,

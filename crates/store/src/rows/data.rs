@@ -179,6 +179,31 @@ impl RowData {
         })
     }
 
+    /// The tables that were ever written to.
+    pub(crate) fn table_names(&self) -> Vec<Table> {
+        self.tables.keys().cloned().collect()
+    }
+
+    /// The receipt of a table that follows `last`: first those without a run, oldest first, and then the others by key.
+    pub(crate) fn next_receipt(&self, table: &Table, last: Option<&Receipt>) -> Option<Receipt> {
+        let table = self.tables.get(table)?;
+        let (order, from) = match last {
+            None => (0, Bound::Unbounded),
+            Some(last) if last.run.is_some() => (u64::MAX, Bound::Excluded(last.key.as_str())),
+            Some(last) => (table.receipts.get(&*last.key)?.order + 1, Bound::Unbounded),
+        };
+        let (key, remembered) = match table.loose.range(order..).next() {
+            Some((_, key)) => table.receipts.get_key_value(key)?,
+            None => (table.receipts.range::<str, _>((from, Bound::Unbounded)))
+                .find(|(_, remembered)| remembered.run.is_some())?,
+        };
+        Some(Receipt {
+            key: key.to_string(),
+            run: remembered.run,
+            result: remembered.value.clone(),
+        })
+    }
+
     /// The values of the scores of all runs.
     pub(crate) fn scores(&self) -> &ScoreIndex {
         &self.scores

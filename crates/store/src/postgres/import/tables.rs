@@ -1,0 +1,187 @@
+//! Copies the rows and receipts of every table that the source has, and the files that those describe.
+
+use std::collections::BTreeMap;
+
+use crane_core::{Json, RunId, Timestamp, limits};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+
+use super::{Copier, failed, verify};
+use crate::figures::scan::InMemory as _;
+use crate::files::{self, Chunk, FileRecord};
+use crate::postgres::reads::query;
+use crate::postgres::types::{Time, Uuid};
+use crate::tables::{ERASED, FILES, REPLICA, THREADS};
+use crate::{Error, Receipt, Row, RowQuery, RowWrite, RunStore as _, Table, Write, commit};
+
+/// A store sets the mark of an erased run only while it erases the run, so marks have a statement of their own.
+const PUT_MARKS: &str = "INSERT INTO erased_runs SELECT * FROM unnest($1::uuid[], $2::timestamptz[]) \
+     ON CONFLICT (run_id) DO UPDATE SET erased_at = excluded.erased_at RETURNING 1";
+
+/// What a table is to the copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    /// It has the same form in every store.
+    Plain,
+    /// Its rows are the marks of erased runs, and some of its receipts are scores.
+    Erased,
+    /// It describes the source itself, and stays behind.
+    Local,
+}
+
+/// The kind of a table; `None` for an unknown one of the store itself, which may have another form in PostgreSQL.
+fn kind_of(name: &str) -> Option<Kind> {
+    match name {
+        ERASED => Some(Kind::Erased),
+        REPLICA => Some(Kind::Local),
+        _ => (name.starts_with(FILES) || !name.starts_with("crane:")).then_some(Kind::Plain),
+    }
+}
+
+/// Copies and verifies the tables whose names are `wanted`.
+pub(super) async fn copy(copier: &Copier<'_>, wanted: fn(&str) -> bool) -> Result<(), Error> {
+    let mut tables = copier.source.look(|_, rows| rows.table_names());
+    tables.push(Table::shared(THREADS));
+    tables.retain(|table| wanted(&table.name));
+    stream::iter(tables)
+        .map(Ok::<_, Error>)
+        .try_for_each_concurrent(limits::COPY_READS, |table| async move {
+            let copied = copy_table(copier, &table).await;
+            copied.map_err(|error| failed("table", &table.name, &error))
+        })
+        .await
+}
+
+async fn copy_table(copier: &Copier<'_>, table: &Table) -> Result<(), Error> {
+    let unknown = || Error::Schema("this version of crane does not know it".to_owned());
+    let kind = kind_of(&table.name).ok_or_else(unknown)?;
+    if kind == Kind::Local {
+        return Ok(());
+    }
+    let mut page = RowQuery {
+        shards: table.shard.map(|shard| vec![shard]),
+        ..RowQuery::shared(table.name.clone())
+    };
+    loop {
+        let rows = read_page(copier, page.clone()).await?;
+        let Some(last) = rows.last() else {
+            return copy_receipts(copier, table, kind).await;
+        };
+        if kind == Kind::Erased {
+            copy_marks(copier, &rows).await?;
+        } else {
+            copy_rows(copier, table, &rows).await?;
+            page.limit = rows.len();
+            verify(copier.target.rows(page.clone()).await? == rows, "rows")?;
+        }
+        page.after = Some((last.shard, last.key.clone()));
+        copier.count(|done| done.rows += rows.len());
+    }
+}
+
+/// The rows for one write. They are read one by one, since each may have many megabytes.
+async fn read_page(copier: &Copier<'_>, mut next: RowQuery) -> Result<Vec<Row>, Error> {
+    let (mut rows, mut bytes) = (Vec::new(), 0);
+    next.limit = 1;
+    while rows.len() < limits::WRITE_ROWS
+        && bytes < limits::STATEMENT_BYTES
+        && let Some(row) = copier.source.rows(next.clone()).await?.pop()
+    {
+        bytes += row.key.len() + row.value.size();
+        next.after = Some((row.shard, row.key.clone()));
+        rows.push(row);
+    }
+    Ok(rows)
+}
+
+/// An empty write. It has a fence even for a shared table, so that no write of a killed attempt arrives in the next one.
+fn write_to(copier: &Copier<'_>, table: &Table) -> Result<RowWrite, Error> {
+    Ok(RowWrite {
+        fence: Some(copier.fence(table.shard.unwrap_or_default())?),
+        ..RowWrite::new(table.clone(), BTreeMap::new())
+    })
+}
+
+async fn copy_rows(copier: &Copier<'_>, table: &Table, rows: &[Row]) -> Result<(), Error> {
+    let mut write = write_to(copier, table)?;
+    (write.rows).extend(
+        rows.iter()
+            .map(|row| (row.key.clone(), Some(row.value.clone()))),
+    );
+    commit(copier.target, Write::Rows(write.clone())).await?;
+    for record in files::changed_records(&write).filter_map(|(_, row)| row) {
+        copy_file(copier, record).await?;
+    }
+    Ok(())
+}
+
+async fn copy_file(copier: &Copier<'_>, record: &Json) -> Result<(), Error> {
+    let record = FileRecord::parse(record)?;
+    for number in 0..record.chunks() {
+        let chunk = Chunk {
+            file: record.id,
+            number,
+            bytes: files::read_chunk(copier.source, &record, number)
+                .await?
+                .into(),
+        };
+        copier.target.files().put_chunk(chunk.clone()).await?;
+        let stored = files::read_chunk(copier.target, &record, number).await?;
+        verify(chunk.bytes == stored, "contents of files")?;
+    }
+    copier.count(|done| done.files += 1);
+    Ok(())
+}
+
+async fn copy_marks(copier: &Copier<'_>, rows: &[Row]) -> Result<(), Error> {
+    let parse = |row: &Row| {
+        let at = Timestamp(row.value.as_str().parse().ok()?);
+        Some((Uuid(row.key.parse::<RunId>().ok()?), Time(at)))
+    };
+    let (runs, times): (Vec<Uuid>, Vec<Time>) = rows.iter().filter_map(parse).unzip();
+    let stored = query(
+        &copier.target.shared,
+        "mark erased runs",
+        PUT_MARKS,
+        &[&runs, &times],
+    )
+    .await?;
+    verify(stored.len() == rows.len(), "marks")
+}
+
+/// Those without a run keep the order in which they will be forgotten. Scores were copied with their runs.
+async fn copy_receipts(copier: &Copier<'_>, table: &Table, kind: Kind) -> Result<(), Error> {
+    let next =
+        |last: Option<&Receipt>| copier.source.look(|_, rows| rows.next_receipt(table, last));
+    let receipts = std::iter::successors(next(None), |last| next(Some(last)))
+        .filter(|receipt| kind != Kind::Erased || !receipt.key.starts_with("score/"));
+    stream::iter(receipts)
+        .map(Ok::<_, Error>)
+        .try_for_each_concurrent(limits::COPY_RECEIPTS, |receipt| async move {
+            let mut write = write_to(copier, table)?;
+            write.receipt = Some(receipt.clone());
+            commit(copier.target, Write::Rows(write)).await?;
+            let stored = copier.target.receipt(table, &receipt.key).await?;
+            verify(stored == Some(receipt.result), "receipts")?;
+            copier.count(|done| done.rows += 1);
+            Ok(())
+        })
+        .await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_copy_knows_every_table_of_rows() {
+        let constants = include_str!("../../tables.rs").split(": &str = \"").skip(1);
+        let names = Vec::from_iter(constants.filter_map(|rest| rest.split('"').next()));
+        assert!(names.contains(&ERASED) && names.contains(&THREADS));
+        for name in names {
+            assert!(kind_of(name).is_some(), "teach the copy the table {name}");
+            // The source cannot list the tables that it keeps on disk.
+            assert_eq!(Table::shared(name).is_large(), name == THREADS, "{name}");
+        }
+        assert_eq!(kind_of("crane:new"), None);
+    }
+}
