@@ -73,7 +73,6 @@ pub use evaluations::EvaluationProgress;
 pub use journals::{Journal, JournalError};
 pub use models::{ModelTried, ModelView};
 pub use observing::Figures;
-pub use rewinds::RewindStatus;
 pub use subscriptions::SavedSubscription;
 pub use tenants::TenantFigures;
 pub use tools::{ToolView, Tried};

@@ -16,6 +16,7 @@ use crate::support::background::background;
 use crate::support::error::ReadError;
 use crate::support::supervised::{fail_point, supervise};
 use crate::triggers::services::Services;
+use crate::workers::catalog;
 
 const WOKEN: &str = "woken/";
 
@@ -69,6 +70,9 @@ impl Waking {
             return Ok(());
         };
         fail_point("rewound runs");
+        if done.is_empty() && last.cleared_at.is_none() {
+            self.save_known().await?;
+        }
         let stamp = Json::from_value(&serde_json::json!([last.at.0, last.cleared_at.is_some()]));
         let (store, key) = (self.services.store.as_ref(), |shard: ShardId| {
             format!("{WOKEN}{}", shard.0)
@@ -89,6 +93,17 @@ impl Waking {
         }
         *done = owned;
         done.retain(|fence| !left.contains(&fence.shard));
+        Ok(())
+    }
+
+    /// A node that has lived through the rewind goes on using its key and declarations, so the store must have them.
+    async fn save_known(&self) -> Result<(), Error> {
+        let services = &self.services;
+        services.links.save_key(services.store.as_ref()).await?;
+        let records = services.tasks.lock().records();
+        for record in records {
+            catalog::merge(services, &record).await?;
+        }
         Ok(())
     }
 

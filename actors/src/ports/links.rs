@@ -165,6 +165,14 @@ impl Links {
         ))
     }
 
+    /// Stores the key that this node uses again, if a rewind has lost it.
+    pub(crate) async fn save_key(&self, store: &dyn RunStore) -> Result<(), Error> {
+        match self.key.get() {
+            Some(key) => keep(store, key).await.map(drop),
+            None => Ok(()),
+        }
+    }
+
     /// What a token leads to; `None` when this store has not made it.
     pub(crate) async fn open(
         &self,
@@ -279,6 +287,11 @@ async fn made(store: &dyn RunStore) -> Result<Key, Error> {
     let mut key = [0; 64];
     getrandom::fill(&mut key)
         .map_err(|error| Error::Unsuitable(format!("no random numbers: {error}").into()))?;
+    keep(store, &key).await
+}
+
+/// Stores a key unless the store has one, and returns the stored one.
+async fn keep(store: &dyn RunStore, key: &Key) -> Result<Key, Error> {
     let new = KeyRow {
         v: VERSION,
         key: STANDARD.encode(key),

@@ -11,35 +11,10 @@ use tokio::time::Instant;
 use super::{ReadError, Runtime};
 use crate::jobs::rewinds::open_runs;
 
-/// The marks of a store, and how many runs are listed for them.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct RewindStatus {
-    /// All marks.
-    pub marks: Arc<Rewinds>,
-    /// The number of open runs that are rewound and not cleared.
-    pub runs: usize,
-    /// Whether there was time to count all of them.
-    pub is_exact: bool,
-}
-
 impl Runtime {
     /// The marks of the store. What another node has written appears within seconds.
     pub fn rewinds(&self) -> Arc<Rewinds> {
         self.services.rewinds.stored()
-    }
-
-    /// The marks as the store has them now, with the number of rewound runs.
-    ///
-    /// # Errors
-    /// When the store fails.
-    pub async fn rewind_status(&self) -> Result<RewindStatus, ReadError> {
-        let (runs, next) = self.rewound_runs(None, usize::MAX).await?;
-        Ok(RewindStatus {
-            marks: self.rewinds(),
-            runs: runs.len(),
-            is_exact: next.is_none(),
-        })
     }
 
     /// The open runs of all nodes that are rewound and not cleared, newest first, and where the next page begins. The

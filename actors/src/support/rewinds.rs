@@ -76,7 +76,10 @@ impl Services {
         }
         let begun = self.terms.begun();
         let marks = Arc::new(crane_store::rewinds::read(self.store.as_ref()).await?);
-        known.stored.send_replace(marks.clone());
+        let before = known.stored.send_replace(marks.clone());
+        if let Some(mark) = marks.shown().filter(|it| before.shown() != Some(*it)) {
+            tracing::warn!(extent = mark.extent.as_str(), cause = &*mark.cause, marked_at = %mark.at, "the store is marked as rewound; see crane store rewound --list");
+        }
         let is_new = *known.for_runs.borrow() != marks;
         // A certain mark has locked older nodes out.
         if is_new && (marks.certain_at().is_some() || self.store.keeps_additions().await?) {

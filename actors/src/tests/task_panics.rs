@@ -3,6 +3,8 @@
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use crane_core::ids::SHARD_COUNT;
+use crane_core::run::Extent;
 use crane_core::{NodeName, RunStatus, ShardId};
 use crane_store::files::{NewFile, Survey, TABLES, Upload};
 use crane_store::{RowQuery, tables};
@@ -142,6 +144,31 @@ async fn a_held_run_is_offered_a_new_version() {
         rig.next_of(Some("2")).await;
     };
     assert_recovers("held runs", work).await;
+}
+
+#[tokio::test]
+async fn a_waiting_run_is_woken_for_a_rewind() {
+    let rig = Rig::start().await;
+    rig.send("a").await;
+    until(async || is_waiting(&rig.node).await).await;
+    let (runtime, store) = (&rig.node.runtime, rig.node.store.as_ref());
+    let work = async {
+        let marked =
+            crane_store::rewinds::mark(store, crane_core::Timestamp(0), Extent::Certain, "a test");
+        marked.await.unwrap();
+        let (listed, _) = runtime.rewound_runs(None, 1).await.unwrap();
+        let rows = || store.rows(RowQuery::shared(tables::REWINDS));
+        until(async || rows().await.unwrap().len() > usize::from(SHARD_COUNT)).await;
+        assert!(
+            runtime
+                .load(listed[0])
+                .await
+                .unwrap()
+                .unwrap()
+                .is_held_by_rewind()
+        );
+    };
+    assert_recovers("rewound runs", work).await;
 }
 
 #[tokio::test]

@@ -222,7 +222,7 @@ pub(crate) fn is_scheduled(services: &Services, name: &ToolName) -> bool {
 }
 
 /// Accepts the record of another node if it is newer than the stored one.
-pub(super) async fn merge(services: &Services, record: &ToolRecord) -> Result<(), Error> {
+pub(crate) async fn merge(services: &Services, record: &ToolRecord) -> Result<(), Error> {
     let next = |stored: Option<&ToolRecord>| {
         let is_newer = stored.is_none_or(|stored| stored.revision < record.revision);
         is_newer.then(|| record.clone())

@@ -381,7 +381,9 @@ impl AttemptEnd {
                 (outcome, Some(error.clone()))
             }
             other => match other.addition()? {
-                Addition::CallInDoubt { lost: true, .. } => (TaskOutcome::Lost, None),
+                Addition::CallInDoubt { lost, rewound, .. } if lost || rewound => {
+                    (TaskOutcome::Lost, None)
+                }
                 Addition::CallInDoubt { error, .. } => {
                     let duration_us = 0;
                     return Self::of(&Event::StepFailed { error, duration_us });
