@@ -26,7 +26,7 @@ from blocks import EXCEPTIONS, HERE, MEASUREMENT, MUST_SUCCEED, ROOT, blocks, co
 NOT_HERE = re.compile(r"(\w+=\S* )*(cargo|docker|systemctl|journalctl|sudo|packaging|benches|make)\b")
 TAKEN = {
     find(page, text)
-    for script in [*HERE.parent.iterdir(), *ROOT.glob("tests/e2e/*/test_*.py"), ROOT / "sdks/tests/prepare.bash"]
+    for script in [*HERE.parent.iterdir(), *ROOT.glob("tests/e2e/*/*.py"), ROOT / "sdks/tests/prepare.bash"]
     if script.is_file()
     for page, text in re.findall(r"(?m)^[^#\n]*\.ci/pages/blocks\.py (\S+) '([^']+)'", script.read_text())
 }

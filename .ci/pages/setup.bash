@@ -185,7 +185,7 @@ kubernetes() {
 case $1 in
     docs/agents.md | docs/evaluations.md | docs/models.md | docs/plans.md) with_model ;;
     docs/postgresql.md) postgres ;;
-    examples/support/README.md)
+    docs/moving.md | examples/support/README.md)
         postgres
         psql --command 'CREATE ROLE crane LOGIN' --command 'CREATE DATABASE crane OWNER crane'
         ;;

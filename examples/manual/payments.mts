@@ -3,7 +3,7 @@
 // prints: Pay 700.00 EUR for claim 7?
 // prints: booked [ { claim: 7, receipt: 'receipt-1' } ]
 import assert from 'node:assert/strict'
-import { current, Expired, Rejected, step, transaction, workflow } from 'crane-runtime'
+import { Expired, Rejected, step, transaction, workflow } from 'crane-runtime'
 import { server } from 'crane-runtime/testing'
 import pg from 'pg'
 import { z } from 'zod'
@@ -19,7 +19,7 @@ const bank = {
 const pool = new pg.Pool().on('error', console.error)
 await pool.query('CREATE TABLE IF NOT EXISTS bookings (claim integer, receipt text)')
 
-const pay = step('pay', (claim: number, cents: number) => bank.pay(cents, current().reference), {
+const pay = step('pay', (claim: number, cents: number) => bank.pay(cents, `claim-${claim}`), {
   approve: {
     when: (claim, cents) => cents > 50_000,
     text: (claim, cents) => `Pay ${(cents / 100).toFixed(2)} EUR for claim ${claim}?`,
@@ -27,7 +27,7 @@ const pay = step('pay', (claim: number, cents: number) => bank.pay(cents, curren
     notSubmitter: true,
     timeout: '3d',
   },
-  reconcile: () => bank.find(current().reference),
+  reconcile: (claim) => bank.find(`claim-${claim}`),
   output: z.string(), // also checks what the look-up finds
   timeout: '30s',
 })

@@ -23,8 +23,8 @@ class Bank:
 bank = Bank()
 
 
-def find_payout() -> str | None:
-    return bank.find(reference=crane.current().reference)
+def find_payout(claim: int) -> str | None:
+    return bank.find(reference=f"claim-{claim}")
 
 
 @crane.step(
@@ -39,7 +39,7 @@ def find_payout() -> str | None:
     timeout="30s",
 )
 def pay(claim: int, cents: int) -> str:
-    return bank.pay(cents, reference=crane.current().reference)
+    return bank.pay(cents, reference=f"claim-{claim}")
 
 
 @crane.transaction(lambda: sqlite3.connect("books.db"))

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 
 from claims import Claim, Mishap
-from kit import PATIENCE, Request, Response, Server
+from kit import PATIENCE, Request, Response, Server, eventually
 
 HELD_REQUESTS = 4
 
@@ -38,6 +38,8 @@ class Account:
 class Bank(Server):
     def __init__(self) -> None:
         self.accounts: defaultdict[int, Account] = defaultdict(Account)
+        self.finds_repeats = False
+        """Whether it searches by the claim where a repeat may have changed the reference, which a rewind can lose."""
         self._lock = threading.Lock()
         self._gates: dict[str, tuple[threading.Event, list[Claim]]] = {}
         super().__init__(self._respond)
@@ -45,6 +47,21 @@ class Bank(Server):
     def account(self, claim: Claim) -> Account:
         with self._lock:
             return self.accounts[claim.number]
+
+    def find(self, claim: Claim, reference: str) -> str | None:
+        """Returns the receipt of a payout."""
+        by_claim = self.finds_repeats and claim.is_repeated
+        return next(
+            (one.receipt for one in self.account(claim).payouts if by_claim or one.reference == reference), None
+        )
+
+    def finish_payments(self) -> None:
+        """Carries out the slow requests that it has."""
+        with self._lock:
+            asked = [account for account in self.accounts.values() if account.requests["/pay"]]
+        for account in asked:
+            account.missed.set()
+        eventually(lambda: not any(account.is_delayed for account in asked))
 
     @contextmanager
     def holding(self, path: str) -> Generator[Callable[[], bool]]:
@@ -65,7 +82,7 @@ class Bank(Server):
             case "/pay", _:
                 response = _pay(account, Payout(**request.json), mishap)
             case "/search", _:
-                response = _search(account, request.json["reference"], claim.mishap)
+                response = _search(account, self.find(claim, request.json["reference"]), claim.mishap)
             case ("/period", Mishap.REFUSED_BOOKING) | ("/mail", Mishap.REFUSED_MAIL):
                 response = Response(403)
             case _:
@@ -103,12 +120,11 @@ def _pay(account: Account, payout: Payout, mishap: Mishap) -> Response:
     return Response.json({"payout": {"receipt": payout.receipt}})
 
 
-def _search(account: Account, reference: str, mishap: Mishap) -> Response:
+def _search(account: Account, receipt: str | None, mishap: Mishap) -> Response:
     if mishap is Mishap.BROKEN_SEARCH:
         account.searches.append(False)
         # The application's client raises NoEffect and Permanent for the first two, which says nothing of the payout.
         return Response((429, 403, 500)[len(account.searches) % 3])
-    receipt = next((payout.receipt for payout in account.payouts if payout.reference == reference), None)
     account.searches.append(receipt is not None)
     if account.requests["/pay"]:
         account.missed.set()

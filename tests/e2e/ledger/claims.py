@@ -63,6 +63,11 @@ class Claim:
         return self.decision in (Decision.NOT_NEEDED, Decision.APPROVED)
 
     @property
+    def is_repeated(self) -> bool:
+        """Whether a person who finds no payout orders a repeat, rather than letting the call fail."""
+        return self.number % 2 == 1
+
+    @property
     def way(self) -> str:
         return "tool" if self.number % 3 == 2 else "step"
 

@@ -11,6 +11,7 @@ from pathlib import Path
 from bank import Bank
 from books import Books
 from kit import Node, Postgres, Process, cluster, npm, token_hash, tool
+from kit.ports import reserve_port
 
 HERE = Path(__file__).parent
 # The name of a token is also its text.
@@ -24,16 +25,19 @@ LEASE = 'cluster.lease = "5s"\n'
 
 
 class Company:
-    """Runs until its stack ends. The application leaves out the protection that `without` names."""
+    """Runs until its stack ends. The application or its operator leaves out the protection that `without` names."""
 
     def __init__(self, stack: ExitStack, folder: Path, database: Postgres, sdk: str, store: str, without: str) -> None:
-        enter = stack.enter_context
+        self._enter = enter = stack.enter_context
+        self.without, self._standby_port = without, enter(reserve_port())
+        # The store has a server of its own, so that a fault can take it back without the books.
+        self.primary = enter(Postgres()) if store == "postgresql" else None
         self.bank, self.books = enter(Bank()), enter(closing(Books(database)))
         if store == "embedded":
             self.nodes = [enter(Node(folder / "node", SETTINGS, token="app"))]
         else:
-            # The store has a server of its own, so that a fault can take it back without the books.
-            own = enter(Postgres()).config if store == "postgresql" else ""
+            standby = f',127.0.0.1:{self._standby_port}/postgres?target_session_attrs=read-write"'
+            own = self.primary.config.replace('/postgres"', standby) if self.primary else ""
             self.nodes = enter(cluster(folder, SETTINGS + LEASE + own, token="app"))
 
         variables = {"CRANE_SERVER": ",".join(node.url for node in self.nodes), "CRANE_TOKEN": "app"}
@@ -43,3 +47,7 @@ class Company:
         else:
             command = [tool("node", "nodejs"), npm.scripts(HERE) / "expenses.mjs"]
         self.workers = [enter(Process(folder, *command, variables=variables, log=f"worker{n}.log")) for n in (0, 1)]
+
+    def add_standby(self) -> Postgres:
+        """Copies the store's server to the second address that the nodes know."""
+        return self._enter(Postgres(port=self._standby_port, standby_of=self.primary))

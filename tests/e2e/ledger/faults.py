@@ -1,7 +1,7 @@
 """What happens to Crane's processes while the claims are paid.
 
 A fault is a context manager around the arrival of some claims: it prepares before they are submitted, and strikes
-afterwards. One that makes the store lose runs calls `office.submit` again for their claims.
+afterwards. rewinds.py has what happens to the store.
 """
 
 from collections.abc import Callable, Generator, Sequence
@@ -39,7 +39,7 @@ def kill(victims: str, during: str) -> Fault:
         processes = VICTIMS[victims](office.company)
         with _killing(office, processes, during):
             yield
-        _start(office, processes)
+        start(office, processes)
 
     return fault
 
@@ -51,7 +51,7 @@ def lose_all_workers(office: Office) -> Generator[None]:
         yield
     left = datetime.now(UTC)
     office.work_until(lambda: any(one.since > left and not one.searches for one in office.questions.values()))
-    _start(office, office.company.workers)
+    start(office, office.company.workers)
     office.absences.append((left, datetime.now(UTC)))
 
 
@@ -66,7 +66,7 @@ def _killing(office: Office, processes: Sequence[Process], moment: str) -> Gener
             office.counts["killed workers" if process in office.company.workers else "killed nodes"] += 1
 
 
-def _start(office: Office, processes: Sequence[Process]) -> None:
+def start(office: Office, processes: Sequence[Process]) -> None:
     for process in processes:
         process.start()
     for node in office.company.nodes:

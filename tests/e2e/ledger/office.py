@@ -41,6 +41,8 @@ class Office:
         self.questions: dict[tuple[str, str], Question] = {}
         self.absences: list[tuple[datetime, datetime]] = []
         """The times at which it has sent all workers away."""
+        self.postponed: set[Claim] = set()
+        """The claims whose approvers are away."""
         self.counts: Counter[str] = Counter()
         self._nodes = cycle(company.nodes)
 
@@ -87,6 +89,10 @@ class Office:
         listed = self._ask("GET", "/workers")
         return bool(listed) and all(f':{worker.process.pid}"' in listed.text for worker in self.company.workers)
 
+    def has_decisions(self) -> bool:
+        """Whether an approval is open that somebody will answer."""
+        return any(self.claims[wait["run_id"]].decision is not Decision.EXPIRED for wait in self._waits("approval"))
+
     def _ask(self, method: str, path: str, body: object = None, by: str = "app", key: str = "") -> Received | None:
         """Returns the response of the next node, if it is a success."""
         with suppress(OSError, HTTPException):
@@ -116,6 +122,8 @@ class Office:
         claim = self.claims[wait["run_id"]]
         assert claim.decision is not Decision.NOT_NEEDED, f"{claim} asks for an approval"
         assert wait["text"].startswith(f"Pay {claim.cents} cents for claim {claim.number}?")
+        if claim in self.postponed:
+            return
         if claim.decision in (Decision.APPROVED, Decision.OWN):
             self._reply(wait, "approve", by="fay")
         if claim.decision in (Decision.REJECTED, Decision.OWN):
@@ -132,10 +140,10 @@ class Office:
             account.missed.set()
             return
         # A person knows only the reference that the question shows.
-        if paid := [one for one in account.payouts if one.reference == wait["outcome"]["reference"]]:
-            answer = {"outcome": "assume", "output": paid[0].receipt}
+        if receipt := self.company.bank.find(claim, wait["outcome"]["reference"]):
+            answer = {"outcome": "assume", "output": receipt}
         else:
-            answer = {"outcome": "repeat" if claim.number % 2 else "fail"}
+            answer = {"outcome": "repeat" if claim.is_repeated or wait["outcome"].get("rewound") else "fail"}
         if self._reply(wait, "answer", {**answer, "attempt": wait["outcome"]["attempt"]}):
             self.counts[answer["outcome"]] += 1
 
@@ -150,7 +158,7 @@ class Office:
         for run, claim in self.claims.items():
             account = self.company.bank.account(claim)
             is_futile = claim.mishap is Mishap.BROKEN_SEARCH or not (account.is_delayed or account.payouts)
-            if is_futile and account.searches and not account.requests["/period"]:
+            if is_futile and account.searches:
                 path = f"/runs/{run}/steps/settle.{'transfer' if claim.way == 'tool' else 'pay'}.1"
                 if (
                     (step := self._ask("GET", path))
@@ -158,3 +166,7 @@ class Office:
                     and "asked_at" not in doubt
                 ):
                     self._ask("POST", f"{path}/try-now")
+
+
+Open = Callable[..., Office]
+"""The fixture `open_office`."""

@@ -1,16 +1,13 @@
 """Each approved claim is paid once and booked once, and no other is, whatever the bank does and whatever is killed."""
 
-from collections.abc import Callable, Generator, Sequence
-from contextlib import ExitStack, nullcontext
-from pathlib import Path
+from collections.abc import Sequence
+from contextlib import nullcontext
 
 import pytest
 from audit import findings
 from claims import Claim
-from company import Company
 from faults import MOMENTS, VICTIMS, Fault, kill, lose_all_workers
-from kit import Postgres, eventually
-from office import Office
+from office import Office, Open
 from tiers import IS_FULL
 
 SDKS = ["python", "typescript"]
@@ -24,25 +21,6 @@ if IS_FULL:
 else:
     CLAIMS = 60
     FAULTS = [kill("a node", "a look-up"), kill("all workers", "a payment"), kill("all workers", "a commit")]
-
-Open = Callable[..., Office]
-
-
-@pytest.fixture(scope="module")
-def database() -> Generator[Postgres]:
-    with Postgres() as server:
-        yield server
-
-
-@pytest.fixture
-def open_office(tmp_path: Path, database: Postgres) -> Generator[Open]:
-    def start(sdk: str, store: str = "embedded", without: str = "") -> Office:
-        office = Office(Company(stack, tmp_path, database, sdk, store, without), hurries=not IS_FULL)
-        eventually(office.has_workers)
-        return office
-
-    with ExitStack() as stack:
-        yield start
 
 
 def settle(office: Office, claims: int, faults: Sequence[Fault]) -> list[str]:
