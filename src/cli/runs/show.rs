@@ -59,7 +59,7 @@ pub(super) async fn status(client: &Client, run: &api::RunSummary) -> String {
 }
 
 /// Several runs, a line each.
-pub(super) async fn list(client: &Client, runs: &[api::RunSummary]) -> String {
+pub(in crate::cli) async fn list(client: &Client, runs: &[api::RunSummary]) -> String {
     let columns = [
         "RUN",
         "STATUS",

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use crate::event::{Addition, Event, Record, Taken};
+use crate::event::{Accepted, Addition, Event, Record, Taken};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::run::Run;
 use crate::time::Timestamp;
@@ -84,6 +84,7 @@ pub fn record_of(run: &Run, text: &str) -> Result<Record, Unreadable> {
     let mut data = serde_json::Deserializer::from_str(read.data.get());
     let event = match &*read.r#type {
         "step_taken" => Taken::deserialize(&mut data)?.into_event(read.at),
+        "run_accepted" => Event::RunAccepted(Box::new(Accepted::read_shown(read.data.get())?)),
         added if is_added => Addition::read(added, read.data.get())?.into(),
         other => Event::from_parts(other, &mut data)?,
     };
