@@ -11,6 +11,7 @@ mod follow_links;
 mod forking;
 mod hooks;
 mod journals;
+mod lineage;
 mod links;
 mod load;
 mod models;

@@ -5,7 +5,7 @@ use crane_core::{Address, RunId};
 
 use super::{ChangeError, Restore, Runtime};
 use crate::mail::queued::Queued;
-use crate::mail::submit::{Derived, Request, SubmitError};
+use crate::mail::submit::{Derived, Request, SubmitError, Terms};
 use crate::workers::look_ups::ReportedBodies;
 
 impl Runtime {
@@ -80,6 +80,10 @@ fn request(order: &ChildOrder, new: &NewChild) -> Request {
         trace: new.trace,
         derived: derived.map(Box::new),
         order: Some(Box::new(order.order.clone())),
+        terms: Some(Box::new(Terms {
+            lineage: new.lineage.clone(),
+            ..Terms::default()
+        })),
         ..Request::default()
     }
 }

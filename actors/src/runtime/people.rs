@@ -15,9 +15,12 @@ use crate::support::error::finding;
 
 /// What one run's own record says.
 #[derive(Debug)]
-struct Origin {
+pub(super) struct Origin {
     /// The time tells a run from an earlier one with the same key.
-    of: (RunId, Timestamp),
+    pub(super) of: (RunId, Timestamp),
+    pub(super) seed: RunId,
+    /// A later mark may concern the run even if this is false.
+    pub(super) is_rewound: bool,
     parent: Option<RunId>,
     people: People,
     tenant: Tenant,
@@ -122,7 +125,7 @@ impl Runtime {
         Ok(None)
     }
 
-    async fn origin(&self, id: RunId) -> Result<Option<Arc<Origin>>, ReadError> {
+    pub(super) async fn origin(&self, id: RunId) -> Result<Option<Arc<Origin>>, ReadError> {
         let Some(summary) = self.services.store.summary(id).await? else {
             return Ok(None);
         };
@@ -133,19 +136,30 @@ impl Runtime {
         let read = move |run: &Run| {
             Arc::new(Origin {
                 of: (run.id, run.created_at),
+                seed: run.reference_seed(),
+                is_rewound: run.rewound().is_some(),
                 parent: run.parent().map(|order| order.parent),
                 people: run.people(),
                 tenant: services.tenants.share(run).tenant,
                 may_change: run.thread().is_some(),
             })
         };
-        let origin = match self.view_long_run(id, read.clone()).await {
-            Some(origin) => Some(origin),
-            None => self.folded(id).await?.as_ref().map(read),
-        };
+        let origin = self.read_anywhere(id, read).await?;
         if let Some(origin) = origin.clone().filter(|origin| !origin.may_change) {
             self.origins.put(origin);
         }
         Ok(origin)
+    }
+
+    /// Reads something of a run of any node, without copying a long run of this one.
+    pub(super) async fn read_anywhere<T: Send + 'static>(
+        &self,
+        id: RunId,
+        read: impl FnOnce(&Run) -> T + Clone + Send + Sync + 'static,
+    ) -> Result<Option<T>, ReadError> {
+        if let Some(found) = self.view_long_run(id, read.clone()).await {
+            return Ok(Some(found));
+        }
+        Ok(self.folded(id).await?.as_ref().map(read))
     }
 }

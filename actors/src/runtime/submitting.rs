@@ -137,10 +137,11 @@ impl Runtime {
         if self.services.spans.is_some() && request.trace.is_none() {
             submission.accepted.trace_id = Some(trace_id(id.to_bytes()).into());
         }
+        let rewound = self.take_lineage(request, &mut submission.accepted).await?;
         let next = self.recorded_with(request).await;
         self.services.store.refusing().map_or(Ok(()), Err)?;
         let term = self.services.watched(id.shard()).map_err(read_to_submit)?;
-        let opening = submit::opening(&self.services, request, &submission)?.map(Box::new);
+        let opening = submit::opening(&self.services, request, &submission, rewound)?;
         let mut claims = submission.accepted.claims.clone();
         // A delayed run joins its lines when it is due.
         claims.retain(|_| opening.as_ref().is_none_or(|opening| opening.at.is_none()));
@@ -245,8 +246,8 @@ impl Runtime {
 
     /// The answer to a request whose run exists.
     fn known(&self, run: Run, hash: Option<u128>) -> Result<Submitted, SubmitError> {
-        let stored = run.accepted.as_ref().and_then(|a| a.request_hash);
-        if stored != hash {
+        let accepted = run.accepted.as_ref();
+        if !accepted.map_or(hash.is_none(), |it| it.is_of_request(hash)) {
             return Err(SubmitError::KeyReused(run.id));
         }
         self.services.metrics.deduplicated.increment(1);

@@ -190,6 +190,7 @@ impl Runtime {
         };
         let delivery = NewDelivery {
             id: self.random_id().as_delivery(),
+            lineage: crane_core::run::Lineage::default(),
             subscription,
             message,
         };

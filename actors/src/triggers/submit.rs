@@ -7,5 +7,5 @@ mod pass;
 mod workflow;
 
 pub(crate) use checker::{Checker, check};
-pub(crate) use opening::opening;
+pub(crate) use opening::{hand_on, opening};
 pub(crate) use pass::{check_pass, takes};

@@ -77,6 +77,7 @@ pub use state::status::{Phase, RunStatus};
 pub use state::step::{CallHistory, StepState, StepStatus};
 pub use state::undos::UndoCounts;
 pub use state::wait::{Hold, StepWait};
+pub use values::lineage::Lineage;
 pub use values::link::{LINK, LinkPlace, LinkRef, LinkTarget};
 pub use view::read;
 pub use waits::open_waits::OpenWaits;

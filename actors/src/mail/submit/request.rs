@@ -6,8 +6,7 @@ use std::time::Duration;
 use crane_core::approvers::People;
 use crane_core::concurrency::thread::{Sent, Thread};
 use crane_core::event::{Labels, ParentOrder};
-use crane_core::run::ChildSource;
-use crane_core::run::RunKind;
+use crane_core::run::{ChildSource, Lineage, RunKind};
 use crane_core::tenant::{BOUND_LABEL, Priority};
 use crane_core::trace::TraceContext;
 use crane_core::{Json, RunId, Timestamp};
@@ -92,6 +91,9 @@ pub struct Terms {
     /// Who has asked for the run beside its submitter, as [`crate::Runtime::name_people`] finds them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub people: Option<People>,
+    /// What it gets from the run that causes it.
+    #[serde(skip_serializing_if = "Lineage::is_empty")]
+    pub lineage: Lineage,
 }
 
 /// A run that a node puts together. Its request has no prompt and no plan, so that earlier versions refuse it.
@@ -266,10 +268,11 @@ impl Request {
             canonical["derived"] = json!(fork);
         }
         if let Some(terms) = &self.terms {
-            // Inherited people do not count, since any other run or client may repeat the request.
+            // What is inherited does not count, since any other run or client may repeat the request.
             let mut terms = Terms::clone(terms);
             let people = terms.people.take();
-            if people.is_none() || terms != Terms::default() {
+            let lineage = std::mem::take(&mut terms.lineage);
+            if people.is_none() && lineage.is_empty() || terms != Terms::default() {
                 // The id of the run stands for the message, which may be repeated with another pass.
                 terms.message = None;
                 canonical["terms"] = json!(terms);

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use crane_core::notify::{Message, Topic};
 use crane_core::run::RunKind;
-use crane_core::run::{LinkRef, Outcome, StartStep};
+use crane_core::run::{Lineage, LinkRef, Outcome, StartStep};
 use crane_core::tool::{ErrorKind, ToolError, UNAVAILABLE};
 use crane_core::{Json, RunId, limits};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::delivery::{NewDelivery, submit};
+use super::delivery::NewDelivery;
 use super::signature::{self, SigningKey};
 use super::subscription::{Receiver, Subscription};
 use crate::ports::courier::{Post, PostResponse};
@@ -78,13 +78,22 @@ async fn deliver(services: &Services, id: RunId, job: Job) -> Result<Json, ToolE
             judge(services, &subscription, response).await
         }
         Receiver::Plan(plan) => {
+            let own = Box::pin(services.load(id)).await.ok().flatten();
+            let own = own.ok_or_else(|| ToolError::transient("the store is not available"))?;
+            let mut lineage = Lineage::default();
+            lineage.rewound = own.rewound().copied();
+            lineage.seed = own
+                .accepted
+                .as_ref()
+                .and_then(|it| Some(it.reference_seed()?.to_string()));
             let id = RunId::from_key(&id.to_string(), "plan").as_delivery();
             let delivery = NewDelivery {
                 id,
                 subscription,
                 message,
+                lineage,
             };
-            match submit(services, id, delivery.request(services)).await {
+            match delivery.submit(services, delivery.request(services)).await {
                 Ok(()) => Ok(Json::from_value(&json!({ "run_id": id }))),
                 Err(error) => Err(ToolError::transient(format!(
                     "plan \"{plan}\" was not started: {error}"

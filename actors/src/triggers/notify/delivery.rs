@@ -4,7 +4,7 @@ use std::sync::{Arc, LazyLock};
 
 use crane_core::event::{Accepted, Labels};
 use crane_core::notify::{self, EVENT_LABEL, Message, RUN_LABEL, SUBSCRIPTION_LABEL};
-use crane_core::run::Submission;
+use crane_core::run::{Lineage, Submission};
 use crane_core::tenant::{BOUND_LABEL, Priority};
 use crane_core::{Json, RunId};
 use serde_json::json;
@@ -13,6 +13,7 @@ use super::subscription::{Receiver, Subscription};
 use crate::mail::runs::Unreached;
 use crate::mail::submit::{Derived, Request};
 use crate::triggers::services::Services;
+use crate::triggers::submit::hand_on;
 
 static PLAN: LazyLock<Json> = LazyLock::new(|| Json::from_value(&notify::plan()));
 
@@ -22,6 +23,7 @@ pub(crate) struct NewDelivery {
     pub(crate) id: RunId,
     pub(crate) subscription: Arc<Subscription>,
     pub(crate) message: Message,
+    pub(crate) lineage: Lineage,
 }
 
 impl NewDelivery {
@@ -67,27 +69,41 @@ impl NewDelivery {
     /// three days, and shows the reason.
     pub(super) async fn ensure(&self, services: &Services) -> Result<(), Unreached> {
         let is_plan = matches!(self.subscription.receiver, Receiver::Plan(_));
-        match submit(services, self.id, self.request(services)).await {
+        match self.submit(services, self.request(services)).await {
             Err(error) if is_plan && !error.is_retryable => {
-                submit(services, self.id, self.request_for(services, None)).await
+                self.submit(services, self.request_for(services, None))
+                    .await
             }
             done => done,
         }
     }
-}
 
-/// Creates a run on whichever node owns it, unless it exists.
-pub(super) async fn submit(
-    services: &Services,
-    id: RunId,
-    request: Request,
-) -> Result<(), Unreached> {
-    let runs = services.runs().ok_or_else(|| Unreached {
-        message: "the node is starting or stopping".to_owned(),
-        is_retryable: true,
-        is_gone: false,
-    })?;
-    runs.ensure(id, request).await
+    /// Creates the run on whichever node owns it, unless it exists.
+    pub(super) async fn submit(
+        &self,
+        services: &Services,
+        mut request: Request,
+    ) -> Result<(), Unreached> {
+        let later = |message: String| Unreached {
+            message,
+            is_retryable: true,
+            is_gone: false,
+        };
+        let unreadable = |error: crane_store::Error| later(error.to_string());
+        if matches!(self.subscription.receiver, Receiver::Plan(_)) {
+            let marks = services.rewinds().await.map_err(unreadable)?;
+            let mut lineage = self.lineage.clone();
+            // The event may be in a backup that lacks its delivery.
+            lineage.add(marks.for_tick(self.message.timestamp));
+            hand_on(services, &mut request, lineage)
+                .await
+                .map_err(unreadable)?;
+        }
+        let runs = services
+            .runs()
+            .ok_or_else(|| later("the node is starting or stopping".to_owned()))?;
+        runs.ensure(self.id, request).await
+    }
 }
 
 /// The run of the internal plan for a request whose input is a message.

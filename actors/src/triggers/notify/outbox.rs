@@ -51,6 +51,7 @@ impl Outbox {
             deliveries.extend(wanted.map(|notice| NewDelivery {
                 id: notice.delivery_id(&subscription.name),
                 message: notice.message(subscription.links),
+                lineage: notice.lineage(&subscription.name),
                 subscription: subscription.clone(),
             }));
         }

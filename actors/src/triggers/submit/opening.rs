@@ -1,8 +1,8 @@
-//! What a new run has beside its request: its delay, its thread and its people.
+//! What a new run has beside its request: its delay, its thread, its people and its lineage.
 
 use crane_core::concurrency::thread::{Opening, Thread};
 use crane_core::limits;
-use crane_core::run::Submission;
+use crane_core::run::{Lineage, Rewound, Submission};
 
 use super::claims::parameters;
 use crate::mail::submit::{Derived, Request, SubmitError};
@@ -14,9 +14,11 @@ pub(crate) fn opening(
     services: &Services,
     request: &Request,
     submission: &Submission,
-) -> Result<Option<Opening>, SubmitError> {
+    rewound: Option<Rewound>,
+) -> Result<Option<Box<Opening>>, SubmitError> {
     let invalid = |path, problem| SubmitError::Invalid(vec![finding(path, problem)]);
     let mut opening = Opening::default();
+    opening.rewound = rewound;
     opening.thread = thread(services, request, submission)
         .transpose()
         .map_err(|problem| invalid("thread.key", problem))?;
@@ -51,7 +53,21 @@ pub(crate) fn opening(
         }
     }
     let is_needed = opening.thread.is_some() || opening.at.is_some() || opening.people.is_some();
-    Ok(is_needed.then_some(opening))
+    Ok((is_needed || rewound.is_some()).then(|| Box::new(opening)))
+}
+
+/// Puts a lineage into a request, unless a node of an earlier release could get it. No run is rewound beside such a node.
+pub(crate) async fn hand_on(
+    services: &Services,
+    request: &mut Request,
+    lineage: Lineage,
+) -> Result<(), crane_store::Error> {
+    if lineage.rewound.is_some()
+        || lineage.seed.is_some() && services.store.keeps_additions().await?
+    {
+        request.terms.get_or_insert_default().lineage = lineage;
+    }
+    Ok(())
 }
 
 /// The thread that the run is a message for. Forks, replays and child runs join no line.

@@ -165,6 +165,8 @@ pub struct Opening {
     pub sent: Option<Sent>,
     /// Who has asked for it beside its submitter.
     pub people: Option<crate::approvers::People>,
+    /// The rewind that it inherits.
+    pub rewound: Option<crate::event::rewind::Rewound>,
 }
 
 /// What a line gives the turn that it admits. The values are whole, and never references.

@@ -5,8 +5,10 @@ use std::sync::Arc;
 
 use serde::ser::SerializeStruct as _;
 use serde::{Deserialize, Serialize, Serializer};
+use sha2::{Digest as _, Sha256};
 
 use crate::concurrency::Claim;
+use crate::ids::RunId;
 use crate::json::Json;
 use crate::tenant::Priority;
 use crate::time::Timestamp;
@@ -28,7 +30,8 @@ pub struct Accepted {
     /// Labels given by the caller.
     #[serde(default)]
     pub labels: Labels,
-    /// Hash of the canonical request, when it came with an idempotency key.
+    /// Hash of the canonical request, when it came with an idempotency key. It also holds the
+    /// [seed of references](Accepted::reference_seed), so compare it by [`Accepted::is_of_request`].
     #[serde(default, rename = "_request_hash")]
     pub request_hash: Option<u128>,
     /// W3C trace id that the lines and calls of this run carry.
@@ -53,6 +56,52 @@ pub struct Accepted {
     pub priority: Priority,
 }
 
+// This type cannot get a field, and earlier releases cannot load a run with a new event. So a seed takes the upper 72
+// bits of `request_hash`. The next 40 bits say so, and the last 16 stay those of the request.
+const SEED_BITS: u128 = u128::MAX << 56;
+const SEED_TAG: u128 = 0x00c5_eedc_5eed << 16;
+const REQUEST_BITS: u128 = 0xffff;
+
+impl Accepted {
+    /// What the run's references are made from in place of its id, if another run has caused it.
+    pub fn reference_seed(&self) -> Option<RunId> {
+        let seed = self.request_hash? & !REQUEST_BITS;
+        (seed & !SEED_BITS == SEED_TAG).then(|| RunId::from_bytes(seed.to_be_bytes()))
+    }
+
+    /// Makes that seed from a text. The text of a seed gives that seed itself.
+    pub fn seed_references(&mut self, text: &str) {
+        let request = self.request_hash.unwrap_or(0) & REQUEST_BITS;
+        let digest = Sha256::digest(text);
+        let seed = digest.first_chunk().copied().map(u128::from_be_bytes);
+        let same = text
+            .parse::<RunId>()
+            .ok()
+            .map(|it| u128::from_be_bytes(it.to_bytes()));
+        self.request_hash = same
+            .or(seed)
+            .map(|seed| (seed & SEED_BITS) | SEED_TAG | request);
+    }
+
+    /// Whether the run was created by a request with this hash.
+    pub fn is_of_request(&self, hash: Option<u128>) -> bool {
+        let [own, other] = [self.request_hash, hash].map(|it| it.unwrap_or(0) & REQUEST_BITS);
+        self.request_hash == hash || self.reference_seed().is_some() && own == other
+    }
+
+    /// Reads the JSON that users see, which has the seed without the hash.
+    pub(crate) fn read_shown(data: &str) -> serde_json::Result<Self> {
+        #[derive(Deserialize)]
+        struct Seeded {
+            reference_seed: Option<RunId>,
+        }
+        let seed = serde_json::from_str::<Seeded>(data)?.reference_seed;
+        let mut accepted: Self = serde_json::from_str(data)?;
+        accepted.request_hash = seed.map(|seed| u128::from_be_bytes(seed.to_bytes()));
+        Ok(accepted)
+    }
+}
+
 impl Serialize for Accepted {
     /// Leaves out the last three fields while they have their default values. On disk a field is known by its
     /// position, so there only those at the end can go.
@@ -61,7 +110,8 @@ impl Serialize for Accepted {
         let has_priority = !self.priority.is_normal();
         let has_tenant = self.tenant.is_some() || (is_positional && has_priority);
         let has_group = self.worker_group.is_some() || (is_positional && has_tenant);
-        let optional = [has_group, has_tenant, has_priority].map(usize::from);
+        let seed = self.reference_seed().filter(|_| !is_positional);
+        let optional = [has_group, has_tenant, has_priority, seed.is_some()].map(usize::from);
         let mut fields =
             serializer.serialize_struct("Accepted", 9 + optional.iter().sum::<usize>())?;
         fields.serialize_field("prompt", &self.prompt)?;
@@ -81,6 +131,9 @@ impl Serialize for Accepted {
         }
         if has_priority {
             fields.serialize_field("priority", &self.priority)?;
+        }
+        if let Some(seed) = seed {
+            fields.serialize_field("reference_seed", &seed)?;
         }
         fields.end()
     }

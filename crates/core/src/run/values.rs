@@ -2,6 +2,7 @@
 
 mod evaluate;
 pub(super) mod hide;
+pub(super) mod lineage;
 pub(super) mod link;
 pub(super) mod payloads;
 mod question_link;

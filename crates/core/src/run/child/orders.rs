@@ -150,6 +150,7 @@ impl Run {
             },
             sources: child.sources.clone(),
             may_repeat: self.facts.undos.released.contains(&step),
+            lineage: self.lineage_of_child(step),
             labels: accepted.labels.clone(),
             worker_group: accepted.worker_group.clone(),
             priority: accepted.priority,

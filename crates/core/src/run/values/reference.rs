@@ -7,17 +7,23 @@ use std::sync::Arc;
 
 use sha2::{Digest as _, Sha256};
 
-use crate::ids::StepIndex;
+use crate::ids::{RunId, StepIndex};
 use crate::payload::PayloadHash;
 use crate::run::Run;
 
 impl Run {
+    /// What the references of its calls are made from: its id, unless it has a seed from another run.
+    pub fn reference_seed(&self) -> RunId {
+        let given = self.accepted.as_ref().and_then(|it| it.reference_seed());
+        given.unwrap_or(self.id)
+    }
+
     /// The reference of a call that has started, in 32 hexadecimal digits. A function has that of its workflow.
     pub fn reference(&self, step: StepIndex) -> Option<String> {
         let around = self.parent_of(step).or(self.facts.graph.undone_by(step));
         let scope = match around {
             Some(around) => self.reference(around)?,
-            None => self.id.to_string(),
+            None => self.reference_seed().to_string(),
         };
         if self.executor(step).is_body_of_parent() {
             return Some(scope);
@@ -65,7 +71,7 @@ impl Run {
     }
 
     /// A function's call may become another step, and keeps its id.
-    fn identity(&self, step: StepIndex) -> (StepIndex, Option<Arc<str>>) {
+    pub(super) fn identity(&self, step: StepIndex) -> (StepIndex, Option<Arc<str>>) {
         match self.parent_of(step).zip(self.recorded_call(step)) {
             Some((workflow, call)) => (workflow, Some(call.id.clone())),
             None => (step, None),

@@ -11,7 +11,7 @@ use crate::event::{Addition, Event, Labels, Record, WaitKind};
 use crate::ids::{Round, RunId, StepIndex};
 use crate::limits;
 use crate::notify::{Message, MessageData, OUTCOME_KIND, Topic, type_name};
-use crate::run::{LINK, LinkPlace, Run, RunStatus};
+use crate::run::{LINK, Lineage, LinkPlace, Run, RunStatus};
 use crate::time::Timestamp;
 
 /// The questions that a run has open at one time.
@@ -171,6 +171,29 @@ impl Notice<'_> {
         let (run, topic, seq) = (self.run.id, self.topic.as_str(), self.record.seq);
         let key = format!("{subscription}/{run}/{topic}/{seq}/{step}");
         RunId::from_key("crane.delivery", &key).as_delivery()
+    }
+
+    /// What the run gets that handles it for this subscription. The seed cannot use the number of the event, which a
+    /// rewind changes, so there is none for the kinds of question that one attempt can ask twice.
+    pub fn lineage(&self, subscription: &str) -> Lineage {
+        let (run, name, round) = (self.run, self.type_name(), self.round);
+        let is_once = (self.question.as_ref())
+            .is_none_or(|it| matches!(it.kind, WaitKind::Approval | WaitKind::Ask));
+        let (rewound, place) = match self.step {
+            Some(step) => {
+                let call = run
+                    .reference(step)
+                    .zip(self.record.step.filter(|it| it.0 == step));
+                let place = call.map(|(call, (_, attempt))| format!("{call}/{attempt}"));
+                (run.rewind_for(step), place)
+            }
+            None => (run.rewind_for_end(), Some(run.reference_seed().to_string())),
+        };
+        let seed = |place: String| format!("notice/{place}/{round}/{name}/{subscription}");
+        Lineage {
+            rewound,
+            seed: place.filter(|_| is_once).map(seed),
+        }
     }
 
     /// Its message, with the placeholder of a link if that is wanted and a link can answer it.

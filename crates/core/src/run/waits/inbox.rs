@@ -101,6 +101,7 @@ impl Run {
             accepted: self.accepted.clone()?,
             submitter: self.submitter().cloned(),
             on_behalf_of: self.on_behalf_of().cloned(),
+            extent: self.rewind_for(step).map(|it| it.extent),
             fixed: self.sent().map(|sent| sent.fixed),
         })
     }

@@ -20,6 +20,8 @@ use crate::api::state::Api;
 const ON_BEHALF_OF: &str = "on_behalf_of";
 /// The header with the run whose code makes a request.
 const STARTED_BY: &str = "crane-started-by";
+/// The header that tells the request from the others of that run, in the same way after a rewind.
+const SEED: &str = "crane-reference-seed";
 /// Earlier SDKs name that run only in this label, and only without a key.
 const STARTED_BY_LABEL: &str = "started_by";
 
@@ -28,6 +30,7 @@ const STARTED_BY_LABEL: &str = "started_by";
 pub(in crate::api) struct Askers {
     on_behalf_of: Option<Arc<str>>,
     starter: Option<RunId>,
+    seed: Option<String>,
 }
 
 /// Checks a person's name in the member `path` of a body.
@@ -42,6 +45,10 @@ impl Askers {
         Self {
             on_behalf_of: None,
             starter: starter.and_then(|id| id.to_str().ok()?.parse().ok()),
+            seed: headers
+                .get(SEED)
+                .and_then(|it| it.to_str().ok())
+                .map(str::to_owned),
         }
     }
 
@@ -86,6 +93,9 @@ impl Askers {
         if self.on_behalf_of.is_some() || starter.is_some() || request.derived.is_some() {
             let runtime = api.node.runtime();
             Box::pin(runtime.name_people(request, self.on_behalf_of, starter)).await?;
+            if let Some(starter) = starter {
+                Box::pin(runtime.name_starter(request, starter, self.seed.as_deref())).await?;
+            }
         }
         Ok(())
     }
