@@ -56,7 +56,7 @@ QUIET_DAY = Day(kept=[Claim(12)], lost=[Claim(25)])
 
 
 def go_through(office: Office, rewind: Rewind, day: Day, *, stops: bool = True) -> list[str]:
-    """Returns what is wrong at the end of a day with a rewind. Unless the operator `stops` them, all processes live on."""
+    """Returns what is wrong at the end of the day. Unless the operator `stops` them, all processes live on."""
     company = office.company
     processes = [*company.nodes, *company.workers] if stops else []
     due = {claim.number for claim in (*day.kept, *day.lost) if claim.is_due}
