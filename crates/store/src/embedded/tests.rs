@@ -13,6 +13,7 @@ mod journaled;
 pub(crate) mod kit;
 mod payloads;
 mod probing;
+mod rewound;
 pub(crate) mod scrub;
 mod space;
 

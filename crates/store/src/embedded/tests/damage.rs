@@ -13,7 +13,7 @@ use crate::embedded::{EmbeddedStore, export, record, scan, segments, verify};
 use crate::{Error, RunStore};
 
 /// Where each frame of a journal begins and ends.
-fn frames(journal: &Path) -> Vec<(u32, u64, u64)> {
+pub(super) fn frames(journal: &Path) -> Vec<(u32, u64, u64)> {
     let ids = segments::list(journal).unwrap();
     let mut frames = Vec::new();
     let found = scan::scan(journal, &ids, None, |segment, offset, frame| {
@@ -25,7 +25,7 @@ fn frames(journal: &Path) -> Vec<(u32, u64, u64)> {
 }
 
 /// A store in one segment with `count` runs of one frame each, not closed.
-async fn one_segment(dir: &Path, count: u64) -> Vec<ModelRun> {
+pub(super) async fn one_segment(dir: &Path, count: u64) -> Vec<ModelRun> {
     let mut options = tight_options(dir);
     options.segment_bytes = 64 << 10;
     let store = EmbeddedStore::open(options).unwrap();
@@ -42,7 +42,7 @@ fn overwrite(path: &Path, offset: u64, bytes: &[u8]) {
     file.write_all_at(bytes, offset).unwrap();
 }
 
-fn flip(path: &Path, offset: u64) {
+pub(super) fn flip(path: &Path, offset: u64) {
     let mut byte = [0];
     let file = File::options().read(true).write(true).open(path).unwrap();
     file.read_exact_at(&mut byte, offset).unwrap();
