@@ -204,7 +204,8 @@ pub(crate) fn set_format(dir: &Path, format: &str) -> Result<(), Error> {
 
 /// The same for a directory that may have no version yet.
 pub(crate) fn put_format(dir: &Path, format: &str, is_rewound: bool) -> Result<(), Error> {
-    let (version, suffix) = (format.trim_end(), if is_rewound { REWOUND } else { "" });
+    let is_missing = is_rewound && !format.contains(REWOUND);
+    let (version, suffix) = (format.trim_end(), if is_missing { REWOUND } else { "" });
     replace_file(&dir.join(FORMAT_FILE), &format!("{version}{suffix}\n"))
 }
 
