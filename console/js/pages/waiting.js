@@ -90,6 +90,8 @@ function inbox(root, signal, restart) {
 
   poll(signal, 2000, async () => {
     page = await listWaits({ kind, label, before, limit: PAGE }, signal);
+    // A rewind can bring a question back that this page shows as answered.
+    for (const wait of page.items) if (wait.warning && !waits.get(waitKey(wait))?.warning) waits.delete(waitKey(wait));
     const fresh = page.items.filter((wait) => !waits.has(waitKey(wait)));
     if (waits.size + fresh.length > MOST_CARDS) return restart();
     const named = [...Map.groupBy(onlyApproves() ? [] : fresh, (wait) => wait.run_id)].map(async ([id, ofRun]) => {
@@ -126,7 +128,7 @@ function drawWait(wait, before, done) {
           soft(wait.step),
           labels(wait.labels, (label) => here({ label, before: "" })),
         ),
-      h("span.note", {}, "asked ", moment(wait.since), deadline(wait.expires_at)),
+      h("span.note", {}, "asked ", moment(wait.since), deadline(wait.expires_at, wait.warning)),
     ),
     question(wait, ending?.edited),
     before,

@@ -26,7 +26,8 @@ export function listWaits({ kind, ...filter }, signal) {
 export const waitKey = (wait) => `${wait.run_id}/${wait.step}/${wait.outcome?.attempt ?? wait.since}`;
 
 /** When a wait ends by itself. The date is written out, since a phone shows no tooltips. */
-export function deadline(at) {
+export function deadline(at, warning) {
+  if (warning && Date.parse(at) < Date.now()) return " · expires when the rewind is cleared";
   const date = at && new Date(at).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "short" });
   return at && [" · ", h("span.deadline", {}, "expires ", moment(at), ` (${date})`)];
 }

@@ -3,6 +3,7 @@
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
+use crane_actors::clock::Clock;
 use crane_core::Timestamp;
 use crane_core::event::WaitKind;
 use crane_core::plan::Finding;
@@ -37,7 +38,8 @@ pub(super) fn show(
             let question = asked(wait, calls);
             page(status, asking(wait.kind), title(&question), |html| {
                 question.write(html);
-                if let Some(until) = wait.until {
+                // The question of a rewound run outlasts its deadline.
+                if let Some(until) = wait.until.filter(|at| *at > Clock::system().now()) {
                     html.classed(
                         "p",
                         "until",
