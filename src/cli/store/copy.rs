@@ -77,7 +77,7 @@ pub(super) fn run(arguments: Arguments) -> Result<u8, Failure> {
         }
         shown.set(Some(Instant::now()));
     };
-    let outcome = match postgres::import(from, to, &progress)? {
+    let outcome = match postgres::import(from, to, &progress).map_err(|error| failure(&error))? {
         Some(done) => format!("copied and verified {}", amounts(done)),
         None => "an earlier attempt has copied and verified everything".to_owned(),
     };
@@ -93,4 +93,12 @@ pub(super) fn run(arguments: Arguments) -> Result<u8, Failure> {
 fn amounts(done: Imported) -> String {
     let (runs, files) = (counted(done.all_runs, "run"), counted(done.files, "file"));
     format!("{runs}, {files} and {}", counted(done.rows, "row"))
+}
+
+/// The store's advice names settings that need `store.url`, and are options here.
+fn failure(error: &crane_store::Error) -> Failure {
+    let message = error
+        .to_string()
+        .replace("store.allow_unsafe", "--allow-unsafe");
+    Failure::failed(message.replace("store.ca", "--ca"))
 }

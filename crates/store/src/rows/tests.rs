@@ -310,3 +310,14 @@ fn the_large_table_has_no_limit_on_its_rows() {
     data.apply(&numbered(1..limits::TABLE_ROWS + 1));
     assert!(data.check(&numbered(0..1)).unwrap());
 }
+
+#[test]
+fn a_copy_gets_each_receipt_once_and_those_without_a_run_by_age() {
+    let (mut data, one) = (RowData::default(), Some(run(1)));
+    for (run, key) in [(one, "d"), (None, "c"), (one, "a"), (None, "b")] {
+        data.apply(&write(run, key, &[]));
+    }
+    let first = data.next_receipt(&todo(), None);
+    let all = std::iter::successors(first, |last| data.next_receipt(&todo(), Some(last)));
+    assert_eq!(String::from_iter(all.map(|receipt| receipt.key)), "cbad");
+}
