@@ -81,12 +81,10 @@ impl Run {
         decision: &mut Decision,
         turn: &mut Turn,
     ) {
-        let takes_any = self.live.rewinds.is_some() && self.takes_rewinds();
-        let Some(news) = self.live.rewinds.as_mut().filter(|_| takes_any) else {
+        let Some(marks) = self.live.rewinds.clone().filter(|it| self.lags_rewinds(it)) else {
             return;
         };
-        let (inherited, marks, before) = (news.inherited.take(), news.marks.clone(), self.seq);
-        for rewound in inherited.into_iter().chain(self.unseen_mark(&marks)) {
+        if let Some(rewound) = self.unseen_mark(&marks) {
             decision.note(Addition::RunRewound(rewound));
             self.commit(decision, now, limits, turn);
             // Local calls come before their functions.
@@ -99,7 +97,7 @@ impl Run {
             decision.events.extend(self.clearing(None));
             self.commit(decision, now, limits, turn);
         }
-        if self.seq != before && self.phase != Phase::Pending {
+        if self.phase != Phase::Pending {
             self.settle(now, limits, decision, turn);
         }
     }

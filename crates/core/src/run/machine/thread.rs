@@ -41,6 +41,9 @@ impl Decision {
 
     /// Adds what a new run has beside its request.
     pub(super) fn open(&mut self, opening: Opening) {
+        if let Some(rewound) = opening.rewound {
+            self.note(Addition::RunRewound(rewound));
+        }
         self.name_people(opening.people.unwrap_or_default());
         if let Some(until) = opening.at {
             self.note(Event::RunDelayed { until });

@@ -7,15 +7,14 @@ use std::sync::{Arc, OnceLock};
 use super::doubts::RunningBodies;
 use super::proxy::Requests;
 use super::rehearsal::Rehearsal;
-use super::rewinds::RewindNews;
 use super::workflows::Functions;
 use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
 use crate::model::History;
 use crate::plan::Plan;
-use crate::run::Run;
 use crate::run::child::slice::SliceInput;
 use crate::run::values::payloads::PayloadCache;
+use crate::run::{Rewinds, Run};
 use crate::time::Timestamp;
 use crate::tool::{ToolCatalog, ToolError};
 use crate::warning::Warning;
@@ -34,7 +33,7 @@ pub(in crate::run) struct Live {
     pub(in crate::run) attached: Option<Arc<Plan>>,
     pub(in crate::run) catalog: TurnCatalog,
     pub(in crate::run) bodies: Option<Arc<dyn RunningBodies>>,
-    pub(in crate::run) rewinds: Option<Box<RewindNews>>,
+    pub(in crate::run) rewinds: Option<Arc<Rewinds>>,
     /// Whether the task queues, and no timer of the run, end the attempts that workers hold.
     pub(in crate::run) queues_time_tasks: bool,
     /// Whether turns return spans.

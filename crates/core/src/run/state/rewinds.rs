@@ -19,24 +19,12 @@ pub(in crate::run) struct RunRewind {
     pub(in crate::run) reached: BTreeMap<StepIndex, Timestamp>,
 }
 
-/// What its actor has told a run of rewinds.
-#[derive(Clone, Debug, Default)]
-pub(in crate::run) struct RewindNews {
-    pub(in crate::run) marks: Arc<Rewinds>,
-    pub(in crate::run) inherited: Option<Rewound>,
-}
-
 impl Run {
     /// Gives the next turns the marks of the store.
     pub fn use_rewinds(&mut self, marks: &Arc<Rewinds>) {
         if !marks.all().is_empty() {
-            self.live.rewinds.get_or_insert_default().marks = marks.clone();
+            self.live.rewinds = Some(marks.clone());
         }
-    }
-
-    /// Lets the run record this rewind as soon as it is accepted.
-    pub fn inherit_rewind(&mut self, rewound: Rewound) {
-        self.live.rewinds.get_or_insert_default().inherited = Some(rewound);
     }
 
     pub(in crate::run) fn rewind(&self) -> Option<&RunRewind> {

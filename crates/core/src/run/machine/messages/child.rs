@@ -12,6 +12,7 @@ use crate::event::{ChildEnd, ErrorDetail, Labels, ParentOrder};
 use crate::ids::RunId;
 use crate::json::Json;
 use crate::replay::{Miss, Options};
+use crate::run::Lineage;
 use crate::tenant::Priority;
 use crate::tool::ToolError;
 use crate::trace::TraceContext;
@@ -53,6 +54,9 @@ pub struct NewChild {
     /// As in [`ChildRetry`].
     #[serde(default)]
     pub(in crate::run) may_repeat: bool,
+    /// Its rewind and the seed of its references. Earlier versions ignore it.
+    #[serde(default, skip_serializing_if = "Lineage::is_empty")]
+    pub lineage: Lineage,
 }
 
 /// What a child that has ended needs to begin again.

@@ -10,7 +10,7 @@ use crate::event::{Accepted, Labels};
 use crate::ids::{Attempt, RunId, StepIndex, ToolName};
 use crate::json::Json;
 use crate::limits::{GATHER_RECHECK, GATHERED_MESSAGES};
-use crate::run::Run;
+use crate::run::{Extent, Run};
 use crate::time::Timestamp;
 
 /// The label in which the SDKs name the run that has started another one. It does not tell senders apart.
@@ -45,6 +45,8 @@ pub struct Gathering {
     pub(in crate::run) on_behalf_of: Option<Arc<str>>,
     /// The hash of its fixed inputs, if a page has sent the turn's message.
     pub(in crate::run) fixed: Option<u128>,
+    /// That of its rewind. A message must not escape a graver one by joining the turn.
+    pub(in crate::run) extent: Option<Extent>,
 }
 
 /// A message that waits in a thread.
@@ -95,6 +97,7 @@ impl Gathering {
             && of_sender(&accepted.labels).eq(of_sender(&self.accepted.labels))
             && is_same_caller(run.submitter().map(|by| &**by), self.submitter.as_deref())
             && run.on_behalf_of() == self.on_behalf_of.as_ref()
+            && run.rewound().map(|it| it.extent) <= self.extent
             && run.sent().map(|sent| sent.fixed) == self.fixed;
         let is_waiting = run.queued_for_thread().is_some() && !run.was_delayed();
         (is_alike && is_waiting).then(|| InboxMessage {

@@ -3,7 +3,7 @@
 //! A sleep that begins after the mark may have begun, and ended, in the time that is lost. So only its length counts:
 //! the sleeps before a step add up to the earliest time at which the run can have reached it.
 
-use crate::event::{Event, Record};
+use crate::event::{Event, Reconcile, Record};
 use crate::ids::StepIndex;
 use crate::run::state::rewinds::RunRewind;
 use crate::run::{Extent, Rewound, Run, StepWait};
@@ -29,6 +29,21 @@ impl Run {
             self.end_rewind(at);
         } else if rewind.rewound.extent == Extent::Certain {
             rewind.held_since.get_or_insert(at);
+        }
+        // Further attempts may have followed those that were in doubt already.
+        for step in Vec::from_iter(self.calls_in_doubt()) {
+            let looks = self.reconcile(step) == Some(Reconcile::LookUp);
+            self.facts
+                .calls
+                .doubts
+                .calls
+                .entry(step)
+                .or_default()
+                .returned = None;
+            self.follow_doubt(step, |doubt| {
+                (doubt.is_of_rewind, doubt.look_up) = (true, None);
+                looks.then_some(at)
+            });
         }
     }
 
