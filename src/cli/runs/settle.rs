@@ -79,7 +79,7 @@ impl Settling {
                         && attempt.0 > 1 =>
                 {
                     format!(
-                        "{step} was made again, and now its attempt {attempt} is in doubt; if that had no effect either, add --attempt {attempt}"
+                        "the doubt about {step} concerns its attempt {attempt} by now; if that had no effect either, add --attempt {attempt}"
                     )
                 }
                 ([(step, attempt)], _) => {
