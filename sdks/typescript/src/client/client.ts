@@ -19,7 +19,7 @@ import { type File, uploadBy } from '../workflow/files.js'
 import { Administration } from './administration.js'
 import { type ChatPassOptions, passRequest, sendPass } from './passes.js'
 import { isYaml, readYaml, type YamlPlan } from './plans.js'
-import { start } from './starter.js'
+import { seedOf, start } from './starter.js'
 import { listThreads, Thread, type ThreadFilter, type ThreadScope } from './thread-handles.js'
 
 const ENDED = ['completed', 'failed', 'cancelled']
@@ -250,7 +250,7 @@ export class Client extends Administration {
           'store the plan with putPlan(name, plan), then call submit({ planName: name, input, labels })',
       )
     }
-    return this.#json('POST', target, { yaml, key })
+    return this.#json('POST', target, { yaml, key, seed: seedOf(yaml, key) })
   }
 
   /** Returns the plan for a prompt without running it. `submit` accepts it. */
@@ -608,7 +608,9 @@ export class Client extends Administration {
   }
 
   #start<D extends Pick<Submission, 'labels'>>(target: string, data: D, key: string | undefined): Promise<Run> {
-    const send = (labels?: Submission['labels']) => this.#json<Run>('POST', target, { data: { ...data, labels }, key })
+    const seed = seedOf({ ...data, target, at: undefined }, key)
+    const send = (labels?: Submission['labels']) =>
+      this.#json<Run>('POST', target, { data: { ...data, labels }, key, seed })
     return start(this.#transport, send, data.labels, key)
   }
 

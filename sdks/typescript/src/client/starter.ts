@@ -1,7 +1,8 @@
 // A run that a workflow, a step or a tool starts has the labels of the starting run, and so belongs to its tenant.
 
 import { randomUUID } from 'node:crypto'
-import { hash } from '../engine/identity.js'
+import { canonical, hash } from '../engine/identity.js'
+import { referenceOf } from '../engine/references.js'
 import { currentScope, currentTool } from '../engine/scope.js'
 import { ApiError } from '../errors.js'
 import { path } from '../http/endpoint.js'
@@ -13,16 +14,38 @@ type Labels = Record<string, string>
 const STARTED_BY = 'started_by'
 const BOUND = 'tenant_bound'
 const MOST_LABELS = 64
+const RANDOM = ':random'
 
 /** A key that only lets one request be repeated. Like that of a step, it names the calling run. */
 export function privateKey(): string {
-  return `${callingTask()?.run_id ?? ''}${randomUUID()}`
+  const task = callingTask()
+  return task ? `${task.run_id}${randomUUID()}${RANDOM}` : randomUUID()
 }
 
 /** Whether a key is the user's, and not one that only the calling run can have. */
 function isShared(key: string | undefined, task: Task): boolean {
   const own = currentScope()?.start?.key
   return !!key && !key.includes(task.run_id) && !(own && key === hash(own))
+}
+
+const counts = new WeakMap<object, Map<string, number>>()
+
+/**
+ * Tells a new run from all others that the calling run starts. Its references are made from this.
+ *
+ * Its id would not do, since the keys of steps may change owners after a restore. A random key counts as none.
+ */
+export function seedOf(content: unknown, key: string | undefined): string | undefined {
+  const [task, scope] = [callingTask(), currentScope()]
+  if (!task?.call || isShared(key, task)) return undefined
+  const { key: own, attempt } = scope?.start ?? task
+  const call = `${scope ? referenceOf(scope) : task.call.reference}/${own.split('/').at(-1)}`
+  if (key === hash(own)) return call
+  if (key && !key.endsWith(RANDOM)) return hash(key.replaceAll(own, call).replaceAll(task.run_id, '/'))
+  const name = hash(call + canonical(content))
+  const known = counts.get(scope ?? task) ?? new Map<string, number>()
+  counts.set(scope ?? task, known.set(name, (known.get(name) ?? 0) + 1))
+  return `${name}.${known.get(name)}.${attempt}`
 }
 
 /** The task of the workflow or the tool that the calling code belongs to. */

@@ -18,6 +18,8 @@ export interface Call {
   /** The body in place of `data`. */
   yaml?: string
   key?: string
+  /** What the references of a run that it starts are made from. */
+  seed?: string
   /** Whether a repeat is always safe. Otherwise it is if the request only reads, has a key, or has had no effect. */
   repeat?: boolean
   signal?: AbortSignal
@@ -49,6 +51,7 @@ export class Transport {
     // Who may not approve in the calling run may not do so in one that this request starts.
     const starter = method !== 'GET' && caller()?.runId
     if (starter) headers['crane-started-by'] = starter
+    if (call.seed) headers['crane-reference-seed'] = call.seed
     const request = { method, path, body: yaml ?? encode(data, 'request'), headers, signal, timeoutMs }
     let giveUp: number | undefined
     const task = this.#caller()

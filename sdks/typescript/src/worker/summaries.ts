@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client, Submission } from '../client/client.js'
-import { start } from '../client/starter.js'
+import { seedOf, start } from '../client/starter.js'
 import { ApiError, isRetryable, StaleToken } from '../errors.js'
 import { backoff, jsonOf, path, query } from '../http/endpoint.js'
 import type { Call, Transport } from '../http/transport.js'
@@ -31,8 +31,9 @@ export class Summaries {
   /** Like `Client.submit`, for a workflow. */
   submit({ key, wait, timeout, workerGroup, onBehalfOf, ...more }: Submission): Promise<Brief> {
     const data = { ...more, timeout: duration(timeout), worker_group: workerGroup, on_behalf_of: onBehalfOf }
+    const seed = seedOf({ workflow: more.workflow, input: more.input }, key)
     const send = async (labels: Submission['labels']) => {
-      const call = { data: { ...data, labels }, key }
+      const call = { data: { ...data, labels }, key, seed }
       const post = (view?: string) => this.#json('POST', `/runs${query({ wait: duration(wait), view })}`, call)
       return (await this.#ifOffered(() => post('summary'))) ?? post()
     }

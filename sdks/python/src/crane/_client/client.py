@@ -130,7 +130,8 @@ class Client(Administration):
                 f"cannot send {' and '.join(names)} with a plan in YAML; store the plan with put_plan(name, plan), "
                 "then call submit(plan_name=name, input=..., labels=...)"
             )
-        data, _ = await self._transport.request("POST", target, body, key=key, content_type=YAML)
+        seed = starter.seed(body, key)
+        data, _ = await self._transport.request("POST", target, body, key=key, seed=seed, content_type=YAML)
         return Run.model_validate_json(data)
 
     async def plan(
@@ -584,8 +585,11 @@ class Client(Administration):
         return Schedule.model_validate(await self._json("POST", path("plans", name, "resume")))
 
     async def _start(self, target: str, members: dict[str, Any], key: str | None) -> Run:
+        seed = starter.seed(target.encode() + encode(members | {"at": None}), key) if starter.running_task() else None
+
         async def send(labels: Mapping[str, str] | None) -> Any:
-            return await self._json("POST", target, encode(members | present(labels=labels)), key)
+            body = encode(members | present(labels=labels))
+            return json.loads((await self._transport.request("POST", target, body, key=key, seed=seed))[0])
 
         return Run.model_validate(await starter.start(self._transport, send, members.get("labels"), key, bool(key)))
 

@@ -1,12 +1,14 @@
 """A run that a workflow, a step or a tool starts has the labels of the starting run, and so belongs to its tenant."""
 
 import contextvars
+import itertools
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from typing import Any
 
 from pydantic_core import from_json
 
+from .._engine.identity import digest
 from .._engine.scope import current
 from .._errors import ApiError
 from .._http.endpoint import path
@@ -48,6 +50,27 @@ async def start(
             raise
     # The node still compares the rest of the request.
     return await send(earlier)
+
+
+def seed(content: bytes, key: str | None, number: str | None = None) -> str | None:
+    """Tells a new run from all others that the calling run starts. Its references are made from this.
+
+    Its id would not do, since the keys of steps may change owners after a restore. `key` is the user's, and `number`
+    counts equal requests whose key is the same in each attempt.
+    """
+    task, scope = running_task(), current.get()
+    if not task or "call" not in task or (key and task["run_id"] not in key):
+        return None
+    own, attempt = (scope.key, scope.number) if scope else (task["key"], task["attempt"])
+    call = f"{scope.reference if scope else task['call']['reference']}/{own.rpartition('/')[2]}"
+    if key:
+        return digest("", b"key", key.replace(own, call).replace(task["run_id"], "/").encode(errors="surrogatepass"))
+    name = digest(call, b"run", content)
+    if number:
+        return f"{name}.{number}"
+    if scope:
+        return f"{scope.next_id(name)}.{attempt}"
+    return f"{name}.{next(task.setdefault(name, itertools.count(1)))}.{attempt}"
 
 
 def with_tenant(given: Labels | None) -> Labels | None:

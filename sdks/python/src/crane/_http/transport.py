@@ -83,6 +83,7 @@ class Transport:
         body: bytes = b"",
         *,
         key: str | None = None,
+        seed: str | None = None,
         deadline: float = math.inf,
         content_type: str = "application/json",
         repeat: Repeat = "auto",
@@ -92,6 +93,7 @@ class Transport:
         if method == "POST" and (starter := caller()) and starter.run_id:
             # A run that the request starts excludes the same people from its approvals as this one.
             headers["Crane-Started-By"] = starter.run_id
+            headers |= {"Crane-Reference-Seed": seed} if seed else {}
         failures, give_up, untried = 0, math.inf, len(self._endpoints) - 1
         task = self.caller()
         while True:
@@ -122,13 +124,20 @@ class Transport:
             await self._kind.sleep(_left(deadline, pause))
 
     async def request_if_known(
-        self, parameter: str, method: str, path: str, body: bytes = b"", *, key: str | None = None
+        self,
+        parameter: str,
+        method: str,
+        path: str,
+        body: bytes = b"",
+        *,
+        key: str | None = None,
+        seed: str | None = None,
     ) -> bytes | None:
         """Like `request`, for a path with a parameter that older nodes refuse. `None` if this one does."""
         if time.monotonic() < self._refused.get((method, parameter), -math.inf):
             return None
         try:
-            return (await self.request(method, path, body, key=key))[0]
+            return (await self.request(method, path, body, key=key, seed=seed))[0]
         except ApiError as error:
             if (error.status, error.details.get("parameter")) != (400, parameter):
                 raise

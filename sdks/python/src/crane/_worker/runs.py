@@ -9,7 +9,7 @@ import uuid
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from datetime import datetime, timezone
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, TypeVar
 
 from pydantic import TypeAdapter
 from pydantic_core import from_json
@@ -47,6 +47,13 @@ _ADVICE = "pass plain data, a model or a dataclass, since the input of a run is 
 # A worker waits for an unreachable node without end, but `start` must raise.
 _DECLARING_SECONDS = 15
 _OPTIONS = ("key", "labels", "priority", "budget", "timeout", "on_behalf_of", "delay", "at")
+
+
+class _Key(NamedTuple):
+    """The idempotency key of a new run, and the seed of its references."""
+
+    sent: str
+    seed: str | None = None
 
 
 class Launch:
@@ -181,16 +188,18 @@ class Launch:
         )
         return b'%b,"input":%b}' % (encode(members)[:-1], input)
 
-    def _key(self, content: str) -> str:
+    def _key(self, content: str) -> _Key:
         """Every request has a key, so that it can be repeated. In a workflow, a replay has the same one."""
         if key := self.options.get("key"):
             # A header takes only visible ASCII.
-            return key if re.fullmatch("[!-~]{1,255}", key) else digest("", b"key", key.encode(errors="surrogatepass"))
+            sent = key if re.fullmatch("[!-~]{1,255}", key) else digest("", b"key", key.encode(errors="surrogatepass"))
+            return _Key(sent, starter.seed(b"", key))
         if scope := current.get():
-            return scope.next_id(digest(scope.key, b"run", content.encode()))
-        return uuid.uuid4().hex
+            key = scope.next_id(digest(scope.key, b"run", content.encode()))
+            return _Key(key, starter.seed(content.encode(), None, key.rpartition(".")[2]))
+        return _Key(uuid.uuid4().hex, starter.seed(content.encode(), None))
 
-    async def _start(self, destination: Destination, transport: Transport, input: bytes, key: str) -> str:
+    async def _start(self, destination: Destination, transport: Transport, input: bytes, key: _Key) -> str:
         run = await self._once_declared(destination, transport, lambda: self._submit(transport, "", input, None, key))
         return run["run_id"]
 
@@ -220,17 +229,20 @@ class Launch:
         return response
 
     async def _submit(
-        self, transport: Transport, query: str, input: bytes, group: str | None, key: str, is_noted: bool = False
+        self, transport: Transport, query: str, input: bytes, group: str | None, key: _Key, is_noted: bool = False
     ) -> dict[str, Any]:
         short = f"/runs{query}{'&' if query else '?'}view=summary"
+        sent, seed = key
 
         async def send(labels: Mapping[str, str] | None) -> Any:
             body = self._body(input, group, labels)
-            summary = await transport.request_if_known("view", "POST", short, body, key=key)
-            return from_json(summary or (await transport.request("POST", f"/runs{query}", body, key=key))[0])
+            summary = await transport.request_if_known("view", "POST", short, body, key=sent, seed=seed)
+            return from_json(
+                summary or (await transport.request("POST", f"/runs{query}", body, key=sent, seed=seed))[0]
+            )
 
         try:
-            return await starter.start(transport, send, self.options.get("labels"), key, bool(self.options.get("key")))
+            return await starter.start(transport, send, self.options.get("labels"), sent, bool(self.options.get("key")))
         except ApiError as error:
             # The program has uploaded the same files again, and they have got new ids.
             if error.status == 409 and is_noted and b'"$file"' in input and (run_id := error.details.get("run_id")):
@@ -274,7 +286,7 @@ class Launch:
         node = destination.node if service.is_implicit and not self.options.get("key") and not current.get() else None
         # A key belongs to one request, so other labels or another budget make another note.
         noted = digest(content, self._body(b"{}", None), b"")
-        key = node.note(name, noted) if node else self._key(content)
+        key = _Key(node.note(name, noted)) if node else self._key(content)
         with Outcome(self.definition, service, destination, transport) as outcome:
             # A run that is joined says so before its steps write anything.
             may_join = node is not None and node.is_resumed
@@ -284,7 +296,7 @@ class Launch:
                 run = await self._submit(transport, query, input, destination.group, key, is_noted=node is not None)
                 while node and may_join and await self._is_past(transport, run, asked):
                     run = await self._submit(
-                        transport, query, input, destination.group, node.note(name, noted), is_noted=True
+                        transport, query, input, destination.group, _Key(node.note(name, noted)), is_noted=True
                     )
                 if node and may_join and _time(run["created_at"]) < node.since:
                     state = "has ended" if run["status"] in Outcome.ENDS else "continues"
