@@ -79,6 +79,8 @@ export interface components {
             problem?: string | null;
             /** @description What identifies the call to the outside. */
             reference?: string | null;
+            /** @description Whether only a rewind of the store has put it in doubt. The call may never have been made. */
+            rewound?: boolean;
             /**
              * Format: date-time
              * @description When that attempt ended.
@@ -392,6 +394,8 @@ export interface components {
             /** @description The question, or the name of the signal. */
             text?: string | null;
             call?: components["schemas"]["CallToApprove"];
+            /** @description What a person should know first: after a rewind, that it may have been answered before. */
+            warning?: string;
             /** @description The call, if the kind is `outcome`. */
             outcome?: components["schemas"]["OutcomeQuestion"];
             /** @description The people whom `not_submitter` excludes, up to 100 of them. */
@@ -429,6 +433,8 @@ export interface components {
             problem?: string | null;
             /** @description What identifies the call to the outside. */
             reference?: string | null;
+            /** @description Whether only a rewind of the store has put it in doubt. The call may never have been made. */
+            rewound?: boolean;
             /** @description The name of the step or tool. */
             target: string;
         };
@@ -941,6 +947,8 @@ export interface components {
             undos_kept_back?: boolean;
             /** @description The at-most-once calls that have failed with an error which does not rule out their effect. */
             possible_effects?: string[];
+            /** @description Set if the run may have come further than the store has recorded. */
+            rewound?: components["schemas"]["RunRewind"];
             /** @description The person for whom an application acts. An approval with `not_submitter` excludes a caller with this name or subject. */
             on_behalf_of?: string | null;
         };
@@ -1000,6 +1008,18 @@ export interface components {
             rehearses?: string | null;
             /** @description The run that it replays. */
             source: string;
+        };
+        /** @description How a rewind of the store concerns a run. */
+        RunRewind: {
+            /** @description Whether an operator has cleared it. Until then, a certain rewind stops deadlines and undos. */
+            cleared: boolean;
+            /** @description `certain`: all at-most-once calls are in doubt. `possible`: only those with `reconcile` are. */
+            extent: string;
+            /**
+             * Format: date-time
+             * @description When the rewind was marked.
+             */
+            marked_at: string;
         };
         /**
          * @description Status of a run.
@@ -1091,6 +1111,8 @@ export interface components {
             calls_in_doubt?: string[];
             /** @description Whether the run has ended during a doubt, so that its undos wait for `POST /runs/{id}/undo`. */
             undos_kept_back?: boolean;
+            /** @description Set if the run may have come further than the store has recorded. */
+            rewound?: components["schemas"]["RunRewind"];
             /** @description The person for whom an application acts. An approval with `not_submitter` excludes a caller with this name or subject. */
             on_behalf_of?: string | null;
         };
@@ -1498,6 +1520,8 @@ export interface components {
              */
             until?: string;
             call?: components["schemas"]["CallToApprove"];
+            /** @description What a person should know first: after a rewind, that it may have been answered before. */
+            warning?: string;
         };
     };
     responses: never;

@@ -58,6 +58,10 @@ class CallDoubt(BaseModel):
     looks: Annotated[int, Field(description="How often the call was looked up.", ge=0)]
     problem: Annotated[str | None, Field(description="Why the last look-up has settled nothing.")] = None
     reference: Annotated[str | None, Field(description="What identifies the call to the outside.")] = None
+    rewound: Annotated[
+        bool | None,
+        Field(description="Whether only a rewind of the store has put it in doubt. The call may never have been made."),
+    ] = None
     since: Annotated[AwareDatetime, Field(description="When that attempt ended.")]
 
 
@@ -230,6 +234,10 @@ class OutcomeQuestion(BaseModel):
     late_result: LateResult | None = None
     problem: Annotated[str | None, Field(description="Why the last look-up has settled nothing.")] = None
     reference: Annotated[str | None, Field(description="What identifies the call to the outside.")] = None
+    rewound: Annotated[
+        bool | None,
+        Field(description="Whether only a rewind of the store has put it in doubt. The call may never have been made."),
+    ] = None
     target: Annotated[str, Field(description="The name of the step or tool.")]
 
 
@@ -347,6 +355,30 @@ class RunReplay(BaseModel):
         ),
     ] = None
     source: Annotated[str, Field(description="The run that it replays.")]
+
+
+class RunRewind(BaseModel):
+    """
+    How a rewind of the store concerns a run.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    cleared: Annotated[
+        bool,
+        Field(
+            description="Whether an operator has cleared it. Until then, a certain rewind stops deadlines and undos."
+        ),
+    ]
+    extent: Annotated[
+        str,
+        Field(
+            description="`certain`: all at-most-once calls are in doubt. `possible`: only those with `reconcile` are."
+        ),
+    ]
+    marked_at: Annotated[AwareDatetime, Field(description="When the rewind was marked.")]
 
 
 class RunThread(BaseModel):
@@ -634,6 +666,10 @@ class Waiting(BaseModel):
     turn_waits_for: Waiting | None = None
     until: Annotated[AwareDatetime | None, Field(description="When it ends at the latest.")] = None
     call: CallToApprove | None = None
+    warning: Annotated[
+        str | None,
+        Field(description="What a person should know first: after a rewind, that it may have been answered before."),
+    ] = None
 
 
 class BulkPreview(BaseModel):
@@ -825,6 +861,10 @@ class OpenWait(BaseModel):
     step: Annotated[str, Field(description="The address of the step, such as `page.3.approve`.")]
     text: Annotated[str | None, Field(description="The question, or the name of the signal.")] = None
     call: CallToApprove | None = None
+    warning: Annotated[
+        str | None,
+        Field(description="What a person should know first: after a rewind, that it may have been answered before."),
+    ] = None
     outcome: Annotated[OutcomeQuestion | None, Field(description="The call, if the kind is `outcome`.")] = None
     excluded: Annotated[
         list[str] | None, Field(description="The people whom `not_submitter` excludes, up to 100 of them.")
@@ -1000,6 +1040,9 @@ class RunSummary(BaseModel):
             description="Whether the run has ended during a doubt, so that its undos wait for `POST /runs/{id}/undo`."
         ),
     ] = None
+    rewound: Annotated[
+        RunRewind | None, Field(description="Set if the run may have come further than the store has recorded.")
+    ] = None
     on_behalf_of: Annotated[
         str | None,
         Field(
@@ -1170,6 +1213,9 @@ class Run(BaseModel):
         Field(
             description="The at-most-once calls that have failed with an error which does not rule out their effect."
         ),
+    ] = None
+    rewound: Annotated[
+        RunRewind | None, Field(description="Set if the run may have come further than the store has recorded.")
     ] = None
     on_behalf_of: Annotated[
         str | None,
