@@ -118,7 +118,12 @@ fn mark_directory(config: &Config) -> Result<String, Failure> {
 async fn mark_database(database: &PostgresConfig) -> Result<String, Failure> {
     let (place, mut options) = database_options(database, "rewound")?;
     // Opening would create a store where there is none.
-    postgres::rewinds(&options).await?;
+    postgres::rewinds(&options).await.map_err(|error| {
+        Failure::failed(format!(
+            "nothing was marked: {error}; check that the schema {} has the store (store.schema)",
+            database.schema
+        ))
+    })?;
     // The nodes may have other settings than this command.
     options.sql_views = database.sql_views;
     options.retention = Retention {

@@ -182,7 +182,7 @@ def test_a_mark_outlives_a_scrub_and_a_milder_mark(node: Node, backup: Backup) -
     assert (extents(node), locks_out_older(node)) == (["certain", "possible"], True)
 
 
-@pytest.mark.parametrize("end", ["stop", *longer("kill")])
+@pytest.mark.parametrize("end", longer("stop", "kill"))
 def test_the_command_marks_a_database(end: str) -> None:
     with Postgres() as database, closing(Node(settings=database.config + 'cluster.lease = "8s"', start=False)) as node:
         assert "schema" in offline(node, "store", "rewound", code=1)
