@@ -139,7 +139,10 @@ impl TaskQueues {
             .filter(|_| run.executor(call).is_inline());
         let function = local.and_then(|_| run.code_of(run.added_by(call)?));
         let step = function.unwrap_or(call);
-        let is_own = |id: &TaskId| (id.run, id.step) == (run.id, step) && !id.attempt.is_look_up();
+        let may_have_moved = run.doubt(call).is_some_and(|it| it.is_of_rewind);
+        let is_own = |id: &TaskId| {
+            id.run == run.id && (id.step == step || may_have_moved) && !id.attempt.is_look_up()
+        };
         let is_overdue = local.is_some_and(|local| {
             let mut tasks = self.tasks_of(run.id).filter(|task| is_own(&task.id));
             tasks.any(|task| task.function.overdue.contains(&local.id))

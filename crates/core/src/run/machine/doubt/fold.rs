@@ -46,7 +46,10 @@ impl Run {
         let attempt = self.last_attempt(step);
         let is_own = error.kind != ErrorKind::OutcomeUnknown || error.cause().is_outcome_unknown();
         let doubts = &mut *self.facts.calls.doubts;
-        doubts.calls.entry(step).or_default().returned = is_own.then_some(attempt);
+        let call = doubts.calls.entry(step).or_default();
+        call.returned = is_own.then_some(attempt);
+        // A worker may still answer a look-up of the lost time, so none of those numbers is used again.
+        call.look_ups += u32::from(is_of_rewind) << 8;
         let doubt = Doubt {
             attempt,
             since: at,
