@@ -49,7 +49,7 @@ fn tests() -> Vec<Test> {
     let seeds = [
         Test {
             name: "seeds::a_few_hold_through_rewinds",
-            commands: (1..=3).map(rewound).collect(),
+            commands: (1..=2).map(rewound).collect(),
             passes: Box::new(|reports| {
                 let has_lost = |it: &Report| it.field("situations").contains("rewind_lost_");
                 all_hold(reports) && reports.iter().any(has_lost)

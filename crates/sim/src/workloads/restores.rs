@@ -70,7 +70,8 @@ fn with_children(id: RunId) -> Vec<RunId> {
 
 /// Tries once and briefly, so that nothing that was decided before a rewind arrives after it.
 async fn order(request: Request) {
-    let request = request.allow(&[404, 409]).patience(OUTAGE);
+    // A repeat gets 422 while a worker may be running the call.
+    let request = request.allow(&[404, 409, 422]).patience(OUTAGE);
     let _ = request.at(setup().any_node()).await;
 }
 
