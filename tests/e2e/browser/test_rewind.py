@@ -6,6 +6,7 @@ from kit import Node, token_hash
 from kit.browser import Browser
 from kit.programs import run_crane
 from payments import PEOPLE, token
+from tiers import IS_FULL
 
 WARNING = "may have been answered before"
 STEPS = [
@@ -39,7 +40,8 @@ def test_an_operator_answers_for_rewound_runs_and_clears_them(browser: Browser, 
         browser.see(".question", WARNING)
         node.api("POST", f"/runs/{hotel}/steps/check/approve", {}, {"authorization": f"Bearer {token('ada')}"})
         browser.see(".question", "Was pay already called")
-        browser.audit("rewound-run")
+        if IS_FULL:
+            browser.audit("rewound-run")
         confirm(browser, ".question button", "Make the call")
         assert "calls_in_doubt" not in node.api("GET", f"/runs/{hotel}")
 

@@ -20,8 +20,8 @@ use tower::ServiceExt;
 use super::http::error::{ApiError, Failure};
 use super::http::{fallback, routing};
 use super::routes::{
-    caps, cluster, erasure, evaluations, events, files, identity, language_models, plans, runs,
-    schedules, stats, subscriptions, tenants, threads, tools, waits, work,
+    caps, cluster, erasure, evaluations, events, files, identity, language_models, plans, rewind,
+    runs, schedules, stats, subscriptions, tenants, threads, tools, waits, work,
 };
 use super::state::{Api, Parts};
 use crate::config::Config;
@@ -69,6 +69,7 @@ impl InProcess {
             work::routes(),
             cluster::routes(),
             identity::routes(),
+            rewind::routes(),
         ];
         let routes = groups
             .into_iter()

@@ -28,7 +28,7 @@ mod passes;
 pub(super) mod plans;
 pub(super) mod proxy;
 mod replication;
-mod rewind;
+pub(super) mod rewind;
 pub(super) mod runs;
 pub(super) mod schedules;
 mod sign_in;

@@ -23,7 +23,7 @@ use crate::token::Caller;
 /// The action of both kinds of clearing in the audit log.
 const CLEAR: &str = "clear-rewind";
 
-pub(super) fn routes() -> Routes {
+pub(in crate::api) fn routes() -> Routes {
     Routes::default()
         .under_base(handlers!(get_rewind))
         .under_base(handlers!(get_rewound_runs))
