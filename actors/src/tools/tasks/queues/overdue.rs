@@ -145,7 +145,13 @@ impl TaskQueues {
         };
         let is_overdue = local.is_some_and(|local| {
             let mut tasks = self.tasks_of(run.id).filter(|task| is_own(&task.id));
-            tasks.any(|task| task.function.overdue.contains(&local.id))
+            // A function that has lived through a possible rewind does not know that its running call has ended.
+            let is_older = |at: Timestamp| run.rewound().is_some_and(|it| at < it.marked_at);
+            let was_running =
+                may_have_moved && run.step(call).is_some_and(|it| is_older(it.attempted_at));
+            tasks.any(|task| {
+                task.function.overdue.contains(&local.id) || was_running && is_older(task.since)
+            })
         });
         let is_named = self.sessions.iter().any(|(id, session)| {
             let stopped = session.stops.keys().filter_map(|token| TaskId::of(token));
