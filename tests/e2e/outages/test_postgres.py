@@ -86,6 +86,7 @@ def test_a_failover_ends_while_the_old_primary_is_silent(database: Postgres, hos
             end_connections(standby)
             complete_a_run(node)
             assert old.accepted < tried + 3, node.log
+            assert eventually(lambda: node.ask("GET", "/rewind").json.get("marks") == [])
 
 
 @pytest.mark.long
@@ -202,3 +203,4 @@ def test_three_nodes_behind_pgbouncer_outlast_a_restart_of_the_database(database
             complete_a_run(node.ready())
         wait_for_owners(nodes)
         assert nodes[1].until(before, "completed")
+        assert nodes[1].api("GET", "/rewind")["marks"] == []
