@@ -63,7 +63,7 @@ def sample(tmp_path_factory: pytest.TempPathFactory) -> Sample:
         request = {"plan": PLAN, "input": {"file": file, "note": "in-an-event \0"}}
         run = node.api("POST", "/runs", request, KEY)["run_id"]
         node.until(run, "waiting")
-        node.api("PUT", "/plans/stored", {"plan": {"steps": [{"id": "a", "tool": "echo", "input": {"a": "in-a-plan"}}]}})
+        node.api("PUT", "/plans/stored", {"steps": [{"id": "a", "tool": "echo", "input": {"a": "in-a-plan"}}]})
         for value in (1, 2):
             node.api("PUT", f"/runs/{run}/scores/helpful", {"value": value, "comment": "in-a-score"})
         erased = node.api("POST", "/runs?wait=60s", ECHO, {"idempotency-key": "erased"})["run_id"]
@@ -266,3 +266,20 @@ def test_a_member_moves_only_when_it_is_the_last(is_rewound: bool, target: Targe
     with Node(variables=target.variables) as node:
         node.until(run, "completed")
         assert bool(node.api("GET", "/rewind")["shown"]) == is_rewound
+
+
+@pytest.mark.long
+def test_many_runs_and_threads_and_large_values_move(target: Target, tmp_path: Path) -> None:
+    """Runs and rows fill several pages, and some values need several statements."""
+    states = {str(number): "x" * (2_000_000 if number < 3 else number) for number in range(1100)}
+    large = {"text": "y" * 9_000_000}
+    with Node(tmp_path, 'limits.request_bytes = "16MiB"') as node:
+        node.api("PUT", "/tools/chat", {"workflow": {"thread": {"key": "${input.key}"}}})
+        for key, state in states.items():
+            node.api("PUT", f"/threads/chat/state?key={key}&wait=60s", {"state": state})
+        request = {"plan": {"steps": [{"id": "a", "tool": "echo", "input": "${input}"}]}, "input": large}
+        run = node.api("POST", "/runs?wait=60s", request)["run_id"]
+    assert "1101 runs" in target.copy(tmp_path).stdout
+    with Node(variables=target.variables) as node:
+        assert {key: node.api("GET", f"/threads/chat?key={key}")["state"] for key in states} == states
+        assert node.api("GET", f"/runs/{run}/result") == large

@@ -77,6 +77,13 @@ def signal_runs(node: Node, _: Any) -> None:
         assert node.until(run["run_id"], "completed")["result"] == 20_001
 
 
+def cancel_runs(node: Node, _: Any) -> None:
+    """For the stores whose runs need their own workers."""
+    for run in node.api("GET", "/runs?limit=100"):
+        if not run["completed_at"]:
+            node.api("DELETE", f"/runs/{run['run_id']}")
+
+
 def await_runs(node: Node, kept: Any) -> None:
     for run, result in kept["unfinished"].items():
         assert node.until(run, "completed")["result"] == result
@@ -144,6 +151,5 @@ def test_a_kept_store_answers_as_before_and_goes_on(name: str, postgres: Postgre
         new = stack.enter_context(Node(moves, settings, variables | target.variables))
         assert new.api("GET", "/runs")
         eventually(lambda: list(differences(view(old), view(new))), holds=lambda found: not found)
-        if name in CONTINUATIONS:
-            CONTINUATIONS[name](new, kept)
+        CONTINUATIONS.get(name, cancel_runs)(new, kept)
         run_crane(moves, "check", "--config", "crane.toml", variables=new.variables)
