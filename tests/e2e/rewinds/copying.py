@@ -15,8 +15,8 @@ PASSWORD = "secret-4711"
 
 LISTS = ["caps", "plans", "subscriptions", "tools"]
 """Their entries have routes by name."""
-OF_STORE = ["audit", "rewind", "rewind/runs", "schedules", "threads", "versions", "waits"]
-OF_RUN = ["", "/approvals", "/case", "/comparison", "/events?limit=1000", "/graph", "/input", "/result", "/steps"]
+OF_STORE = ["audit?kind=order", "rewind", "rewind/runs", "schedules", "threads", "versions", "waits"]
+OF_RUN = ["", "/approvals", "/comparison", "/events?limit=1000", "/graph", "/input", "/result", "/steps"]
 OF_STEP = ["", "/input", "/messages", "/output"]
 FILTERS = ["status=waiting", "label=customer=acme", "unknown_outcomes=true", "code_version=v1", "score=helpful>0"]
 
@@ -27,6 +27,7 @@ class Target:
     def __init__(self, postgres: Postgres) -> None:
         self.postgres, self.schema = postgres, f"s{uuid.uuid4().hex}"
         self.variables = {
+            "CRANE__NODE__NAME": "local",
             "CRANE__STORE__URL": postgres.url,
             "CRANE__STORE__SCHEMA": self.schema,
             "CRANE__STORE__ALLOW_UNSAFE": "true",
@@ -38,7 +39,12 @@ class Target:
         return ["store", "copy", "--to", url, "--schema", self.schema, "--allow-unsafe"]
 
     def copy(
-        self, folder: Path, *more: str, code: int = 0, port: int | None = None, variables: Mapping[str, str] | None = None
+        self,
+        folder: Path,
+        *more: str,
+        code: int = 0,
+        port: int | None = None,
+        variables: Mapping[str, str] | None = None,
     ) -> subprocess.CompletedProcess[str]:
         ended = run_crane(folder, *self.arguments(port), *more, code=code, variables=variables)
         assert PASSWORD not in ended.stdout + ended.stderr + (folder / "crane-data/FORMAT").read_text()

@@ -137,7 +137,7 @@ def assert_whole(sample: Sample, folder: Path, variables: dict[str, str]) -> Non
 def test_a_moved_store_goes_on_and_its_source_keeps_its_data(sample: Sample, source: Path, target: Target) -> None:
     copied = target.copy(source, "--log", "info")
     assert "copying 2 runs" in copied.stderr and "copied and verified 2 runs, 1 file and" in copied.stdout
-    epoch = re.findall(r"opened the store.* epoch=(\d+)", copied.stderr)[0]
+    epoch = re.findall(r'"epoch":"e(\d+)"', copied.stderr)[0]
     assert target.sql(f"SELECT min(epoch) > {epoch}, count(*) > 2 FROM S.journal") == "t|t"
     assert target.sql("SELECT changes FROM S.run_scores") == "2"
     assert_refused(source, {}, "was moved to schema")
@@ -160,7 +160,7 @@ def test_a_moved_store_goes_on_and_its_source_keeps_its_data(sample: Sample, sou
     assert_whole(sample, source, {})
 
 
-@pytest.mark.parametrize("words", [b"ANALYZE", *longer(b"CREATE TABLE runs", b"TRUNCATE", b"b" * 100, b"in-a-file")])
+@pytest.mark.parametrize("words", [b"ANALYZE", *longer(b"CREATE TABLE runs", b"TRUNCATE", b"b" * 16, b"in-a-file")])
 def test_a_killed_copy_starts_over(words: bytes, sample: Sample, source: Path, target: Target) -> None:
     assert is_killed(source, target, lambda data: words in data)
     assert_refused(source, target.variables, "has an unfinished copy")
@@ -198,7 +198,7 @@ def test_kills_at_ever_later_messages_never_leave_two_stores(sample: Sample, sou
     [
         (b"in-an-event", "other events"),
         *longer(
-            (b"b" * 100, "payload"),
+            (b"b" * 16, "payload"),
             (b"in-a-file", "fails its checksum"),
             (b"in-a-plan", "other rows"),
             (b"in-a-score", "other scores"),
@@ -277,7 +277,7 @@ def test_many_runs_and_threads_and_large_values_move(target: Target, tmp_path: P
         node.api("PUT", "/tools/chat", {"workflow": {"thread": {"key": "${input.key}"}}})
         for key, state in states.items():
             node.api("PUT", f"/threads/chat/state?key={key}&wait=60s", {"state": state})
-        request = {"plan": {"steps": [{"id": "a", "tool": "echo", "input": "${input}"}]}, "input": large}
+        request = {"plan": {"steps": [{"id": "a", "tool": "echo", "input": {"text": "${input.text}"}}]}, "input": large}
         run = node.api("POST", "/runs?wait=60s", request)["run_id"]
     assert "1101 runs" in target.copy(tmp_path).stdout
     with Node(variables=target.variables) as node:

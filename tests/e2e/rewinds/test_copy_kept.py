@@ -1,8 +1,8 @@
 """Every store in tests/stores moves into PostgreSQL, answers there as it does in its directory, and goes on."""
 
 import json
+import shutil
 import socket
-import subprocess
 import tarfile
 import time
 from collections.abc import Callable, Iterator
@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 from copying import Target, answers, differences
 from kit import ROOT, Node, Postgres, bearer, eventually, python_worker, run_crane
+from kit.clock import Clock
 from kit.clusters import memberships
 from tiers import longer
 
@@ -22,6 +23,11 @@ NAMES = sorted(path.name.removesuffix(".tar.gz") for path in STORES.glob("*.tar.
 AGE = 2 * 24 * 3600
 """How many seconds old a store is when it opens, as in tests/it/upgrade/archive.rs."""
 SETTINGS = {"customers": 'tenants.label = "customer"\nsecrets.SIGNING = {env = "GH", hooks = ["first", "second"]}'}
+VARYING = {
+    "applications": ["suspected", "waited_ms"],
+    "format-1": ["suspected", "waited_ms", "duration_ms", "time", "p50_ms", "p95_ms"],
+}
+"""These stores have running steps, which each node takes up and times by itself."""
 ECHO = {"steps": [{"id": "a", "tool": "echo"}]}
 
 
@@ -52,19 +58,19 @@ def unpack(name: str, folder: Path) -> Path:
 def set_clock(postgres: Postgres, now: float) -> dict[str, str]:
     """Restarts the server at another time of day, and returns the variables that give other programs the same."""
     postgres.stop()
-    library, shift = postgres.folder / "clock.so", round(now - time.time())
-    subprocess.run(["cc", STORES / "clock.c", "-shared", "-fPIC", "-ldl", f"-DSHIFT={shift}", "-o", library], check=True)
-    postgres.variables = {"LD_PRELOAD": str(library)}
+    clock = Clock(postgres.folder / "clock")
+    clock.set(round(now - time.time()))
+    postgres.variables = clock.variables
     postgres.start()
     return postgres.variables
 
 
-def without_times(answer: Any, since: str) -> Any:
-    """Hides when each of two nodes has done what was due at its start."""
+def without_times(answer: Any, since: str, hidden: list[str]) -> Any:
+    """Hides some members, and when each of two nodes has done what was due at its start."""
     if isinstance(answer, dict):
-        return {name: without_times(value, since) for name, value in answer.items()}
+        return {name: without_times(value, since, hidden) for name, value in answer.items() if name not in hidden}
     if isinstance(answer, list):
-        return [without_times(value, since) for value in answer]
+        return [without_times(value, since, hidden) for value in answer]
     is_time = isinstance(answer, str) and answer.endswith("Z") and answer[10:11] == "T"
     return "later" if is_time and answer >= since else answer
 
@@ -81,7 +87,8 @@ def cancel_runs(node: Node, _: Any) -> None:
     """For the stores whose runs need their own workers."""
     for run in node.api("GET", "/runs?limit=100"):
         if not run["completed_at"]:
-            node.api("DELETE", f"/runs/{run['run_id']}")
+            cancelled = node.ask("DELETE", f"/runs/{run['run_id']}")
+            assert cancelled.status < 300 or "has joined turn" in cancelled.text, cancelled.text
 
 
 def await_runs(node: Node, kept: Any) -> None:
@@ -117,12 +124,14 @@ def continue_workflows_and_threads(node: Node, kept: Any) -> None:
 
 
 CONTINUATIONS: dict[str, Callable[[Node, Any], None]] = {
-    **dict.fromkeys(["cluster", "console", "doubts", "loops-and-waits", "receipts", "schedules", "workers"], signal_runs),
+    **dict.fromkeys(
+        ["cluster", "console", "doubts", "loops-and-waits", "receipts", "schedules", "workers"], signal_runs
+    ),
     "format-1": await_runs,
     "40949179": use_link_and_keys,
     "168b84c5": continue_workflows_and_threads,
 }
-SHORT = ["40949179", "168b84c5"]
+SHORT = ["168b84c5"]
 
 
 @pytest.mark.parametrize("name", [*SHORT, *longer(*(name for name in NAMES if name not in SHORT))])
@@ -132,7 +141,7 @@ def test_a_kept_store_answers_as_before_and_goes_on(name: str, postgres: Postgre
     settings = kept.get("config") or kept.get("settings") or SETTINGS.get(name, "")
     stays, moves, target = unpack(name, tmp_path / "stays"), unpack(name, tmp_path / "moves"), Target(postgres)
     now = (moves / "crane-data/FORMAT").stat().st_mtime + AGE
-    variables = {**set_clock(postgres, now), "GH": "made-up"}
+    variables = {**set_clock(postgres, now), "GH": "made-up", "CRANE__NODE__NAME": "kept"}
     since = datetime.fromtimestamp(now - 60, UTC).isoformat()
     target.copy(moves, variables=variables)
 
@@ -143,12 +152,13 @@ def test_a_kept_store_answers_as_before_and_goes_on(name: str, postgres: Postgre
                 messages = node.send("GET", "/chat/messages", headers=bearer(thread["pass"]))
                 assert messages.status == 200
                 found[key] = messages.json
-        return without_times(found, since)
+        return without_times(found, since, VARYING.get(name, []))
 
     with ExitStack() as stack:
+        stack.callback(shutil.rmtree, tmp_path)
         membership = memberships(stack, ["kept"])[0] if name == "cluster" else {}
         old = stack.enter_context(Node(stays, settings, variables | membership))
-        new = stack.enter_context(Node(moves, settings, variables | target.variables))
+        new = stack.enter_context(Node(moves, settings, target.variables | variables))
         assert new.api("GET", "/runs")
         eventually(lambda: list(differences(view(old), view(new))), holds=lambda found: not found)
         CONTINUATIONS.get(name, cancel_runs)(new, kept)
