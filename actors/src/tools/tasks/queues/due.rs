@@ -94,6 +94,17 @@ impl TaskQueues {
     fn follow_clock(&mut self, now: Timestamp) {
         let before = std::mem::replace(&mut self.swept_at, now);
         if now.since(before) > limits::NODE_PAUSE {
+            // The pause does not explain a connection that was closed before it.
+            let healthy = self.awake_since..=before.after(limits::TASK_SWEEP);
+            for session in self.sessions.values_mut() {
+                if session
+                    .last_poll
+                    .cut_at
+                    .is_some_and(|at| healthy.contains(&at))
+                {
+                    session.last_poll.cut_at = Some(now);
+                }
+            }
             self.awake_since = now;
         } else if before.since(now) > limits::NODE_PAUSE {
             let back = |at: Timestamp| Timestamp(at.0.saturating_sub(before.0 - now.0));

@@ -21,6 +21,20 @@ impl Shop {
         Self { clock, ..self }.crash().await
     }
 
+    async fn with_settable_clock() -> (Self, Arc<AtomicI64>) {
+        let (start, offset) = (
+            Instant::now(),
+            Arc::new(AtomicI64::new(1_750_000_000_000_000)),
+        );
+        let read = offset.clone();
+        let clock =
+            Clock::new(move || Timestamp(read.load(Ordering::Relaxed)).after(start.elapsed()));
+        (
+            Self::on(MemoryStore::new(), Config::default(), clock).await,
+            offset,
+        )
+    }
+
     async fn cut_poll(&self, task: &Value) {
         // The first poll may get news.
         self.question(json!({ "holding": [task], "wait": "100ms" }))
@@ -137,16 +151,24 @@ async fn a_timeout_is_recorded_when_it_is_reported_or_a_lease_later() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_cut_before_a_pause_of_the_node_still_shortens_the_lease() {
+    let (shop, offset) = Shop::with_settable_clock().await;
+    shop.declare(json!({ "idempotent": true, "lease": "20s" }))
+        .await;
+    let run = shop.start(json!({})).await;
+    let task = shop.take("s").await;
+    shop.cut_poll(&task["task"]).await;
+    sleep(SECOND).await;
+    offset.fetch_add(5_000_000, Ordering::Relaxed);
+    let begun = Instant::now();
+    shop.until(&run, "step_attempt_lost").await;
+    took(begun, 3.0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_lease_runs_on_when_the_clock_is_set() {
     for hours in [2, -2] {
-        let (start, offset) = (
-            Instant::now(),
-            Arc::new(AtomicI64::new(1_750_000_000_000_000)),
-        );
-        let read = offset.clone();
-        let clock =
-            Clock::new(move || Timestamp(read.load(Ordering::Relaxed)).after(start.elapsed()));
-        let shop = Shop::on(MemoryStore::new(), Config::default(), clock).await;
+        let (shop, offset) = Shop::with_settable_clock().await;
         shop.declare(json!({ "idempotent": false, "lease": "6s" }))
             .await;
         let run = shop.start(json!({})).await;
