@@ -51,7 +51,6 @@ use state::part::Progress;
 use state::readers::Readers;
 use state::storage::Unfolded;
 
-pub use crate::event::rewind::{Extent, Rewind, Rewinds, Rewound};
 pub use agent::state::ModelUse;
 pub use calls::recover::resume;
 pub use fork::{ChildRecord, Forgotten, Inheritance, Preview, Unsettled};
@@ -73,6 +72,7 @@ pub use state::doubts::{Doubt, RunningBodies};
 pub use state::kind::{RunKind, SlotRule, Traits, Unlisted};
 pub use state::late::LateResult;
 pub use state::ledger::Spent;
+pub use state::rewinds::{Extent, Rewind, Rewinds, Rewound};
 pub use state::status::{Phase, RunStatus};
 pub use state::step::{CallHistory, StepState, StepStatus};
 pub use state::undos::UndoCounts;

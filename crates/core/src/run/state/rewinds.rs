@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+pub use crate::event::rewind::{Extent, Rewind, Rewinds, Rewound};
 use crate::ids::StepIndex;
-use crate::run::{Extent, Rewinds, Rewound, Run};
+use crate::run::Run;
 use crate::time::Timestamp;
 
 /// What a run has recorded of rewinds.
