@@ -101,10 +101,14 @@ def _nothing() -> None:
 
 @pytest.mark.interpreter
 def test_only_a_fitting_value_is_a_result():
-    empty: list[Any] = [None, False, [], (), {}, "", iter([]), KeyError(), crane.NoEffect]
+    empty: list[Any] = [None, False, [], (), {}, "", iter([])]
     unfit: list[Any] = [(int, True), (Receipt | None, True), (Receipt, [Receipt(1)]), (Receipt, "404"), (None, "no")]
-    for hint, value in [*unfit, *((hint, one) for hint in (Any, None, bool, list[int]) for one in empty)]:
-        assert list(verdict(hint, value)) == ["nothing"], (hint, value)
+    for hint in (Any, None, bool, list[int]):
+        unfit += [(hint, KeyError()), (hint, crane.NoEffect)]
+        for value in empty:
+            assert list(verdict(hint, value)) == ["nothing"], (hint, value)
+    for hint, value in unfit:
+        assert list(verdict(hint, value)) == ["unclear"], (hint, value)
     for hint, value in [(int, 0), (bool, True), (Any, Receipt(1)), (date, date.max), (Cents, Cents(amount=2))]:
         assert verdict(hint, value) == {"found": value}
     assert verdict(None, True) == {"found": None}

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 import pytest
 from audit import findings
-from claims import DECISIONS, MISHAPS, Claim, Decision
+from claims import MISHAPS, Claim, Decision, Mishap
 from faults import start
 from kit import eventually
 from office import Office, Open
@@ -21,7 +21,8 @@ WAYS = [
 ]
 CASES = [(sdk, *way) for way in WAYS for sdk in ("python", "typescript")]
 SHORT = [("typescript", "embedded", restore), ("python", "postgresql", failover)]
-SHARE = len(MISHAPS) * (len(DECISIONS) if IS_FULL else 1)
+SHARE = len(MISHAPS) * (3 if IS_FULL else 1)
+"""So many claims have each mishap, in the full form with both a step and a tool."""
 
 
 @dataclass
@@ -46,11 +47,12 @@ def share(number: int) -> list[Claim]:
 
 BUSY_DAY = Day(
     kept=share(0),
-    lost=share(1),
+    lost=share(3),
     waiting=[claim for claim in share(2) if claim.decision is Decision.APPROVED],
-    interrupted=share(3)[::2],
-    new=share(3)[1::2],
+    interrupted=share(1)[::2],
+    new=share(1)[1::2],
 )
+assert any(claim.is_due and claim.mishap is Mishap.BROKEN_SEARCH for claim in BUSY_DAY.lost)
 # Both need an approval, and have no mishap.
 QUIET_DAY = Day(kept=[Claim(12)], lost=[Claim(25)])
 
@@ -60,7 +62,7 @@ def go_through(office: Office, rewind: Rewind, day: Day, *, stops: bool = True) 
     company = office.company
     processes = [*company.nodes, *company.workers] if stops else []
     due = {claim.number for claim in (*day.kept, *day.lost) if claim.is_due}
-    company.bank.finds_repeats = True
+    company.bank.finds_repeats = office.hurries = True
 
     office.postponed = set(day.waiting)
     office.submit([*day.waiting, *day.kept])

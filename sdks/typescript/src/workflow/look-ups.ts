@@ -113,25 +113,25 @@ export function checkArguments(args: unknown[], json: string, ignore: Ignored[] 
 
 /** Looks once, and returns the output of that task. What the function throws is no verdict on the call. */
 export async function look(lookUp: LookUp | undefined, input: unknown, errors: ErrorClass[]): Promise<object> {
-  if (!lookUp) return nothing("the worker's code has no look-up for this call")
+  if (!lookUp) return unclear("the worker's code has no look-up for this call")
   let value: unknown
   try {
     value = await lookUp.find(input)
   } catch (error) {
-    return nothing(`the look-up has failed: ${describe(error)}`)
+    return unclear(`the look-up has failed: ${describe(error)}`)
   }
   if (value instanceof NoEffect) return { no_effect: sendable(describe(value)) }
   if (value instanceof Permanent) return { failed: { message: sendable(describe(value)), ...details(value, errors) } }
-  if (value instanceof Error) return nothing(`the look-up has returned an error: ${describe(value)}`)
+  if (value instanceof Error) return unclear(`the look-up has returned an error: ${describe(value)}`)
   try {
-    if (!value || EMPTY.includes(encodeOutput(value))) return nothing('the look-up has found nothing')
+    if (!value || EMPTY.includes(encodeOutput(value))) return { nothing: 'the look-up has found nothing' }
     const withoutResult = (error: unknown) => (value === true ? lookUp.write(undefined) : Promise.reject(error))
     return { found: decode(await lookUp.write(value).catch(withoutResult)) }
   } catch (error) {
-    return nothing(`what the look-up has found does not fit the call's output: ${describe(error)}`)
+    return unclear(`what the look-up has found does not fit the call's output: ${describe(error)}`)
   }
 }
 
-function nothing(why: string): object {
-  return { nothing: sendable(why) }
+function unclear(why: string): object {
+  return { unclear: sendable(why) }
 }

@@ -124,7 +124,7 @@ class LookUpRunner:
         except BaseException as error:
             # Even `NoEffect` and `Permanent` speak of the look-up's own request here, and not of the call.
             problem = verdicts.describe(error)
-            result = success(id, look_ups.nothing(f"the look-up has failed: {problem}"))
+            result = success(id, look_ups.unclear(f"the look-up has failed: {problem}"))
             if not context.cancelled:
                 context.logger.warning("the look-up of %s in run %s failed: %s", context.step, context.run_id, problem)
         del self._looks[id]

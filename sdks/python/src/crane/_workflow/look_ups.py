@@ -68,11 +68,11 @@ class LookUp:
         if isinstance(value, Permanent):
             return encode({"failed": {"message": _short(verdicts.describe(value)), **recorded_errors.details(value)}})
         if isinstance(value, BaseException):
-            return nothing(f"the look-up has returned the error {verdicts.describe(value)}")
+            return unclear(f"the look-up has returned the error {verdicts.describe(value)}")
         if isinstance(value, Iterator):
             value = list(cast(Iterator[object], value))
         if value is None or value is False or (isinstance(value, Sized) and len(value) == 0):
-            return nothing("the look-up has found nothing")
+            return encode({"nothing": "the look-up has found nothing"})
         advice = "return the result that the call would have had"
         if _hint(self._target, "return") is type(None):
             if value is True:
@@ -82,7 +82,7 @@ class LookUp:
             return b'{"found":%b}' % self._returns.found(value, self._may_pack)
         except Exception as error:
             problem = f"the look-up has returned a {type(value).__name__} that does not fit {self._what}"
-            return nothing(f"{problem}; {advice} ({str(error).partition('. It was recorded')[0]})")
+            return unclear(f"{problem}; {advice} ({str(error).partition('. It was recorded')[0]})")
 
     @functools.cached_property
     def _returns(self) -> lenient_outputs.OfStep:
@@ -164,9 +164,9 @@ def of_step(name: str, workflow: Definer) -> StepLookUp | None:
     return min(latest, key=lambda one: one.made.is_in_script != workflow.is_in_script, default=None)
 
 
-def nothing(reason: str) -> bytes:
-    """The output of a look that leaves the call in doubt."""
-    return encode({"nothing": _short(reason)})
+def unclear(reason: str) -> bytes:
+    """The output of a look that cannot tell whether there is anything to find."""
+    return encode({"unclear": _short(reason)})
 
 
 def _named(name: str) -> list[StepLookUp]:
