@@ -175,10 +175,7 @@ impl Runtime {
                 created: true,
                 end,
             }),
-            Err(SubmitError::Exists(_)) => {
-                let run = self.described(id).await?;
-                self.known(run, hash)
-            }
+            Err(SubmitError::Exists(_)) => self.known(self.described(id).await?, hash),
             Err(error) => {
                 Box::pin(entry::withdraw(&self.services, (id, Round(1)), &lines)).await;
                 Err(error)

@@ -135,7 +135,7 @@ impl From<Event> for Fact {
 #[strum(serialize_all = "snake_case")]
 pub enum Event {
     /// The run was created. This is always the first event. `worker_group`, `tenant` and `priority` are left out if
-    /// the run has none.
+    /// the run has none. A run that another one has caused may have a `reference_seed`.
     RunAccepted(Box<Accepted>),
     /// The planner turned the prompt into a plan.
     RunPlanned {

@@ -19,6 +19,7 @@ use crate::tool::{LOOK_UPS, NO_EFFECT, ToolError};
 enum Finding {
     Found(Json),
     Nothing(Arc<str>),
+    Unclear(Arc<str>),
     NoEffect(Arc<str>),
     Failed {
         message: Arc<str>,
@@ -98,6 +99,7 @@ impl Run {
         }
         let settled = Finding::of(outcome).and_then(|finding| match finding {
             Finding::Nothing(problem) if !self.looks_once(step) => Err(problem),
+            Finding::Unclear(problem) => Err(problem),
             Finding::Found(output) => match self.check_value("output", &output, limits) {
                 Ok(()) => Ok((Settled::Reconciled, Outcome::Completed(output))),
                 Err(error) => Err(error.message),
