@@ -10,9 +10,11 @@ DATA = "crane-data"
 
 
 def open_payment(node: Node, tool: str = "pay", **declared: object) -> str:
-    node.api("PUT", f"/tools/{tool}", {"idempotent": False, "timeout": "5m", "lease": "5m", **declared})
+    insist(node, "PUT", f"/tools/{tool}", {"idempotent": False, "timeout": "5m", "lease": "5m", **declared})
     steps = [{"id": "go", "wait": {"signal": "go"}}, {"id": "pay", "tool": tool, "depends_on": ["go"]}]
-    return node.until(insist(node, "POST", "/runs", {"plan": {"steps": steps}})["run_id"], "waiting")["run_id"]
+    run = insist(node, "POST", "/runs", {"plan": {"steps": steps}})["run_id"]
+    eventually(lambda: insist(node, "GET", f"/runs/{run}")["status"] == "waiting")
+    return run
 
 
 def insist(node: Node, method: str, path: str, body: object = None) -> Any:

@@ -21,7 +21,9 @@ def refusal(node: Node) -> str:
     """Starts the older release in place of this node, and returns what it has printed until it has failed."""
     node.kill()
     node.log_file.write_text("")
-    assert start(node, OLD).process.wait(PATIENCE) != 0
+    start(node, OLD)
+    eventually(lambda: node.process.poll() is not None or node.url in node.log)
+    assert node.process.poll(), node.log
     return node.log
 
 
