@@ -187,10 +187,7 @@ impl Profile {
                 task_lease: 8_000,
                 ..usual
             },
-            Self::Rewinds => Setup {
-                active_runs: pick(&[4, usual.active_runs, usual.active_runs]),
-                ..Self::Ledger.setup()
-            },
+            Self::Rewinds => sometimes_crowded(Self::Ledger.setup()),
             Self::Rolling => Setup {
                 is_orderly: true,
                 store_delay: pick(&[2, 60]),
@@ -218,6 +215,13 @@ impl Profile {
             },
             _ => usual,
         }
+    }
+}
+
+fn sometimes_crowded(setup: Setup) -> Setup {
+    Setup {
+        active_runs: pick(&[4, setup.active_runs, setup.active_runs]),
+        ..setup
     }
 }
 
