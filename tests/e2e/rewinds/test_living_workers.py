@@ -78,8 +78,7 @@ def test_no_call_is_repeated_while_its_body_of_the_lost_time_goes_on(extent):
         # From here on, only the workers' word holds a call back.
         teller.reconciled(idle)
         asking = [name for name in running + later if "found" not in name]
-        # A possible rewind stops no function, so the run hears of the later calls only when their functions start again.
-        finding = [name for name in running + later * (extent == "certain") if "found" in name]
+        finding = [name for name in running + later if "found" in name]
         assert [name for name in asking if "running" not in teller.answer(name, "repeat")] == []
         for name in finding:
             eventually(

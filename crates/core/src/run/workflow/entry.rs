@@ -55,6 +55,12 @@ impl Run {
             return self.rehearse_entry(input, now, limits, turn);
         }
         let (code, attempt) = (input.step, input.attempt);
+        // It has read events that a rewind has lost, and would wait for calls that the run does not have.
+        let is_ahead = input.entry.after > self.seq && self.rewound().is_some();
+        if is_ahead && self.phase == Phase::Running && self.over_reason(code, attempt).is_none() {
+            self.reported(code, Outcome::Lost, 0, now, limits, decision);
+            self.commit(decision, now, limits, turn);
+        }
         let workflow = self
             .parent_of(code)
             .filter(|_| self.over_reason(code, attempt).is_none());
