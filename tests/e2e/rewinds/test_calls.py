@@ -131,12 +131,13 @@ def test_without_a_certain_mark_calls_are_paid_twice(flags, found):
 @pytest.mark.long
 def test_doubt_ends_with_a_sleep_that_was_due_after_the_mark():
     with open_teller() as teller:
-        for name, length in [("before", "10ms"), ("after", "20s")]:
-            sleep = {"id": "sleep", "wait": length, "depends_on": ["go"]}
+        # The lost time may have paid without a sleep that begins only after the restore.
+        for name, before in [("new", ["go"]), ("after", [])]:
+            sleep = {"id": "sleep", "wait": "30s", "depends_on": before}
             teller.plan(name, GO, sleep, teller.http(name, id="pay", depends_on=["sleep"]))
         teller.back_up()
         teller.restore("--rewound")
         for name in teller.runs:
             teller.go(name)
-        teller.wait("before")
+        teller.wait("new")
         assert (teller.ended("after")["status"], teller.bank.paid) == ("completed", {"after": 1})

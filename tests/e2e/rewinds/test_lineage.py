@@ -32,7 +32,7 @@ def test_a_seed_changes_no_event_but_the_first_and_waits_for_the_last_node():
 
 @pytest.mark.long
 @pytest.mark.parametrize(("flag", "extent"), [("--rewound", "certain"), ("--", "possible")])
-def test_nothing_is_inherited_behind_a_sleep_that_was_due_after_the_mark(flag, extent):
+def test_runs_behind_a_sleep_as_long_as_the_lost_time_only_look_once(flag, extent):
     with open_estate("embedded") as estate:
         began = time.monotonic()
         for name in ["short", "long"]:
@@ -50,7 +50,8 @@ def test_nothing_is_inherited_behind_a_sleep_that_was_due_after_the_mark(flag, e
         for name, ms in [("short", 1), ("long", round(1000 * (time.monotonic() - began)))]:
             estate.node.api("POST", f"/runs/{estate.runs[name]}/signals/go", f"{ms}ms")
         for way in ["child", "start"]:
-            assert [estate.outcome(f"{name}-{way}") for name in ["short", "long"]] == [(1, [extent]), (1, [])]
+            assert estate.outcome(f"short-{way}") == (1, [extent])
+            assert estate.outcome(f"long-{way}") == (1, ["resent"])
 
 
 @pytest.mark.long

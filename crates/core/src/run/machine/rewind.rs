@@ -6,7 +6,7 @@ mod fold;
 use std::sync::Arc;
 
 use super::messages::{Decision, Effect, Outcome, Turn};
-use crate::event::{Addition, Event, Fact, Reconcile};
+use crate::event::{Addition, Event, Fact, Reconcile, Settled};
 use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
@@ -130,15 +130,21 @@ impl Run {
 
     /// Whether a call must not be made before somebody has found out that it had no effect before the rewind.
     pub(super) fn may_have_been_made(&self, step: StepIndex) -> bool {
-        let unchecked = self.rewind().filter(|it| !it.checked.contains_key(&step));
-        let Some(rewound) = unchecked.and_then(|_| self.rewind_for(step)) else {
+        let Some(rewind) = self.rewind() else {
+            return false;
+        };
+        // The lost time cannot have undone a call that it has not made.
+        let undone = self.facts.graph.undone_by(step);
+        let is_checked = (undone.iter().chain([&step])).any(|it| rewind.checked.contains_key(it));
+        let Some(rewound) = self.rewind_at(step).filter(|_| !is_checked) else {
             return false;
         };
         let how = self.declared_reconcile(step).or(self.reconcile(step));
+        let was_found = undone.and_then(|it| self.settlement(it)) == Some(Settled::Reconciled);
         match rewound.extent {
-            Extent::Resent => how == Some(Reconcile::LookUp),
+            Extent::Resent if !was_found => how == Some(Reconcile::LookUp),
             Extent::Possible => how.is_some(),
-            Extent::Certain => how.is_some() || self.will_be_once(step),
+            Extent::Resent | Extent::Certain => how.is_some() || self.will_be_once(step),
         }
     }
 

@@ -14,6 +14,8 @@ pub(in crate::run) struct RunRewind {
     pub(in crate::run) rewound: Rewound,
     /// Since when deadlines and undos wait.
     pub(in crate::run) held_since: Option<Timestamp>,
+    /// Whether the run has come to a call that the lost time has not made.
+    pub(in crate::run) has_caught_up: bool,
     /// The calls that are known to have had no effect before, and whether that has cost them an attempt.
     pub(in crate::run) checked: BTreeMap<StepIndex, bool>,
     /// The earliest time at which a step can have come as far as it is, where sleeps make that later than `since`.
@@ -56,8 +58,18 @@ impl Run {
             .unwrap_or(now)
     }
 
-    /// How rewinds concern a step and the runs that it creates; `None` behind a sleep that was due after the mark.
+    /// What the runs inherit that a step creates. Nothing tells their creator that it has caught up, so behind sleeps as
+    /// long as the lost time they only look once.
     pub fn rewind_for(&self, step: StepIndex) -> Option<Rewound> {
+        let mut rewound = self.rewind_at(step)?;
+        if rewound.since == rewound.marked_at {
+            (rewound.extent, rewound.is_cleared) = (Extent::Resent, true);
+        }
+        Some(rewound)
+    }
+
+    /// How rewinds concern a step; `None` behind a sleep that was due after the mark.
+    pub(in crate::run) fn rewind_at(&self, step: StepIndex) -> Option<Rewound> {
         let (rewound, since) = (*self.rewound()?, self.reached(step)?);
         (since <= rewound.marked_at).then_some(Rewound { since, ..rewound })
     }

@@ -1,10 +1,12 @@
 //! The fold of a rewind, and of the sleeps that lead out of it.
 //!
 //! A sleep that begins after the mark may have begun, and ended, in the time that is lost. So only its length counts:
-//! the sleeps before a step add up to the earliest time at which the run can have reached it.
+//! the sleeps before a step add up to the earliest time at which the run can have reached it. The lost time may
+//! also have taken a way without them, so they lead past the mark only once a call was found not to have been made.
 
 use crate::event::{Event, Reconcile, Record};
 use crate::ids::StepIndex;
+use crate::plan::Action;
 use crate::run::state::rewinds::RunRewind;
 use crate::run::{Extent, Rewound, Run, StepWait};
 use crate::time::Timestamp;
@@ -15,16 +17,21 @@ impl Run {
         let rewind = self.facts.calls.doubts.rewind.get_or_insert(RunRewind {
             rewound: new,
             held_since: None,
+            has_caught_up: false,
             checked: Default::default(),
             reached: Default::default(),
         });
         let old = rewind.rewound;
         rewind.rewound = Rewound {
             marked_at: old.marked_at.max(new.marked_at),
-            since: old.since.min(new.since),
+            since: match old.extent {
+                Extent::Resent => new.since,
+                _ => old.since.min(new.since),
+            },
             ..if old.extent > new.extent { old } else { new }
         };
         rewind.checked.clear();
+        rewind.has_caught_up = false;
         if rewind.rewound.is_cleared {
             self.end_rewind(at);
         } else if rewind.rewound.extent == Extent::Certain {
@@ -69,25 +76,32 @@ impl Run {
     /// Follows a record of a rewound run, before it is applied.
     pub(in crate::run) fn track_rewind(&mut self, record: &Record) -> Option<()> {
         let (rewound, at) = (*self.rewound()?, record.at);
+        let has_caught_up = self.rewind()?.has_caught_up;
         let after_sleep = |reached: Timestamp, began: Timestamp, until: Timestamp| {
             let due = reached.min(began).after(until.since(began));
-            reached.max(if due > rewound.marked_at { until } else { due })
+            let is_past = due > rewound.marked_at && (has_caught_up || began < rewound.marked_at);
+            reached.max(if is_past {
+                until
+            } else {
+                due.min(rewound.marked_at)
+            })
         };
         let Some((step, _)) = record.step else {
             if matches!(record.event, Event::RunReopened { .. }) {
                 self.rewind_mut()?.checked.clear();
             } else if matches!(record.event, Event::RunDue) {
-                let until = self.delayed_until()?.min(at);
+                let until = self.delayed_until().filter(|until| *until <= at)?;
                 self.rewind_mut()?.rewound.since =
                     after_sleep(rewound.since, self.created_at, until);
             }
             return None;
         };
         let (state, mut reached) = (self.step(step)?, self.reached(step)?);
-        if let Some(until) = state
-            .until
-            .filter(|until| *until <= at && self.is_sleeping(step))
-        {
+        let counts = self.is_sleeping(step)
+            || has_caught_up
+                && matches!(self.definition(step)?.action, Action::Wait(_))
+                && !self.is_held_by_rewind();
+        if let Some(until) = state.until.filter(|until| *until <= at && counts) {
             reached = after_sleep(reached, state.attempted_at, until);
         }
         let around = match record.event {

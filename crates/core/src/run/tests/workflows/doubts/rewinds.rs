@@ -126,7 +126,8 @@ fn doubt_ends_behind_sleeps_that_cannot_have_ended_before_the_mark() {
     for (before, after, is_made) in [
         (json!([sleep("a", "2h")]), "1s", true),
         (json!([sleep("a", "40m")]), "10m", false),
-        (json!([sleep("a", "40m")]), "30m", true),
+        // The lost time may have paid without the second sleep.
+        (json!([sleep("a", "40m")]), "30m", false),
         // The call may follow the other branch.
         (
             json!([sleep("a", "2h"), {"id": "s", "wait": {"signal": "go"}}]),
@@ -141,6 +142,52 @@ fn doubt_ends_behind_sleeps_that_cannot_have_ended_before_the_mark() {
         flow.waits(json!([sleep("b", after)]));
         flow.pass(HOUR);
         assert_eq!(flow.makes(once("p", "pay")), is_made, "{before} {after}");
+    }
+}
+
+#[test]
+fn new_sleeps_and_timeouts_end_the_doubt_behind_a_call_that_was_not_made() {
+    let timeout = json!({"id": "s", "wait": {"signal": "stop"}, "options": {"timeout": "2h"}});
+    for (wait, is_made) in [
+        (sleep("s", "2h"), true),
+        (timeout, true),
+        (sleep("s", "1m"), false),
+    ] {
+        let mut flow = Flow::new();
+        flow.rewind(Extent::Certain);
+        assert!(!flow.makes(once("p", "pay")));
+        flow.turn([
+            answer(PAY, json!({"outcome": "repeat"})),
+            Input::Signal(Box::new(Signal::clear_rewind(None))),
+        ]);
+        assert!(flow.makes(once("p", "pay")));
+        flow.say(json!({"results": [{"id": "p", "attempt": 2, "output": 1}]}));
+        flow.waits(json!([wait]));
+        flow.pass(3 * HOUR);
+        assert_eq!(flow.makes(once("next", "pay")), is_made, "{wait}");
+    }
+}
+
+#[test]
+fn an_undo_is_in_doubt_only_if_the_lost_time_has_made_its_call() {
+    for extent in [Extent::Resent, Extent::Certain] {
+        for was_made in [true, false] {
+            let undo = json!({"tool": "mail.send", "input": {"id": 1}});
+            let (mut flow, call) = (Flow::new(), option(pay("look_up"), "undo", undo));
+            flow.rewind(extent);
+            assert!(!flow.makes(call.clone()));
+            if was_made {
+                flow.finds(json!({"found": 1}));
+            } else {
+                flow.finds(json!({"no_effect": ""}));
+                assert!(flow.makes(call));
+                flow.say(json!({"results": [{"id": "p", "attempt": 2, "output": 1}]}));
+            }
+            flow.turn([Input::Signal(Box::new(Signal::clear_rewind(None)))]);
+            flow.raise();
+            let undo = flow.bench.index("order.pay.1:undo");
+            assert_eq!(flow.bench.run.doubt(undo).is_some(), was_made, "{extent:?}");
+        }
     }
 }
 
