@@ -32,7 +32,7 @@ def test_a_seed_changes_no_event_but_the_first_and_waits_for_the_last_node():
 
 @pytest.mark.long
 @pytest.mark.parametrize(("flag", "extent"), [("--rewound", "certain"), ("--", "possible")])
-def test_runs_behind_a_sleep_as_long_as_the_lost_time_only_look_once(flag, extent):
+def test_started_runs_behind_a_sleep_as_long_as_the_lost_time_only_look_once(flag, extent):
     with open_estate("embedded") as estate:
         began = time.monotonic()
         for name in ["short", "long"]:
@@ -51,7 +51,7 @@ def test_runs_behind_a_sleep_as_long_as_the_lost_time_only_look_once(flag, exten
             estate.node.api("POST", f"/runs/{estate.runs[name]}/signals/go", f"{ms}ms")
         for way in ["child", "start"]:
             assert estate.outcome(f"short-{way}") == (1, [extent])
-            assert estate.outcome(f"long-{way}") == (1, ["resent"])
+            assert estate.outcome(f"long-{way}") == (1, ["resent" if way == "start" else extent])
 
 
 @pytest.mark.long

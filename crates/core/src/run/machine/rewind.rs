@@ -136,11 +136,16 @@ impl Run {
         // The lost time cannot have undone a call that it has not made.
         let undone = self.facts.graph.undone_by(step);
         let is_checked = (undone.iter().chain([&step])).any(|it| rewind.checked.contains_key(it));
-        let Some(rewound) = self.rewind_at(step).filter(|_| !is_checked) else {
+        let Some(rewound) = self
+            .rewind_at(step)
+            .filter(|_| !is_checked && !self.has_caught_up(step))
+        else {
             return false;
         };
         let how = self.declared_reconcile(step).or(self.reconcile(step));
-        let was_found = undone.and_then(|it| self.settlement(it)) == Some(Settled::Reconciled);
+        let was_found = undone
+            .and_then(|it| self.settlement(it))
+            .is_some_and(Settled::had_effect);
         match rewound.extent {
             Extent::Resent if !was_found => how == Some(Reconcile::LookUp),
             Extent::Possible => how.is_some(),

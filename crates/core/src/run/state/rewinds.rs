@@ -14,12 +14,23 @@ pub(in crate::run) struct RunRewind {
     pub(in crate::run) rewound: Rewound,
     /// Since when deadlines and undos wait.
     pub(in crate::run) held_since: Option<Timestamp>,
-    /// Whether the run has come to a call that the lost time has not made.
-    pub(in crate::run) has_caught_up: bool,
+    /// Only a sleep that began before this was surely taken.
+    pub(in crate::run) first_marked_at: Timestamp,
+    /// The targets of calls that the lost time has not made, and of children that have checked their own, each with
+    /// whether a sleep has ended since.
+    pub(in crate::run) caught_up: BTreeMap<String, bool>,
     /// The calls that are known to have had no effect before, and whether that has cost them an attempt.
     pub(in crate::run) checked: BTreeMap<StepIndex, bool>,
     /// The earliest time at which a step can have come as far as it is, where sleeps make that later than `since`.
     pub(in crate::run) reached: BTreeMap<StepIndex, Timestamp>,
+}
+
+impl RunRewind {
+    pub(in crate::run) fn note_sleep(&mut self) {
+        self.caught_up
+            .values_mut()
+            .for_each(|has_slept| *has_slept = true);
+    }
 }
 
 impl Run {
@@ -58,14 +69,31 @@ impl Run {
             .unwrap_or(now)
     }
 
-    /// What the runs inherit that a step creates. Nothing tells their creator that it has caught up, so behind sleeps as
-    /// long as the lost time they only look once.
+    /// What the runs inherit that a step creates. Their creator does not learn what they find, so after the clearing and
+    /// behind sleeps as long as the lost time they only look once.
     pub fn rewind_for(&self, step: StepIndex) -> Option<Rewound> {
         let mut rewound = self.rewind_at(step)?;
-        if rewound.since == rewound.marked_at {
-            (rewound.extent, rewound.is_cleared) = (Extent::Resent, true);
+        let is_first_child = self.definition(step)?.is_child() && !self.has_caught_up(step);
+        if rewound.since == rewound.marked_at && rewound.is_cleared && !is_first_child {
+            rewound.extent = Extent::Resent;
         }
         Some(rewound)
+    }
+
+    /// The fold of a step that the lost time has not reached.
+    pub(in crate::run) fn catch_up(&mut self, step: StepIndex) {
+        let target = self.approval_target(step).to_owned();
+        if let Some(rewind) = self.rewind_mut() {
+            rewind.caught_up.entry(target).or_default();
+        }
+    }
+
+    /// Whether such a step had the same target, a sleep has followed it, and all sleeps add up to the lost time.
+    pub(in crate::run) fn has_caught_up(&self, step: StepIndex) -> bool {
+        self.rewind().is_some_and(|it| {
+            it.caught_up.get(self.approval_target(step)) == Some(&true)
+                && self.reached(step) >= Some(it.rewound.marked_at)
+        })
     }
 
     /// How rewinds concern a step; `None` behind a sleep that was due after the mark.

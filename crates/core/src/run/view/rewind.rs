@@ -49,7 +49,7 @@ impl Run {
     /// What a person should know before answering the question of a step. Clearing a rewind brings no answer back, so
     /// the warning stays.
     pub fn question_warning(&self, step: StepIndex) -> Option<&'static str> {
-        (self.rewind_at(step)?.extent == Extent::Certain).then_some(ANSWERED_BEFORE)
+        (self.rewind_for(step)?.extent == Extent::Certain).then_some(ANSWERED_BEFORE)
     }
 
     /// The question of a step with that warning below it, for pages whose views have no member for one.

@@ -131,7 +131,7 @@ impl Run {
         let is_of_rewind = self.doubt(step).is_some_and(|it| it.is_of_rewind);
         if let Some(rewind) = self.rewind_mut().filter(|_| !how.had_effect()) {
             *rewind.checked.entry(step).or_default() |= is_of_rewind;
-            rewind.has_caught_up = true;
+            self.catch_up(step);
         }
         if how == Settled::Repeated && !is_of_rewind {
             self.renew_reference(step);

@@ -2,7 +2,8 @@
 //!
 //! A sleep that begins after the mark may have begun, and ended, in the time that is lost. So only its length counts:
 //! the sleeps before a step add up to the earliest time at which the run can have reached it. The lost time may
-//! also have taken a way without them, so they lead past the mark only once a call was found not to have been made.
+//! also have taken a way without them, so they lead up to the mark and no further. There they free only the calls of
+//! a target that was found not to have been called before.
 
 use crate::event::{Event, Reconcile, Record};
 use crate::ids::StepIndex;
@@ -17,21 +18,22 @@ impl Run {
         let rewind = self.facts.calls.doubts.rewind.get_or_insert(RunRewind {
             rewound: new,
             held_since: None,
-            has_caught_up: false,
+            first_marked_at: new.marked_at,
+            caught_up: Default::default(),
             checked: Default::default(),
             reached: Default::default(),
         });
-        let old = rewind.rewound;
+        let mut old = rewind.rewound;
+        if old.extent == Extent::Resent {
+            (old, rewind.first_marked_at) = (new, new.marked_at);
+        }
         rewind.rewound = Rewound {
             marked_at: old.marked_at.max(new.marked_at),
-            since: match old.extent {
-                Extent::Resent => new.since,
-                _ => old.since.min(new.since),
-            },
+            since: old.since.min(new.since),
             ..if old.extent > new.extent { old } else { new }
         };
         rewind.checked.clear();
-        rewind.has_caught_up = false;
+        rewind.caught_up.clear();
         if rewind.rewound.is_cleared {
             self.end_rewind(at);
         } else if rewind.rewound.extent == Extent::Certain {
@@ -76,10 +78,10 @@ impl Run {
     /// Follows a record of a rewound run, before it is applied.
     pub(in crate::run) fn track_rewind(&mut self, record: &Record) -> Option<()> {
         let (rewound, at) = (*self.rewound()?, record.at);
-        let has_caught_up = self.rewind()?.has_caught_up;
+        let first_marked_at = self.rewind()?.first_marked_at;
         let after_sleep = |reached: Timestamp, began: Timestamp, until: Timestamp| {
             let due = reached.min(began).after(until.since(began));
-            let is_past = due > rewound.marked_at && (has_caught_up || began < rewound.marked_at);
+            let is_past = due > rewound.marked_at && began < first_marked_at;
             reached.max(if is_past {
                 until
             } else {
@@ -97,12 +99,19 @@ impl Run {
             return None;
         };
         let (state, mut reached) = (self.step(step)?, self.reached(step)?);
-        let counts = self.is_sleeping(step)
-            || has_caught_up
-                && matches!(self.definition(step)?.action, Action::Wait(_))
-                && !self.is_held_by_rewind();
-        if let Some(until) = state.until.filter(|until| *until <= at && counts) {
-            reached = after_sleep(reached, state.attempted_at, until);
+        let (definition, is_sleep) = (self.definition(step)?, self.is_sleeping(step));
+        let expires = matches!(definition.action, Action::Wait(_)) && !self.is_held_by_rewind();
+        if definition.is_child() && matches!(record.event, Event::ChildEnded(_)) {
+            self.catch_up(step);
+        } else if let Some(until) = state.until.filter(|it| *it <= at && (is_sleep || expires)) {
+            let due = after_sleep(reached, state.attempted_at, until);
+            // An answer may have ended a wait in the lost time.
+            reached = reached.max(if is_sleep {
+                due
+            } else {
+                due.min(rewound.marked_at)
+            });
+            self.rewind_mut()?.note_sleep();
         }
         let around = match record.event {
             Event::StepCompleted { .. } | Event::StepFailed { .. } | Event::StepSkipped => {
@@ -112,6 +121,7 @@ impl Run {
             Event::StepRepeats { at: next } if self.definition(step)?.is_call() => {
                 reached = after_sleep(reached, at, next);
                 self.rewind_mut()?.checked.remove(&step);
+                self.rewind_mut()?.note_sleep();
                 None
             }
             _ => return None,

@@ -165,7 +165,18 @@ fn new_sleeps_and_timeouts_end_the_doubt_behind_a_call_that_was_not_made() {
         flow.waits(json!([wait]));
         flow.pass(3 * HOUR);
         assert_eq!(flow.makes(once("next", "pay")), is_made, "{wait}");
+        assert!(!flow.makes(once("other", "refund")));
     }
+}
+
+#[test]
+fn a_second_mark_does_not_vouch_for_a_sleep_that_began_after_the_first() {
+    let mut flow = Flow::new();
+    flow.rewind(Extent::Certain);
+    flow.waits(json!([sleep("s", "5h")]));
+    flow.rewind(Extent::Possible);
+    flow.pass(5 * HOUR);
+    assert!(!flow.makes(once("p", "pay")));
 }
 
 #[test]
