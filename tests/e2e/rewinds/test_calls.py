@@ -135,9 +135,9 @@ def test_doubt_ends_with_a_sleep_that_was_due_after_the_mark():
         for name, before in [("new", ["go"]), ("after", [])]:
             sleep = {"id": "sleep", "wait": "30s", "depends_on": before}
             teller.plan(name, GO, sleep, teller.http(name, id="pay", depends_on=["sleep"]))
-        teller.go("after")
         teller.back_up()
         teller.restore("--rewound")
-        teller.go("before")
+        for name in teller.runs:
+            teller.go(name)
         teller.wait("new")
         assert (teller.ended("after")["status"], teller.bank.paid) == ("completed", {"after": 1})
