@@ -109,7 +109,7 @@ fn a_terminal_asks_for_a_call_and_for_more_budget() {
     on_both_with(&config, |home| {
         write_plan(home, "ask");
         let (mut terminal, child) = Terminal::start(home.command(["run", "plan.json"]));
-        terminal.wait_for("  cents: 900");
+        terminal.wait_for("\r\ncents: 900");
         for line in ["y {cents: 5}", r#"y {"cents": 5}"#] {
             terminal.wait_for("with other arguments: ");
             terminal.enter(line);
