@@ -412,7 +412,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "the store of {{ $labels.job }} is marked as rewound ({{ $labels.extent }})"
-          description: "Its runs may have come further than it has recorded. A person has to check and clear that."
+          description: "Its runs may have come further than it has recorded."
           command: "crane store rewound --list"
           runbook_url: "docs/alerts-outages.md#cranestoreisrewound"
 

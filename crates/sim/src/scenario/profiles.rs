@@ -187,7 +187,7 @@ impl Profile {
                 task_lease: 8_000,
                 ..usual
             },
-            Self::Rewinds => sometimes_crowded(Self::Ledger.setup()),
+            Self::Rewinds => sometimes_crowded(&Self::Ledger.setup()),
             Self::Rolling => Setup {
                 is_orderly: true,
                 store_delay: pick(&[2, 60]),
@@ -218,10 +218,10 @@ impl Profile {
     }
 }
 
-fn sometimes_crowded(setup: Setup) -> Setup {
+fn sometimes_crowded(setup: &Setup) -> Setup {
     Setup {
         active_runs: pick(&[4, setup.active_runs, setup.active_runs]),
-        ..setup
+        ..*setup
     }
 }
 
