@@ -97,6 +97,9 @@ class Office:
         """Returns the response of the next node, if it is a success."""
         with suppress(OSError, HTTPException):
             response = next(self._nodes).ask(method, path, body, bearer(by) | ({"idempotency-key": key} if key else {}))
+            # A node that has just started repeats nothing before it has heard the workers, so the person tries again.
+            if response.status == 422 and "a worker may still be running the call" in response.text:
+                return None
             assert response.status not in (400, 401, 422, 500), f"{method} {path}: {response.text}"
             return response if response.status < 300 else None
         return None
