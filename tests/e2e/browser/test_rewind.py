@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from kit import Node, token_hash
+from kit import Node, eventually, token_hash
 from kit.browser import Browser
 from kit.programs import run_crane
 from payments import PEOPLE, token
@@ -42,6 +42,9 @@ def test_an_operator_answers_for_rewound_runs_and_clears_them(browser: Browser, 
         browser.see(".question", "Was pay already called")
         if IS_FULL:
             browser.audit("rewound-run")
+        # A node that has just started refuses this answer until it has heard the workers.
+        node.api("POST", f"/runs/{taxi}/steps/check/approve", {}, {"authorization": f"Bearer {token('ada')}"})
+        eventually(lambda: node.ask("POST", f"/runs/{taxi}/steps/pay/answer", {"outcome": "repeat"}).status == 200)
         confirm(browser, ".question button", "Make the call")
         assert "calls_in_doubt" not in node.api("GET", f"/runs/{hotel}")
 
