@@ -55,6 +55,12 @@ impl Run {
         Some(&self.rewind()?.rewound)
     }
 
+    /// What the marks that it has not recorded mean for it.
+    pub(in crate::run) fn marks_unseen(&self, marks: &Rewinds) -> Option<Rewound> {
+        let seen = self.rewound().map_or(self.created_at, |it| it.marked_at);
+        marks.for_tick(seen.max(self.created_at))
+    }
+
     /// Whether its deadlines and undos wait until a rewind is cleared.
     pub fn is_held_by_rewind(&self) -> bool {
         self.rewind().is_some_and(|it| it.held_since.is_some())
