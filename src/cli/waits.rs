@@ -6,7 +6,7 @@ use clap::Args;
 use crane_api_types::Waiting;
 use crane_client::{Client, ListedWait, OpenWait, RunSummary, WaitPage, WaitQuery};
 use crane_core::event::WaitKind;
-use crane_core::run::OpenWaits;
+use crane_core::run::{OpenWaits, RunStatus};
 
 use super::failure::Failure;
 use super::format::{Format, host_of, print_lines};
@@ -144,8 +144,14 @@ pub(super) fn reason(wait: &Waiting) -> String {
     }
 }
 
-/// The same for a listed run. Its summary shows a call in doubt as waiting for a retry.
+/// The same for a listed run. Its summary shows a call in doubt as waiting for a retry, and no wait for an undo that
+/// a rewind holds.
 pub(super) async fn reason_of(client: &Client, run: &RunSummary) -> Option<String> {
+    if run.status == RunStatus::Waiting && run.waiting_for.is_none() {
+        let summary = client.summary_json(run.run_id).await.ok()?.to_value();
+        let is_held = run.undo.is_some() && summary["rewound"]["cleared"] == false;
+        return is_held.then(|| "undo: until the rewind is cleared".to_owned());
+    }
     let wait = run.waiting_for.as_ref()?;
     if wait.kind == OpenWaits::OUTCOME.as_str()
         && let Ok(summary) = client.summary_json(run.run_id).await
