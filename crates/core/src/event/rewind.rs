@@ -54,6 +54,9 @@ pub struct Rewound {
     /// Whether an operator has cleared it.
     #[serde(rename = "cleared", default, skip_serializing_if = "Not::not")]
     pub is_cleared: bool,
+    /// Whether the run is a fork or comes from one, so that the lost time has used other references.
+    #[serde(rename = "forked", default, skip_serializing_if = "Not::not")]
+    pub is_forked: bool,
 }
 
 impl Rewinds {
@@ -107,6 +110,7 @@ impl Rewinds {
             extent: gravest.extent,
             since,
             is_cleared: gravest.cleared_at.is_some(),
+            is_forked: false,
         })
     }
 
@@ -118,6 +122,7 @@ impl Rewinds {
             extent: Extent::Resent,
             since: Timestamp(0),
             is_cleared: true,
+            is_forked: false,
         })
     }
 }

@@ -68,6 +68,9 @@ impl Run {
         };
         self.facts.children.all.insert(step, child);
         self.facts.children.open.insert(step);
+        if let call @ (_, Some(_)) = self.identity(step) {
+            self.facts.children.by_call.insert((call, step));
+        }
         self.live.due_children.insert(step, true);
     }
 

@@ -11,12 +11,17 @@ use crate::json::Json;
 use crate::run::{ChildSource, Run};
 use crate::time::Timestamp;
 
+/// A workflow and the id of one of its calls, or any other step.
+pub(in crate::run) type Identity = (StepIndex, Option<Arc<str>>);
+
 /// The child runs of a run.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct Children {
     pub(in crate::run) all: BTreeMap<StepIndex, Child>,
     /// Those that are not known to have ended.
     pub(in crate::run) open: BTreeSet<StepIndex>,
+    /// Those that functions have called, by their calls.
+    pub(in crate::run) by_call: BTreeSet<(Identity, StepIndex)>,
 }
 
 /// The child run of one step.
@@ -46,6 +51,7 @@ impl Unused for Children {
         static UNUSED: Children = Children {
             all: BTreeMap::new(),
             open: BTreeSet::new(),
+            by_call: BTreeSet::new(),
         };
         &UNUSED
     }

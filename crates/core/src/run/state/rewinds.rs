@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 pub use crate::event::rewind::{Extent, Rewind, Rewinds, Rewound};
 use crate::ids::StepIndex;
+use crate::plan::Step;
 use crate::run::Run;
 use crate::time::Timestamp;
 
@@ -19,6 +20,8 @@ pub(in crate::run) struct RunRewind {
     /// The targets of calls that the lost time has not made, and of children that have checked their own, each with
     /// whether a sleep has ended since.
     pub(in crate::run) caught_up: BTreeMap<String, bool>,
+    /// The same for the targets of all steps that have completed since the mark.
+    pub(in crate::run) ended: BTreeMap<String, bool>,
     /// The calls that are known to have had no effect before, and whether that has cost them an attempt.
     pub(in crate::run) checked: BTreeMap<StepIndex, bool>,
     /// The earliest time at which a step can have come as far as it is, where sleeps make that later than `since`.
@@ -29,6 +32,7 @@ impl RunRewind {
     pub(in crate::run) fn note_sleep(&mut self) {
         self.caught_up
             .values_mut()
+            .chain(self.ended.values_mut())
             .for_each(|has_slept| *has_slept = true);
     }
 }
@@ -76,14 +80,24 @@ impl Run {
     }
 
     /// What the runs inherit that a step creates. Their creator does not learn what they find, so after the clearing and
-    /// behind sleeps as long as the lost time they only look once.
+    /// behind sleeps as long as the lost time, those of the later turns of a loop only look once.
     pub fn rewind_for(&self, step: StepIndex) -> Option<Rewound> {
         let mut rewound = self.rewind_at(step)?;
-        let is_first_child = self.definition(step)?.is_child() && !self.has_caught_up(step);
-        if rewound.since == rewound.marked_at && rewound.is_cleared && !is_first_child {
+        if rewound.since == rewound.marked_at && rewound.is_cleared && self.is_later_turn(step) {
             rewound.extent = Extent::Resent;
         }
         Some(rewound)
+    }
+
+    /// Whether a step like this one has ended before a sleep. A loop may also consist of runs that start each other.
+    pub(in crate::run) fn is_later_turn(&self, step: StepIndex) -> bool {
+        if self.definition(step).is_some_and(Step::is_child) {
+            return self.has_caught_up(step);
+        }
+        self.rewind().is_some_and(|it| {
+            it.ended.get(self.approval_target(step)) == Some(&true)
+                || it.rewound.since == it.rewound.marked_at
+        })
     }
 
     /// The fold of a step that the lost time has not reached.
@@ -122,6 +136,16 @@ impl Run {
         });
         let times = before.filter_map(|step| rewind.reached.get(&step).copied());
         times.chain([rewind.rewound.since]).max()
+    }
+
+    /// Whether there is a sign that the lost time has made this call under another reference: in the source of a fork, or
+    /// as the answer to a question that was open before the mark.
+    pub(in crate::run) fn may_have_other_reference(&self, step: StepIndex) -> bool {
+        let doubt = self.doubt(step).filter(|it| it.is_of_rewind);
+        doubt.zip(self.rewound()).is_some_and(|(doubt, rewound)| {
+            let was_asked = doubt.asked_at.is_some_and(|at| at < rewound.marked_at);
+            rewound.extent != Extent::Resent && (rewound.is_forked || was_asked)
+        })
     }
 
     /// Whether a look-up that finds nothing lets this call go on.

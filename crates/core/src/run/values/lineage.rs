@@ -25,25 +25,30 @@ impl Lineage {
 
     /// Takes this rewind if it puts more calls in doubt.
     pub fn add(&mut self, rewound: Option<Rewound>) {
-        let both = rewound.into_iter().chain(self.rewound);
-        self.rewound = both.max_by_key(|it| it.extent);
+        self.rewound = graver(rewound, self.rewound);
     }
+}
+
+/// The rewind that puts more calls in doubt, or else the second.
+fn graver(first: Option<Rewound>, second: Option<Rewound>) -> Option<Rewound> {
+    let both = || first.into_iter().chain(second);
+    Some(Rewound {
+        is_forked: both().any(|it| it.is_forked),
+        ..both().max_by_key(|it| it.extent)?
+    })
 }
 
 impl Run {
     /// What the new child of a step gets. An earlier child of the same call may have undone its work, so their
     /// references differ.
     pub(in crate::run) fn lineage_of_child(&self, step: StepIndex) -> Lineage {
-        let children = &self.facts.children.all;
-        let call = self.recorded_call(step).and(children.get(&step));
-        let earlier = call.map_or(0, |own| {
-            let alike =
-                (children.range(..step)).filter(|(_, it)| !it.end.is_done && it.input == own.input);
-            let identity = self.identity(step);
-            alike
-                .filter(|(it, _)| self.identity(**it) == identity)
-                .count()
-        });
+        let (children, call) = (&self.facts.children, self.identity(step));
+        let input = children.all.get(&step).map(|own| &own.input);
+        let earlier = (children.by_call)
+            .range((call.clone(), StepIndex(0))..(call, step))
+            .filter_map(|(_, it)| children.all.get(it))
+            .filter(|it| !it.end.is_done && Some(&it.input) == input)
+            .count();
         let seed = |call: String| format!("child/{call}/{}/{earlier}", self.round);
         Lineage {
             rewound: self.rewind_for(step),
@@ -66,24 +71,31 @@ impl Run {
 
     /// The rewind of a fork, which may begin at any step.
     pub fn rewind_for_fork(&self, marks: &Rewinds) -> Option<Rewound> {
-        self.with_unseen(self.rewound().copied(), marks)
+        Some(Rewound {
+            is_forked: true,
+            ..self.with_unseen(self.rewound().copied(), marks)?
+        })
     }
 
     /// The rewind of a run that one of the running calls starts now.
     pub fn rewind_for_start(&self, marks: &Rewinds) -> Option<Rewound> {
         let running = self.steps_that_are(StepStatus::Running).map(|it| it.0);
         let calls = running.filter(|step| self.definition(*step).is_some_and(Step::is_call));
-        match calls.min_by_key(|step| self.reached(*step)) {
+        let order = |step: &StepIndex| {
+            // A function starts runs through its calls.
+            let is_function = self.executor(*step).is_body_of_parent();
+            (self.reached(*step), is_function, self.is_later_turn(*step))
+        };
+        match calls.min_by_key(order) {
             Some(step) => self.with_unseen(self.rewind_for(step), marks),
-            None => self.rewind_for_fork(marks),
+            None => self.with_unseen(self.rewound().copied(), marks),
         }
     }
 
     /// Adds the marks that the run has not recorded. One that had completed before them has lost nothing.
     fn with_unseen(&self, rewound: Option<Rewound>, marks: &Rewinds) -> Option<Rewound> {
-        let seen = self.rewound().map_or(self.created_at, |it| it.marked_at);
-        let unseen = marks.for_tick(seen.max(self.created_at));
+        let unseen = self.marks_unseen(marks);
         let unseen = unseen.filter(|_| self.status() != RunStatus::Completed);
-        rewound.into_iter().chain(unseen).max_by_key(|it| it.extent)
+        graver(rewound, unseen)
     }
 }

@@ -3,13 +3,12 @@
 //! It hashes the reference of the step around the call, what tells the call from its siblings, and how often it was
 //! undone or ordered again. Unlike the idempotency key, it depends neither on the round nor on the order of calls.
 
-use std::sync::Arc;
-
 use sha2::{Digest as _, Sha256};
 
 use crate::ids::{RunId, StepIndex};
 use crate::payload::PayloadHash;
 use crate::run::Run;
+use crate::run::state::children::Identity;
 
 impl Run {
     /// What the references of its calls are made from: its id, unless it has a seed from another run.
@@ -71,7 +70,7 @@ impl Run {
     }
 
     /// A function's call may become another step, and keeps its id.
-    pub(super) fn identity(&self, step: StepIndex) -> (StepIndex, Option<Arc<str>>) {
+    pub(in crate::run) fn identity(&self, step: StepIndex) -> Identity {
         match self.parent_of(step).zip(self.recorded_call(step)) {
             Some((workflow, call)) => (workflow, Some(call.id.clone())),
             None => (step, None),

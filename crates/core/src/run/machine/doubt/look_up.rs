@@ -13,6 +13,9 @@ use crate::run::{Decision, Effect, Outcome, Rejected, Run, StartStep};
 use crate::time::Timestamp;
 use crate::tool::{LOOK_UPS, NO_EFFECT, ToolError};
 
+const OTHER_REFERENCE: &str = "the look-up has found no effect, but before the store was rewound, the call may have \
+    been made under another reference; search for it by its arguments";
+
 /// The output of a look-up.
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -111,6 +114,9 @@ impl Run {
                     "the look-up has found no effect, but a worker was still running the call"
                         .into(),
                 )
+            }
+            Finding::NoEffect(_) if self.may_have_other_reference(step) => {
+                Err(OTHER_REFERENCE.into())
             }
             Finding::NoEffect(message) | Finding::Nothing(message) => {
                 let error = ToolError::transient(format!("{NO_EFFECT}{message}"));

@@ -20,6 +20,7 @@ impl Run {
             held_since: None,
             first_marked_at: new.marked_at,
             caught_up: Default::default(),
+            ended: Default::default(),
             checked: Default::default(),
             reached: Default::default(),
         });
@@ -30,10 +31,12 @@ impl Run {
         rewind.rewound = Rewound {
             marked_at: old.marked_at.max(new.marked_at),
             since: old.since.min(new.since),
+            is_forked: old.is_forked || new.is_forked,
             ..if old.extent > new.extent { old } else { new }
         };
         rewind.checked.clear();
         rewind.caught_up.clear();
+        rewind.ended.clear();
         if rewind.rewound.is_cleared {
             self.end_rewind(at);
         } else if rewind.rewound.extent == Extent::Certain {
@@ -112,6 +115,14 @@ impl Run {
                 due.min(rewound.marked_at)
             });
             self.rewind_mut()?.note_sleep();
+        }
+        let is_end = matches!(
+            record.event,
+            Event::StepCompleted { .. } | Event::StepRepeats { .. }
+        );
+        if is_end && !is_sleep {
+            let target = self.approval_target(step).to_owned();
+            self.rewind_mut()?.ended.entry(target).or_default();
         }
         let around = match record.event {
             Event::StepCompleted { .. } | Event::StepFailed { .. } | Event::StepSkipped => {

@@ -100,6 +100,21 @@ fn only_a_run_that_was_sent_again_goes_on_if_its_look_up_finds_nothing() {
 }
 
 #[test]
+fn a_look_up_does_not_rule_out_a_repeat_that_a_person_may_have_ordered() {
+    for was_asked in [true, false] {
+        let mut flow = in_doubt("look_up");
+        for _ in 0..if was_asked { 5 } else { 1 } {
+            flow.finds(json!({"nothing": ""}));
+            flow.pass(60);
+        }
+        flow.rewind(Extent::Certain);
+        flow.pass(1);
+        flow.finds(json!({"no_effect": ""}));
+        assert_eq!(flow.is_in_doubt(), was_asked);
+    }
+}
+
+#[test]
 fn deadlines_and_undos_wait_until_the_rewind_is_cleared() {
     let mut flow = Flow::of(&order(json!({"timeout": "2h"})), Limits::default());
     let mut marks = flow.rewind(Extent::Certain);
@@ -180,7 +195,7 @@ fn a_second_mark_does_not_vouch_for_a_sleep_that_began_after_the_first() {
 }
 
 #[test]
-fn an_undo_is_in_doubt_only_if_the_lost_time_has_made_its_call() {
+fn an_undo_is_in_doubt_even_if_its_call_had_no_effect_unless_the_run_is_new() {
     for extent in [Extent::Resent, Extent::Certain] {
         for was_made in [true, false] {
             let undo = json!({"tool": "mail.send", "input": {"id": 1}});
@@ -197,7 +212,9 @@ fn an_undo_is_in_doubt_only_if_the_lost_time_has_made_its_call() {
             flow.turn([Input::Signal(Box::new(Signal::clear_rewind(None)))]);
             flow.raise();
             let undo = flow.bench.index("order.pay.1:undo");
-            assert_eq!(flow.bench.run.doubt(undo).is_some(), was_made, "{extent:?}");
+            // The lost time may have undone a call that had got no answer.
+            let asks = was_made || extent == Extent::Certain;
+            assert_eq!(flow.bench.run.doubt(undo).is_some(), asks, "{extent:?}");
         }
     }
 }
