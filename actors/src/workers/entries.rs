@@ -52,16 +52,20 @@ impl TaskService {
         let called = calls.filter_map(|call| call.tool.as_deref().or(call.workflow.as_deref()));
         catalog::learn(services, &Vec::from_iter(called)).await?;
         self.refuse_new_options(&mut sent.entries).await?;
+        let mut ids = Vec::with_capacity(sent.entries.len());
+        for entry in &sent.entries {
+            ids.push(self.open(&seal, &entry.task).await?);
+        }
         let (session, room, until) = (&sent.session, sent.room, Instant::now() + sent.wait);
         let may_be_kept = services.admission.has_caps();
-        let (mut entries, mut sent) = (sent.entries.into_iter(), Vec::new());
+        let (mut entries, mut sent) = (sent.entries.into_iter().zip(ids), Vec::new());
         while entries.len() > 0 {
             if !sent.is_empty() {
                 tokio::task::yield_now().await;
             }
             let group = entries.by_ref().take(limits::ENTRIES_TOGETHER);
-            let each = group.map(|mut entry| {
-                let id = seal.open(&entry.task)?;
+            let each = group.map(|(mut entry, id)| {
+                let id = id?;
                 hiding::hide_in(&services.secrets, &mut entry);
                 Some((
                     id,

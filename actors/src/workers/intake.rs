@@ -273,6 +273,7 @@ fn task_of(
             is_once,
             start_within: definition.start_within,
             is_last_chance: state.lost_attempts + 1 >= services.limits.lost_attempts,
+            mark: run.mark_of(step, state.attempt),
         },
         is_recorded: state.lease.is_some() || state.queued().is_some(),
         ..Task::new(id, term.clone(), tool.clone(), state.attempted_at)

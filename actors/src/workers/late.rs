@@ -139,13 +139,7 @@ async fn keep_one(
     if state.attempt == attempt && state.status == StepStatus::Running {
         return Ok(Keeping::TooEarly);
     }
-    // A possible rewind leaves tasks valid, though one of the lost time may have been another call.
-    let is_unmade = report.call.is_none()
-        && run.doubt(step).is_some_and(|it| it.is_of_rewind)
-        && run
-            .rewound()
-            .is_some_and(|it| state.attempted_at >= it.marked_at);
-    if is_unmade || !run.unanswered_attempts(step).any(|open| open == attempt) {
+    if !run.unanswered_attempts(step).any(|open| open == attempt) {
         return Ok(Keeping::NotNeeded);
     }
     let mut late = LateResult::new(address, attempt, services.clock.now());

@@ -60,6 +60,7 @@ impl Sweeper {
             WaitKind::NoWorker => limits::QUICK_TASK,
             _ => limits::LOOK_UP_TIMEOUT,
         });
+        task.settings.mark = run.mark_of(step, number);
         task.look_at(now.after(limits::QUICK_TASK));
         queues.insert(task);
         drop(queues);

@@ -35,12 +35,17 @@ impl TaskService {
     /// # Errors
     /// It does not, or the key of the store cannot be read.
     pub async fn check_sender(&self, sender: &ProxySender) -> Result<(), Refusal> {
-        self.task_of(sender).await.map(drop)
+        let seal = self.seal().await.map_err(|_| RefusalKind::Unavailable)?;
+        seal.open(&sender.task).ok_or(RefusalKind::Ended)?;
+        Ok(())
     }
 
     async fn task_of(&self, sender: &ProxySender) -> Result<TaskId, Refusal> {
         let seal = self.seal().await.map_err(|_| RefusalKind::Unavailable)?;
-        Ok(seal.open(&sender.task).ok_or(RefusalKind::Ended)?)
+        let opened = self.open(&seal, &sender.task).await;
+        Ok(opened
+            .map_err(|_| RefusalKind::Unavailable)?
+            .ok_or(RefusalKind::Ended)?)
     }
 
     /// Has a run of this node answer a request, and returns the step that does with its response. Dropping the future

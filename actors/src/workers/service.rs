@@ -12,8 +12,9 @@ use super::catalog;
 use super::late::{self, Keeping, Report};
 use super::results::Journals;
 use super::sweeper::Sweeper;
+use crate::observe::metrics::tasks::TaskOutcome;
 use crate::support::background::background;
-use crate::support::error::ReadError;
+use crate::support::error::{LoadError, ReadError};
 use crate::support::hub::StepProgress;
 use crate::tools::tasks::declaration::{Declaration, DeclareError, ToolRecord};
 use crate::tools::tasks::messages::{
@@ -92,7 +93,28 @@ impl TaskService {
             .await?;
         services.learn_rewinds().await?;
         let marks = services.rewinds.for_runs();
-        Ok(TaskSeal::new(mac, marks.and_then(|it| it.certain_at())))
+        Ok(TaskSeal::new(mac, marks.as_deref()))
+    }
+
+    /// The attempt of a valid token, unless that is of a namesake in the time that a rewind has lost.
+    pub(super) async fn open(&self, seal: &TaskSeal, token: &str) -> Result<Option<TaskId>, Error> {
+        let (services, opened) = (&self.0.services, seal.open(token));
+        let Some(id) = opened.filter(|_| seal.is_old(token)) else {
+            return Ok(opened);
+        };
+        let known = services.tasks.lock().task(id).map(|it| it.settings.mark);
+        if let Some(mark) = known {
+            return Ok(seal.fits(token, mark).then_some(id));
+        }
+        let run = match Box::pin(services.load(id.run)).await {
+            Ok(Some(run)) => run,
+            Err(LoadError::Store(error)) => return Err(error),
+            Ok(None) | Err(LoadError::Fold { .. }) => return Ok(opened),
+        };
+        let is_begun = run.step(id.step).is_some_and(|it| it.attempt >= id.attempt);
+        let is_own = (is_begun || !services.rewinds.is_ahead_of(&run))
+            && seal.fits(token, run.mark_of(id.step, id.attempt));
+        Ok(is_own.then_some(id))
     }
 
     /// Notes a request of a worker; `None` if the node has as many sessions as it may.
@@ -161,9 +183,18 @@ impl TaskService {
         let reads: Vec<_> = own
             .take(limits::TASK_LOOKUPS)
             .map(|(id, token)| async move {
-                let end = self.0.stored_end_in(id, journals);
-                let read = tokio::time::timeout(limits::TASK_LOOKUP_WAIT, end);
-                Some((token, read.await.ok()?.ok()??.stop()?))
+                let end = async {
+                    if self.open(seal, &token).await.ok()?.is_none() {
+                        return Some(StopReason::Stale);
+                    }
+                    match self.0.stored_end_in(id, journals).await.ok()?? {
+                        // A rewind may have interrupted it.
+                        TaskOutcome::Released if seal.is_old(&token) => Some(StopReason::Stale),
+                        outcome => outcome.stop(),
+                    }
+                };
+                let read = tokio::time::timeout(limits::TASK_LOOKUP_WAIT, end).await;
+                Some((token, read.ok()??))
             })
             .collect();
         let ended = join_all(reads).await.into_iter().flatten();
@@ -277,23 +308,25 @@ impl TaskService {
         &self,
         ends: Vec<(TaskToken, TaskEnd)>,
     ) -> Result<Vec<Acknowledgment>, Error> {
-        let (sweeper, seal, count) = (self.0.clone(), self.seal().await?, ends.len());
+        let (this, seal, count) = (self.clone(), self.seal().await?, ends.len());
         let (sender, answer) = oneshot::channel();
         background(async move {
             let journals = Journals::default();
-            let (sweeper, seal, journals) = (&sweeper, &seal, &journals);
+            let (this, seal, journals) = (&this, &seal, &journals);
             let each = ends.into_iter().map(|(token, end)| async move {
-                let Some(id) = seal.open(&token) else {
-                    return (Acknowledgment::Unknown, None);
+                let id = match this.open(seal, &token).await {
+                    Ok(Some(id)) => id,
+                    Ok(None) => return (Acknowledgment::Unknown, None),
+                    Err(_) => return (Acknowledgment::NotNow, None),
                 };
                 let report = Report::of_task(&end).map(|report| (id, report));
-                let answer = sweeper.accept(id, &token, end, journals).await;
+                let answer = this.0.accept(id, &token, end, journals).await;
                 (answer, report.filter(|_| answer == Acknowledgment::Stale))
             });
             let each: Vec<_> = each.collect();
             let (answers, refused): (Vec<_>, Vec<_>) = join_all(each).await.into_iter().unzip();
             let refused = Vec::from_iter(refused.into_iter().flatten());
-            if late::keep_refused(&sweeper.services, refused).await {
+            if late::keep_refused(&this.0.services, refused).await {
                 let _ = sender.send(answers);
             }
         });
@@ -308,8 +341,11 @@ impl TaskService {
     /// When the store fails.
     pub async fn keep_late(&self, task: &str, report: Report) -> Result<Keeping, ReadError> {
         // Only the run's owner is sure to know of a rewind already.
-        self.0.services.refresh_rewinds().await?;
-        let reports = Vec::from_iter(self.seal().await?.open(task).map(|id| (id, report)));
+        if TaskId::of(task).is_some_and(|id| self.0.services.is_elsewhere(id.run.shard())) {
+            self.0.services.refresh_rewinds().await?;
+        }
+        let id = self.open(&self.seal().await?, task).await?;
+        let reports = Vec::from_iter(id.map(|id| (id, report)));
         let fate = late::keep(&self.0.services, reports).await?.pop();
         Ok(fate.unwrap_or(Keeping::NotNeeded))
     }
@@ -347,7 +383,10 @@ impl TaskService {
     /// Why this node does not have it.
     pub async fn input(&self, token: &str) -> Result<Json, Acknowledgment> {
         let seal = self.seal().await.map_err(|_| Acknowledgment::NotNow)?;
-        let id = seal.open(token).ok_or(Acknowledgment::Unknown)?;
+        let opened = self.open(&seal, token).await;
+        let id = opened
+            .map_err(|_| Acknowledgment::NotNow)?
+            .ok_or(Acknowledgment::Unknown)?;
         if let Some(input) = self.0.input(id).await {
             return Ok(input);
         }

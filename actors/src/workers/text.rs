@@ -22,7 +22,7 @@ impl TaskService {
     pub async fn stream(&self, sent: &TaskTexts) -> Result<bool, Error> {
         let (seal, journals) = (self.seal().await?, Journals::default());
         for piece in &sent.texts {
-            let Some(id) = seal.open(&piece.task) else {
+            let Some(id) = self.open(&seal, &piece.task).await? else {
                 continue;
             };
             let is_done = self.stream_piece(id, sent.session.as_ref(), piece).await

@@ -364,7 +364,11 @@ impl TaskQueues {
             self.follow_hold(&task);
         }
         let session = task.session().and_then(|id| self.sessions.get_mut(id));
-        match (end.stop(), session, &task.token) {
+        // A rewind interrupts a function that its worker has not given back.
+        let is_cut_off =
+            task.is_function && end.outcome == TaskOutcome::Released && !task.is_ending;
+        let stop = end.stop().or(is_cut_off.then_some(StopReason::Stale));
+        match (stop, session, &task.token) {
             (None, ..) if end.outcome == TaskOutcome::Completed || task.is_function => {
                 self.acknowledged.insert(id, task.term.clone())
             }

@@ -2,11 +2,13 @@
 //! given the task knows the proof, an HMAC with the key of the store.
 //!
 //! In the time that a rewound store has lost, the same step and attempt may have been another call. So the proof also
-//! depends on the latest certain mark.
+//! depends on the latest certain mark. A possible mark must leave the recorded attempts their tokens, so it only begins
+//! a new *era*, and a token has the era in which its run [has begun the attempt](crane_core::Run::mark_of).
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use crane_core::run::Rewinds;
 use crane_core::{Attempt, RunId, StepIndex, Timestamp, ToolName};
 use hmac::{Hmac, Mac as _};
 use sha2::Sha256;
@@ -52,27 +54,45 @@ pub fn parts_of(token: &str) -> Option<(RunId, &str)> {
 pub(crate) struct TaskSeal {
     mac: Hmac<Sha256>,
     is_rewound: bool,
+    /// The possible marks since the latest certain one.
+    eras: Vec<Timestamp>,
 }
 
 impl TaskSeal {
-    pub(crate) fn new(mut mac: Hmac<Sha256>, rewound_at: Option<Timestamp>) -> Self {
-        if let Some(at) = rewound_at {
+    pub(crate) fn new(mut mac: Hmac<Sha256>, marks: Option<&Rewinds>) -> Self {
+        let certain_at = marks.and_then(Rewinds::certain_at);
+        if let Some(at) = certain_at {
             mac.update(format!("{} ", at.0).as_bytes());
         }
+        let times = marks.into_iter().flat_map(Rewinds::all).map(|it| it.at);
         Self {
             mac,
-            is_rewound: rewound_at.is_some(),
+            is_rewound: marks.is_some(),
+            eras: times.filter(|at| Some(*at) > certain_at).collect(),
         }
     }
 
     /// Whether a token may have been given out before a rewind.
+    pub(crate) fn is_old(&self, token: &str) -> bool {
+        self.is_rewound && !self.fits(token, self.eras.last().copied())
+    }
+
+    /// Whether a rewind has ended a token, whichever attempt it names.
     pub(crate) fn is_outdated(&self, token: &str) -> bool {
         self.is_rewound && self.open(token).is_none()
     }
 
-    pub(crate) fn token(&self, id: TaskId, tool: &ToolName) -> Arc<str> {
+    fn signed(&self, text: &str, mark: Option<Timestamp>) -> Hmac<Sha256> {
+        let mut mac = self.mac.clone();
+        if let Some(era) = self.eras.iter().rfind(|at| Some(**at) <= mark) {
+            mac.update(format!("{} ", era.0).as_bytes());
+        }
+        mac.chain_update(text)
+    }
+
+    pub(crate) fn token(&self, id: TaskId, tool: &ToolName, mark: Option<Timestamp>) -> Arc<str> {
         let text = format!("{}.{}.{}.{tool}", id.run, id.step, id.attempt);
-        let mac = self.mac.clone().chain_update(&text).finalize().into_bytes();
+        let mac = self.signed(&text, mark).finalize().into_bytes();
         let proof = mac
             .iter()
             .take(16)
@@ -80,17 +100,20 @@ impl TaskSeal {
         format!("{text}.{proof:032x}").into()
     }
 
-    /// The attempt of a valid token.
+    /// Whether a token is valid for an attempt that was begun under this mark.
+    pub(crate) fn fits(&self, token: &str, mark: Option<Timestamp>) -> bool {
+        token.rsplit_once('.').is_some_and(|(text, proof)| {
+            crate::ports::links::is_proof(proof)
+                && u128::from_str_radix(proof, 16).is_ok_and(|proof| {
+                    let mac = self.signed(text, mark);
+                    mac.verify_truncated_left(&proof.to_be_bytes()).is_ok()
+                })
+        })
+    }
+
+    /// The attempt of a token that is valid in some era.
     pub(crate) fn open(&self, token: &str) -> Option<TaskId> {
-        let (text, proof) = token
-            .rsplit_once('.')
-            .filter(|(_, proof)| crate::ports::links::is_proof(proof))?;
-        let proof = u128::from_str_radix(proof, 16).ok()?.to_be_bytes();
-        self.mac
-            .clone()
-            .chain_update(text)
-            .verify_truncated_left(&proof)
-            .ok()?;
-        TaskId::of(text)
+        let mut marks = std::iter::once(None).chain(self.eras.iter().copied().map(Some));
+        TaskId::of(token).filter(|_| marks.any(|mark| self.fits(token, mark)))
     }
 }

@@ -4,6 +4,7 @@ pub(super) mod approval;
 pub(super) mod children;
 mod decisions;
 pub(super) mod doubts;
+mod eras;
 pub(super) mod facts;
 pub(super) mod inbox;
 pub(super) mod kind;

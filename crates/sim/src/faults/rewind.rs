@@ -74,11 +74,7 @@ async fn go_back(backup: &Backup) {
         Condition::Down(node).hold(time + 100);
         acts::kill(node);
     }
-    // A possible mark leaves the tasks of the lost time valid, so it needs new workers.
-    for worker in workers::living()
-        .iter()
-        .filter(|_| one_in(3) || !*IS_CERTAIN)
-    {
+    for worker in workers::living().iter().filter(|_| one_in(3)) {
         acts::kill_process(&worker.process);
     }
     sleep(time).await;

@@ -142,7 +142,7 @@ impl TaskQueues {
             // An earlier owner of the run gave it out.
             if let Some(task) = self.tasks.get_mut(id) {
                 task.token
-                    .get_or_insert_with(|| seal.token(*id, &task.tool));
+                    .get_or_insert_with(|| seal.token(*id, &task.tool, task.settings.mark));
             }
         }
         claimed.news = self.tokens(news.into_iter());
@@ -162,7 +162,7 @@ impl TaskQueues {
                 break;
             };
             task.token
-                .get_or_insert_with(|| seal.token(task.id, &task.tool));
+                .get_or_insert_with(|| seal.token(task.id, &task.tool, task.settings.mark));
             unrecorded.extend((task.is_held_once() && !task.is_recorded).then_some(task.id));
             if let Some(given) = task.given(now) {
                 let thread = given.function.iter().filter_map(|it| it.thread.as_deref());

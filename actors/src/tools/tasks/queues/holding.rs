@@ -10,6 +10,15 @@ use crate::tools::tasks::messages::{TaskToken, WorkerUpdate};
 use crate::tools::tasks::token::{TaskId, TaskSeal};
 
 impl TaskQueues {
+    /// Whether a token is from the time that a rewind has lost, as far as the queues show that.
+    fn is_outdated(&self, token: &str, seal: &TaskSeal) -> bool {
+        seal.is_old(token)
+            && match TaskId::of(token).and_then(|id| self.task(id)) {
+                Some(task) => !seal.fits(token, task.settings.mark),
+                None => seal.is_outdated(token),
+            }
+    }
+
     /// Compares what a worker holds with what it was given.
     pub(super) fn compare(
         &mut self,
@@ -21,13 +30,18 @@ impl TaskQueues {
         let ending: HashSet<_> = update
             .ending
             .iter()
-            .filter(|token| !seal.is_outdated(token))
+            .filter(|token| !self.is_outdated(token, seal))
             .filter_map(|token| TaskId::of(token))
             .collect();
         let (holding, mut outdated) = (update.holding.iter().flatten(), Vec::new());
+        let mut old = HashSet::new();
         let holding = holding.filter_map(|token| Some((TaskId::of(token)?, token)));
         let holding = holding.filter(|&(id, token)| {
-            let is_outdated = seal.is_outdated(token);
+            let is_outdated = self.is_outdated(token, seal);
+            // Only its run can tell whether an old token without a task is its own.
+            old.extend(
+                (is_outdated || seal.is_old(token) && self.task(id).is_none()).then_some(id),
+            );
             outdated.extend(is_outdated.then(|| (id, token.clone())));
             !is_outdated && !ending.contains(&id)
         });
@@ -48,7 +62,7 @@ impl TaskQueues {
                 Some(_) => {}
             }
         }
-        unknown.retain(|(id, _)| !self.is_acknowledged(*id));
+        unknown.retain(|(id, _)| !self.is_acknowledged(*id) || old.contains(id));
         let relay = update.relay.as_ref();
         let is_omitted = |id: &TaskId| relay.is_some_and(|relay| relay.omits(id.run.shard()));
         let may_hold = |id: &TaskId| holding.contains_key(id) || is_omitted(id);
@@ -57,7 +71,7 @@ impl TaskQueues {
         session.tasks.lingering.retain(may_hold);
         (session.tasks.lingering).extend(unknown.iter().map(|(id, _)| *id));
         session.tasks.outdated.retain(is_omitted);
-        (session.tasks.outdated).extend(outdated.iter().map(|(id, _)| *id));
+        session.tasks.outdated.extend(old);
         unknown.append(&mut outdated);
         unknown.retain(|(_, token)| !session.stops.contains_key(token));
         session.held_elsewhere = unknown.len() + relay.map_or(0, |relay| relay.held_elsewhere);
@@ -89,7 +103,11 @@ impl TaskQueues {
     ) {
         let missing = self.without_spoken(&update.session, missing);
         // The store was marked while its worker held it.
-        let is_outdated = |task: &Task| task.token.as_ref().is_some_and(|it| seal.is_outdated(it));
+        let is_outdated = |task: &Task| {
+            task.token
+                .as_ref()
+                .is_some_and(|it| self.is_outdated(it, seal))
+        };
         let (dropped, missing): (Vec<_>, Vec<_>) = missing.into_iter().partition(|id| {
             self.may_be_dropped(*id, now) || self.task(*id).is_some_and(is_outdated)
         });

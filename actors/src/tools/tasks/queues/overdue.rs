@@ -139,19 +139,10 @@ impl TaskQueues {
             .filter(|_| run.executor(call).is_inline());
         let function = local.and_then(|_| run.code_of(run.added_by(call)?));
         let step = function.unwrap_or(call);
-        let may_have_moved = run.doubt(call).is_some_and(|it| it.is_of_rewind);
-        let is_own = |id: &TaskId| {
-            id.run == run.id && (id.step == step || may_have_moved) && !id.attempt.is_look_up()
-        };
+        let is_own = |id: &TaskId| id.run == run.id && id.step == step && !id.attempt.is_look_up();
         let is_overdue = local.is_some_and(|local| {
             let mut tasks = self.tasks_of(run.id).filter(|task| is_own(&task.id));
-            // A function that has lived through a possible rewind does not know that its running call has ended.
-            let is_older = |at: Timestamp| run.rewound().is_some_and(|it| at < it.marked_at);
-            let was_running =
-                may_have_moved && run.step(call).is_some_and(|it| is_older(it.attempted_at));
-            tasks.any(|task| {
-                task.function.overdue.contains(&local.id) || was_running && is_older(task.since)
-            })
+            tasks.any(|task| task.function.overdue.contains(&local.id))
         });
         let is_named = self.sessions.iter().any(|(id, session)| {
             let stopped = session.stops.keys().filter_map(|token| TaskId::of(token));
@@ -159,7 +150,7 @@ impl TaskQueues {
             let mut outdated = session.tasks.outdated.range(TaskId::all(run.id));
             let names_it = (stopped.chain(lingering))
                 .any(|id| is_own(&id) && self.task(id).is_none())
-                || outdated.any(|id| !id.attempt.is_look_up());
+                || run.rewound().is_some() && outdated.any(|id| !id.attempt.is_look_up());
             names_it && !self.is_gone(id, session.lease, now)
         });
         let has_stood_still = now.since(self.swept_at) > limits::NODE_PAUSE;

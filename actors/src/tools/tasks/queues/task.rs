@@ -77,6 +77,8 @@ pub(crate) struct StepSettings {
     pub(crate) start_within: Option<Duration>,
     /// Whether the loss of this attempt would poison the step.
     pub(crate) is_last_chance: bool,
+    /// The mark of a rewind under which this attempt was begun.
+    pub(crate) mark: Option<Timestamp>,
 }
 
 /// What is known of a task that is the function of a workflow.

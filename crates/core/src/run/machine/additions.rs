@@ -37,7 +37,10 @@ impl Run {
             Addition::CallInDoubt { error, rewound, .. } => {
                 self.begin_doubt(step, error, rewound, at)
             }
-            Addition::RunRewound(rewound) => self.begin_rewind(rewound, at),
+            Addition::RunRewound(rewound) => {
+                self.end_era(record.seq);
+                self.begin_rewind(rewound, at);
+            }
             Addition::RewindCleared {} => self.end_rewind(at),
             Addition::LookUpRequested {} => self.follow_doubt(step, |doubt| {
                 doubt.look_up = None;

@@ -111,6 +111,7 @@ impl Run {
         }
         if self.facts.calls.doubts.is_used() {
             self.track_rewind(record);
+            self.track_eras(record);
         }
         match record.step {
             Some((step, attempt)) => self.absorb_of_step(step, attempt, record),

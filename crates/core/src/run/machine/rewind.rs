@@ -48,8 +48,7 @@ impl Run {
     }
 
     fn unseen_mark(&self, marks: &Rewinds) -> Option<Rewound> {
-        let seen = self.rewound().map_or(self.created_at, |it| it.marked_at);
-        let mut unseen = marks.for_tick(seen.max(self.created_at))?;
+        let mut unseen = self.marks_unseen(marks)?;
         let times = (self.steps.iter()).map(|it| it.completed_at.unwrap_or(it.attempted_at));
         let last = times.filter(|at| *at < unseen.marked_at).max();
         unseen.since = last.unwrap_or_default().max(self.created_at);
@@ -117,7 +116,7 @@ impl Run {
         let attempt = self.last_attempt(step);
         if self.may_have_been_made(step) {
             self.doubt_lost_attempt(step, attempt, decision);
-        } else if extent == Extent::Certain && self.is_with_worker(step) {
+        } else if self.is_cut_off(step, extent) {
             self.reported(step, Outcome::Interrupted, 0, now, limits, decision);
         } else {
             return;
@@ -126,6 +125,21 @@ impl Run {
         decision
             .effects
             .extend(self.has_own_attempts(step).then_some(abort));
+    }
+
+    /// Whether a rewind interrupts a running attempt. A possible one spares all but those functions that a worker may hold
+    /// without a record, or that may be running a call which is now in doubt.
+    fn is_cut_off(&self, step: StepIndex, extent: Extent) -> bool {
+        if extent == Extent::Certain {
+            return self.is_with_worker(step);
+        }
+        let is_own = |call: StepIndex| {
+            self.executor(call).is_inline()
+                && self.added_by(call).and_then(|it| self.code_of(it)) == Some(step)
+        };
+        extent == Extent::Possible
+            && self.is_code(step)
+            && (!self.is_with_worker(step) || self.calls_in_doubt().any(is_own))
     }
 
     /// Whether a call must not be made before somebody has found out that it had no effect before the rewind.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
+use super::eras::Era;
 use super::rewinds::RunRewind;
 use super::step::StepState;
 use super::storage::Unused;
@@ -85,6 +86,7 @@ pub(in crate::run) struct Doubts {
     /// How often the reference of a step has changed, or that of the call with this id in this workflow.
     pub(in crate::run) repeats: BTreeMap<(StepIndex, Option<Arc<str>>), u32>,
     pub(in crate::run) rewind: Option<RunRewind>,
+    pub(in crate::run) eras: Vec<Era>,
 }
 
 impl Unused for Doubts {
@@ -97,6 +99,7 @@ impl Unused for Doubts {
             children: BTreeMap::new(),
             repeats: BTreeMap::new(),
             rewind: None,
+            eras: Vec::new(),
         };
         &UNUSED
     }

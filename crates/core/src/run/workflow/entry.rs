@@ -56,7 +56,9 @@ impl Run {
         }
         let (code, attempt) = (input.step, input.attempt);
         // It has read events that a rewind has lost, and would wait for calls that the run does not have.
-        let is_ahead = input.entry.after > self.seq && self.rewound().is_some();
+        let is_ahead = self
+            .unheard_since(code)
+            .is_some_and(|first| input.entry.after >= first);
         if is_ahead && self.phase == Phase::Running && self.over_reason(code, attempt).is_none() {
             self.reported(code, Outcome::Lost, 0, now, limits, decision);
             self.commit(decision, now, limits, turn);
@@ -109,7 +111,8 @@ impl Deciding<'_> {
     fn decide(&mut self, input: &EntryInput) -> Result<(), Dropped> {
         let (entry, code) = (&input.entry, input.step);
         let is_cancelled = self.run.phase == Phase::Cancelling;
-        if !is_cancelled && !self.run.is_held_under(code, &input.lease) {
+        let is_unheard = self.run.unheard_since(code).is_some();
+        if !is_cancelled && (is_unheard || !self.run.is_held_under(code, &input.lease)) {
             let taken = Event::StepTaken {
                 until: self.now.after(limits::LONGEST_DURATION),
                 worker: input.worker.clone(),
