@@ -71,6 +71,16 @@ async def python_middle(name: str) -> None:
     await python_payer.start_async(name)
 
 
+@crane.workflow
+async def monthly(ctx: crane.Flow, way: str) -> None:
+    if delay := await ctx.signal("go"):
+        await ctx.sleep(delay)
+    await WAYS[way](f"{way}-first")
+    await ctx.signal("next")
+    await ctx.sleep("1s")
+    await WAYS[way](f"{way}-later")
+
+
 WAYS = {
     "child": python_payer.options(child=True),
     "start": python_payer.start_async,

@@ -1,12 +1,14 @@
 """Where inheriting ends, and what a seed changes for runs that no rewind concerns."""
 
 import time
+from urllib.parse import quote
 
 import pytest
 from estate import SDKS, open_estate
 from kit import Node, Postgres, eventually
 
 ECHO = {"id": "a", "tool": "echo", "input": {}}
+GO = {"id": "go", "wait": {"signal": "go"}}
 
 
 def test_a_seed_changes_no_event_but_the_first_and_waits_for_the_last_node():
@@ -32,16 +34,18 @@ def test_a_seed_changes_no_event_but_the_first_and_waits_for_the_last_node():
 
 @pytest.mark.long
 @pytest.mark.parametrize(("flag", "extent"), [("--rewound", "certain"), ("--", "possible")])
-def test_started_runs_behind_a_sleep_as_long_as_the_lost_time_only_look_once(flag, extent):
+def test_only_later_starts_behind_a_sleep_as_long_as_the_lost_time_look_once(flag, extent):
     with open_estate("embedded") as estate:
         began = time.monotonic()
         for name in ["short", "long"]:
             call = {"depends_on": ["sleep"], "tool": "payment"}
             steps = [
-                {"id": "go", "wait": {"signal": "go"}},
+                GO,
                 {"id": "sleep", "wait": "${steps.go.output}"},
                 {**call, "id": "child", "for_each": [1], "child_runs": True, "input": {"name": f"{name}-child"}},
                 {**call, "id": "start", "tool": "python_starter", "input": {"name": f"{name}-start"}},
+                {"id": "nap", "wait": "1ms", "depends_on": ["start"]},
+                {"id": "later", "tool": "python_starter", "input": {"name": f"{name}-later"}, "depends_on": ["nap"]},
             ]
             estate.node.until(estate.start(name, plan={"steps": steps}), "waiting")
         estate.back_up()
@@ -49,9 +53,9 @@ def test_started_runs_behind_a_sleep_as_long_as_the_lost_time_only_look_once(fla
         estate.node.api("POST", "/rewind/clear")
         for name, ms in [("short", 1), ("long", round(1000 * (time.monotonic() - began)))]:
             estate.node.api("POST", f"/runs/{estate.runs[name]}/signals/go", f"{ms}ms")
-        for way in ["child", "start"]:
+        for way in ["child", "start", "later"]:
             assert estate.outcome(f"short-{way}") == (1, [extent])
-            assert estate.outcome(f"long-{way}") == (1, ["resent" if way == "start" else extent])
+            assert estate.outcome(f"long-{way}") == (1, ["resent" if way == "later" else extent])
 
 
 @pytest.mark.long
@@ -65,3 +69,79 @@ def test_the_runs_of_a_fork_have_references_of_their_own():
                 estate.node.api("POST", f"/runs/{run}/signals/ada", {})
             assert estate.outcome(f"{name}-ada", 2) == (2, [])
             assert len(set(estate.bank.paid[f"{name}-ada"])) == 2
+
+
+@pytest.mark.long
+def test_the_first_start_of_a_function_is_checked_behind_a_sleep_that_the_lost_time_has_not_taken():
+    with open_estate("embedded") as estate:
+        began, ways = time.monotonic(), ["start", "step"]
+        for way in ways:
+            estate.node.until(estate.start(way, workflow="monthly", input={"way": way}), "waiting")
+        estate.back_up()
+        for way in ways:
+            estate.signal(way, "go")
+            estate.payers(f"{way}-first")
+        estate.restore()
+        estate.node.api("POST", "/rewind/clear")
+        for run in estate.runs.values():
+            estate.node.api("POST", f"/runs/{run}/signals/go", f"{round(1000 * (time.monotonic() - began))}ms")
+        for way in ways:
+            assert estate.outcome(f"{way}-first") == (1, ["certain"])
+            estate.signal(way, "next")
+            assert estate.outcome(f"{way}-later") == (1, ["resent"])
+
+
+def asks_or_pays(estate, name):
+    """Hurries the look-ups of a case until a person is asked, or it is paid again."""
+
+    def look():
+        for run in list(estate.bank.callers[name]):
+            for step in estate.node.api("GET", f"/runs/{run}/steps"):
+                if (step.get("in_doubt") or {}).get("looks"):
+                    estate.node.ask("POST", f"/runs/{run}/steps/{quote(step['id'], safe='')}/try-now")
+        asks = any(wait["labels"]["case"] == name for wait in estate.node.api("GET", "/waits?kind=outcome"))
+        return "pays" if len(estate.bank.paid[name]) > 1 else asks and "asks"
+
+    return eventually(look, lambda: name, pause=0.5)
+
+
+with_control = pytest.mark.parametrize(("flag", "expected"), [("--rewound", "asks"), ("--nothing-lost", "pays")])
+
+
+@pytest.mark.long
+@with_control
+def test_a_fork_asks_about_a_payment_that_its_own_reference_cannot_find(flag, expected):
+    calls = {
+        "blind": {"tool": "blind_payment"},
+        "own": {"tool": "payment"},
+        "child": {"tool": "payment", "for_each": [1], "child_runs": True},
+        "started": {"tool": "python_starter"},
+    }
+    with open_estate("embedded") as estate:
+        for name, call in calls.items():
+            steps = [GO, {"id": "pay", "depends_on": ["go"], "input": {"name": name}, **call}]
+            estate.node.until(estate.start(name, plan={"steps": steps}), "waiting")
+        estate.back_up()
+        for name in calls:
+            estate.signal(name, "go")
+            estate.payers(name)
+        estate.restore(flag)
+        for name in calls:
+            estate.runs[name] = estate.node.api("POST", f"/runs/{estate.runs[name]}/fork", {})["run_id"]
+            estate.signal(name, "go")
+        assert {name: asks_or_pays(estate, name) for name in calls} == dict.fromkeys(calls, expected)
+
+
+@pytest.mark.long
+@with_control
+def test_a_sleep_that_is_skipped_again_keeps_its_calls_in_doubt(flag, expected):
+    call = {"id": "pay", "tool": "blind_payment", "input": {"name": "early"}, "depends_on": ["sleep"]}
+    with open_estate("embedded") as estate:
+        run = estate.start("early", plan={"steps": [{"id": "sleep", "wait": "1d"}, call]})
+        estate.node.until(run, "waiting")
+        estate.back_up()
+        estate.node.crane("runs", "skip-timer", run)
+        estate.payers("early")
+        estate.restore(flag)
+        estate.node.crane("runs", "skip-timer", run)
+        assert asks_or_pays(estate, "early") == expected

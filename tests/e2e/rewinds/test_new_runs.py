@@ -204,3 +204,5 @@ def test_control_all_of_them_pay_twice_without_the_mark():
         lose_payments(estate, "--nothing-lost")
         for name in [*(f"{name}-ada" for name in FAMILIES), *RESENT, *HANDLED, "slice-3", "blind"]:
             assert estate.outcome(name, copies(name)) == (2 * copies(name), [])
+        tick = max(ticks(estate.lost_callers))
+        assert estate.outcome(tick) == (2, [])
