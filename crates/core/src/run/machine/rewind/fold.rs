@@ -101,15 +101,15 @@ impl Run {
             }
             return None;
         };
-        let (state, mut reached) = (self.step(step)?, self.reached(step)?);
+        let (state, mut slept) = (self.step(step)?, None);
         let (definition, is_sleep) = (self.definition(step)?, self.is_sleeping(step));
         let expires = matches!(definition.action, Action::Wait(_)) && !self.is_held_by_rewind();
         if definition.is_child() && matches!(record.event, Event::ChildEnded(_)) {
             self.catch_up(step);
         } else if let Some(until) = state.until.filter(|it| *it <= at && (is_sleep || expires)) {
-            let due = after_sleep(reached, state.attempted_at, until);
+            let due = after_sleep(self.reached(step)?, state.attempted_at, until);
             // An answer may have ended a wait in the lost time.
-            reached = reached.max(if is_sleep {
+            slept = Some(if is_sleep {
                 due
             } else {
                 due.min(rewound.marked_at)
@@ -130,13 +130,14 @@ impl Run {
             }
             Event::StepsAdded { .. } => None,
             Event::StepRepeats { at: next } if self.definition(step)?.is_call() => {
-                reached = after_sleep(reached, at, next);
+                slept = Some(after_sleep(self.reached(step).max(slept)?, at, next));
                 self.rewind_mut()?.checked.remove(&step);
                 self.rewind_mut()?.note_sleep();
                 None
             }
             _ => return None,
         };
+        let reached = self.reached(step).max(slept)?;
         let steps = around
             .into_iter()
             .chain([step])
