@@ -241,7 +241,9 @@ fn waiting(run: &Run, step: StepIndex, attempt: Attempt) -> String {
     if run.divergence(step).is_some() {
         return "held for a decision".to_owned();
     }
-    if run.hold(step) == Some(Hold::Room) {
+    if run.is_held_for_parent(step) {
+        return "waiting for its parent run".to_owned();
+    } else if run.hold(step) == Some(Hold::Room) {
         return "waiting for room in its budget".to_owned();
     }
     if let Some(child) = run.child(step).filter(|_| run.hold(step).is_none()) {

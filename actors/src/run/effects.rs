@@ -205,6 +205,7 @@ impl RunState {
             self.notify_parent();
         }
         match &record.event {
+            Event::StepWaiting { .. } if self.run.is_held_for_parent(step) => self.notify_parent(),
             Event::CodeSuspended { .. } if self.run.awaits_parent() => self.notify_parent(),
             Event::StepCompleted { .. } => self.count_end(step, |steps| &steps.completed),
             Event::StepFailed { error, .. } => {

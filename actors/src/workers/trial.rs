@@ -95,9 +95,7 @@ pub(crate) async fn try_out(
 
 /// The error of a call that must not be repeated. No run records that it is in doubt, so the message has to say it.
 fn with_warning(mut error: ToolError) -> ToolError {
-    use ErrorKind::{Limit, OutcomeUnknown, Timeout, Transient};
-    if matches!(error.kind, Transient | Timeout | OutcomeUnknown | Limit) && !error.had_no_effect()
-    {
+    if error.kind == ErrorKind::Timeout || error.leaves_doubt() {
         let warning = "the call may have had its effect, so check that before you repeat it";
         error.message = format!("{}; {warning}", error.message).into();
     }

@@ -108,6 +108,13 @@ impl ToolError {
         self.message.starts_with(NO_EFFECT)
     }
 
+    /// Whether an at-most-once attempt that has ended with this error may have had its effect. A run has turned the
+    /// timeout of such an attempt into an unknown outcome by then.
+    pub fn leaves_doubt(&self) -> bool {
+        use ErrorKind::{Limit, OutcomeUnknown, Transient};
+        matches!(self.kind, Transient | OutcomeUnknown | Limit) && !self.had_no_effect()
+    }
+
     /// Whether a person has said no, or has let the time for the approval of a call pass.
     pub(crate) fn is_refusal(&self) -> bool {
         let has_expired = self.message.starts_with(EXPIRED) && self.message.ends_with(NOT_MADE);

@@ -71,7 +71,7 @@ pub enum Addition {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         comment: Option<Arc<str>>,
     },
-    /// The step's child run has begun a call with `reconcile`, so a timeout of the step leaves its outcome unknown.
+    /// The step's child run has reached a call with `reconcile`, so a timeout of the step leaves its outcome unknown.
     ChildReconciles {},
     /// The step's child run ended with a call in doubt, so this run keeps its undos back too.
     ChildInDoubt {},

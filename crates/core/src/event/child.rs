@@ -64,7 +64,8 @@ pub struct ParentOrder {
     pub is_planned: bool,
     /// Whether a loop around the step is `at_most_once`.
     pub is_at_most_once: bool,
-    /// The lines of the concurrency keys that the parent and the runs above it hold.
+    /// The lines of the concurrency keys that the parent and the runs above it hold, and the child's own id once it
+    /// may make calls with `reconcile`.
     #[serde(default, rename = "_held_lines")]
     pub held_lines: Vec<RunId>,
 }

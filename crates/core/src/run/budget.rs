@@ -56,7 +56,7 @@ impl Run {
             )
         };
         if short.may_pass || self.budget_questions().any(|(_, asked)| asked == owner) {
-            if !self.facts.agenda.held.contains(&step) {
+            if !self.facts.agenda.held.contains(&step) || self.is_held_for_parent(step) {
                 decision.note(wait(None));
             }
             return;

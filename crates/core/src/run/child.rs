@@ -12,6 +12,7 @@
 //!
 //! This file has the fold. A child outlives a step that is given up, but never its run.
 
+mod announce;
 mod grant;
 mod obey;
 mod orders;

@@ -25,7 +25,7 @@ impl Run {
                 .collect();
             if self.has_place(limits, turn)
                 && self.hold(step) == Some(Hold::Room)
-                && !full.contains(&owners)
+                && (!full.contains(&owners) || self.is_held_for_parent(step))
             {
                 self.try_start(step, now, limits, decision, turn);
                 full.extend(self.hold(step).map(|_| owners));
@@ -40,12 +40,16 @@ impl Run {
             .iter()
             .copied()
             .filter(|step| self.hold(*step) == Some(Hold::Room))
+            .filter(|step| !(self.is_held_for_parent(*step) && self.lacks_confirmation()))
     }
 
     /// Whether a held call may get room in its budgets without a person or a child run.
     pub(in crate::run) fn may_get_room(&self) -> bool {
-        if self.facts.agenda.held.is_empty() || self.facts.children.are_open() {
+        if self.facts.agenda.held.is_empty() {
             return false;
+        } else if self.facts.children.are_open() {
+            return self.parent().is_some_and(|it| self.is_confirmed_by(it))
+                && self.held_for_room().any(|it| self.is_held_for_parent(it));
         }
         let asked: BTreeSet<BudgetOwner> =
             self.budget_questions().map(|(_, owner)| owner).collect();

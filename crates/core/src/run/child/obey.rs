@@ -118,10 +118,14 @@ impl Run {
             decision.note(self.budget_set(None, order.budget, limits));
         }
         let command = order.command;
+        let only_confirms = !is_retry
+            && self.is_confirmed_by(&order)
+            && (self.parent()).is_some_and(|it| it.command == command && !self.is_confirmed_by(it));
         decision.note(Event::ParentOrdered(order));
         match command {
             _ if self.phase == Phase::Cancelling => {}
             Command::Undo => {}
+            Command::Run | Command::Pause if only_confirms => {}
             Command::Run | Command::Pause => self.set_paused(command == Command::Pause, decision),
             Command::Stop if !has_ended && self.phase != Phase::Pending => {}
             Command::Stop | Command::Cancel => self.cancel(decision),
@@ -130,7 +134,14 @@ impl Run {
 
     /// The fold of `parent_ordered`.
     pub(in crate::run) fn take_order(&mut self, order: &ParentOrder, at: Timestamp) {
+        let was_unconfirmed = self.lacks_confirmation();
         self.facts.origin.parent = Some(Box::new(order.clone()));
+        self.facts.origin.ordered_in = Some(self.round);
+        if was_unconfirmed {
+            for step in self.facts.calls.doubts.reconciling_children.clone() {
+                self.send_confirmation(step);
+            }
+        }
         if order.command != Command::Stop {
             return;
         }
@@ -149,9 +160,9 @@ impl Run {
     /// The response to an order that does not change the run, or has changed it.
     pub fn report(&self, order: &ParentOrder) -> ChildReport {
         if !self.status().is_ended() || self.is_changed_by(order) {
-            return match self.reconciling_steps().next() {
-                Some(_) => ChildReport::Refused(RECONCILES.into()),
-                None => ChildReport::Unfinished,
+            return match self.reconciles() {
+                true => ChildReport::Refused(RECONCILES.into()),
+                false => ChildReport::Unfinished,
             };
         }
         let mut failures = if self.plan.as_ref().is_some_and(|plan| plan.slice.is_some()) {

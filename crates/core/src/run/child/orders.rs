@@ -112,6 +112,7 @@ impl Run {
                     .claims(self.round)
                     .map(Claim::line)
                     .chain(above.copied())
+                    .chain(self.confirms(step).then_some(child.run))
                     .collect(),
             },
             may_have_run,

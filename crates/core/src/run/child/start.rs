@@ -166,7 +166,7 @@ impl Run {
         }
     }
 
-    /// Notes that an unfinished child has begun a call with `reconcile`, if its report says so.
+    /// Notes that an unfinished child has reached a call with `reconcile`, if its report says so.
     fn take_reconciling(
         &self,
         step: StepIndex,

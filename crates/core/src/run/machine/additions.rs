@@ -59,6 +59,7 @@ impl Run {
             },
             Addition::ChildReconciles {} => {
                 self.facts.calls.doubts.reconciling_children.insert(step);
+                self.send_confirmation(step);
             }
             Addition::ChildInDoubt {} => {
                 let attempt = self.last_attempt(step);

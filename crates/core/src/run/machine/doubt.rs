@@ -23,12 +23,6 @@ use crate::run::{Run, StepStatus};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
-/// Whether an at-most-once attempt that has ended with this error may have had its effect.
-fn leaves_doubt(error: &ToolError) -> bool {
-    use ErrorKind::{Limit, OutcomeUnknown, Transient};
-    matches!(error.kind, Transient | OutcomeUnknown | Limit) && !error.had_no_effect()
-}
-
 impl Run {
     /// This addition about the step's last attempt.
     pub(in crate::run) fn added(&self, step: StepIndex, addition: Addition) -> Fact {
@@ -52,7 +46,7 @@ impl Run {
             let Event::StepFailed { error, .. } = &fact.event else {
                 return None;
             };
-            let (step, _) = fact.step.filter(|_| leaves_doubt(error))?;
+            let (step, _) = fact.step.filter(|_| error.leaves_doubt())?;
             self.reconcile(step)?;
             (self.status_of(step) == Some(StepStatus::Running)).then_some(step)
         };

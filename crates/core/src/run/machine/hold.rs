@@ -69,6 +69,7 @@ impl Run {
         };
         state.ask(StepWait::Held(hold), state.attempt, question, None, at);
         self.facts.agenda.held.insert(step);
+        self.note_unconfirmed(step);
         if hold == Hold::Approval {
             self.forget_approvers(step);
         }

@@ -146,6 +146,8 @@ impl Run {
             }
         } else if let Some(short) = self.tool_shortfall(step, now) {
             self.lack_budget(step, short, now, limits, decision);
+        } else if self.hold_for_parent(step, decision) {
+            return Ok(());
         } else if self.may_have_been_made(step) {
             let attempt = self.last_attempt(step).next();
             decision.note(Event::StepStarted { input }.of(step, attempt));
@@ -215,6 +217,9 @@ impl Run {
         match self.tool_shortfall(step, now) {
             Some(short) => self.lack_budget(step, short, now, limits, decision),
             None if matches!(event, Event::StepStarted { .. }) => {
+                if self.hold_for_parent(step, decision) {
+                    return;
+                }
                 let attempt = self.last_attempt(step).next();
                 decision.note(event.of(step, attempt));
                 if self.may_have_been_made(step) {

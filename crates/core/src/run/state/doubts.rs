@@ -61,6 +61,8 @@ pub(in crate::run) struct Reconciling {
     /// The latest attempt in doubt whose body has reported its own end.
     pub(in crate::run) returned: Option<Attempt>,
     pub(in crate::run) settled: Option<Settlement>,
+    /// Whether the run lacked its parent's confirmation when the call was last held.
+    pub(in crate::run) was_unconfirmed: bool,
 }
 
 /// The end of the latest doubt of a call.

@@ -63,6 +63,8 @@ pub(in crate::run) struct RunFacts {
 pub(in crate::run) struct Origin {
     /// The last order that a child run has from its parent.
     pub(in crate::run) parent: Option<Box<ParentOrder>>,
+    /// The round in which it has come.
+    pub(in crate::run) ordered_in: Option<crate::ids::Round>,
     /// The person or client that has submitted the run, if it has a name.
     pub(in crate::run) submitter: Option<Arc<str>>,
     /// The other people who have asked for it.

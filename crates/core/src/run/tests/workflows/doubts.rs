@@ -1,5 +1,6 @@
 //! Calls with `reconcile`: what puts them in doubt, what settles them, and their references.
 
+mod children;
 mod rewinds;
 
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,0 +1,87 @@
+//! The timeout of a step does not wait for its child. So a child makes no call with `reconcile` until every run above it
+//! has recorded that such a timeout leaves the outcome unknown.
+//!
+//! ```text
+//!   parent                                      child
+//!   child_reconciles <───── hint, report ────── step_waiting
+//!   (waits in the same way for its own parent)
+//!   confirms ────────────── order ────────────> parent_ordered, step_started
+//! ```
+//!
+//! Released types cannot grow. An order therefore confirms by naming the child among its `held_lines`, and the call is
+//! held as for room in a budget.
+
+use crate::event::{Addition, Command, Event, ParentOrder, WaitKind};
+use crate::ids::StepIndex;
+use crate::run::{Decision, Hold, Run};
+
+impl Run {
+    /// Whether this order lets the run make calls with `reconcile`.
+    pub(in crate::run) fn is_confirmed_by(&self, order: &ParentOrder) -> bool {
+        order.held_lines.contains(&self.id)
+    }
+
+    /// Whether calls with `reconcile` have to wait. Nobody would confirm in a round that a person has begun.
+    pub(in crate::run) fn lacks_confirmation(&self) -> bool {
+        self.parent().is_some_and(|it| !self.is_confirmed_by(it))
+            && self.facts.origin.ordered_in == Some(self.round)
+            && !self.is_undoing()
+            && !self.is_replay()
+    }
+
+    /// Holds a call that is about to start, if it needs the confirmation. Returns whether it does.
+    pub(in crate::run) fn hold_for_parent(&self, step: StepIndex, decision: &mut Decision) -> bool {
+        if !self.lacks_confirmation() {
+            return false;
+        } else if let Some(how) = self.declared_reconcile(step) {
+            decision.note(self.added(step, Addition::ReconcileSet { how, retry: None }));
+        } else if self.reconcile(step).is_none() {
+            return false;
+        }
+        let wait = Event::StepWaiting {
+            kind: WaitKind::Budget,
+            text: None,
+            until: None,
+        };
+        decision.note(self.about(step, wait));
+        true
+    }
+
+    /// The fold of a call that begins to be held.
+    pub(in crate::run) fn note_unconfirmed(&mut self, step: StepIndex) {
+        if self.reconcile(step).is_some() {
+            let is_unconfirmed = self.lacks_confirmation();
+            let call = self.facts.calls.doubts.calls.entry(step).or_default();
+            call.was_unconfirmed = is_unconfirmed;
+        }
+    }
+
+    /// Whether a call with `reconcile` is held until the parent run has heard of it.
+    pub fn is_held_for_parent(&self, step: StepIndex) -> bool {
+        self.reconciling(step).is_some_and(|it| it.was_unconfirmed)
+            && self.hold(step) == Some(Hold::Room)
+    }
+
+    /// Whether the run, or one below it, has reached a call with `reconcile`.
+    pub(super) fn reconciles(&self) -> bool {
+        self.reconciling_steps().next().is_some()
+            || (self.facts.agenda.held.iter()).any(|step| self.is_held_for_parent(*step))
+    }
+
+    /// Whether the child of a step may make calls with `reconcile`.
+    pub(super) fn confirms(&self, step: StepIndex) -> bool {
+        self.facts.calls.doubts.reconciling_children.contains(&step) && !self.lacks_confirmation()
+    }
+
+    /// Makes a newer order due for the child of a step, if that would confirm.
+    pub(in crate::run) fn send_confirmation(&mut self, step: StepIndex) {
+        if self.confirms(step)
+            && self.facts.children.open.contains(&step)
+            && let Some(child) = self.facts.children.all.get_mut(&step)
+            && matches!(child.command.0, Command::Run | Command::Pause)
+        {
+            child.command.1 = self.seq;
+            self.live.due_children.entry(step).or_default();
+        }
+    }
+}
