@@ -12,7 +12,6 @@
 //!
 //! This file has the fold. A child outlives a step that is given up, but never its run.
 
-mod announce;
 mod grant;
 mod obey;
 mod orders;

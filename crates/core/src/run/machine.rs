@@ -10,6 +10,7 @@
 
 mod additions;
 pub(super) mod advance;
+mod announce;
 pub(super) mod approval;
 mod attempts;
 pub(super) mod check;

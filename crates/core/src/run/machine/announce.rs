@@ -63,13 +63,13 @@ impl Run {
     }
 
     /// Whether the run, or one below it, has reached a call with `reconcile`.
-    pub(super) fn reconciles(&self) -> bool {
+    pub(in crate::run) fn reconciles(&self) -> bool {
         self.reconciling_steps().next().is_some()
             || (self.facts.agenda.held.iter()).any(|step| self.is_held_for_parent(*step))
     }
 
     /// Whether the child of a step may make calls with `reconcile`.
-    pub(super) fn confirms(&self, step: StepIndex) -> bool {
+    pub(in crate::run) fn confirms(&self, step: StepIndex) -> bool {
         self.facts.calls.doubts.reconciling_children.contains(&step) && !self.lacks_confirmation()
     }
 
