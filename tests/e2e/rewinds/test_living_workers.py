@@ -1,9 +1,10 @@
 """The tasks of the lost time count for nothing, and no call is repeated beside one that still runs."""
 
 from functools import partial
+from typing import Any
 
 import pytest
-from kit import eventually
+from kit import Node, eventually
 from teller import SDKS, open_teller
 from tiers import longer
 
@@ -118,3 +119,86 @@ def test_after_a_possible_rewind_only_the_calls_that_the_store_knows_take_result
         for tool, task in tasks.items():
             node.api("POST", "/work", {"results": [{"task": task, "output": "done"}]})
             assert teller.ended(tool)["result"] == "done"
+
+
+class Function:
+    """A worker of its own for one attempt of the workflow with its name."""
+
+    def __init__(self, node: Node, name: str, *holding: str) -> None:
+        self.node, self.name, self.count, self.after = node, name, 0, 0
+        self.task = take(node, name, name, workflow_slots=1, holding=holding)
+
+    def say(self, **parts: object) -> Any:
+        self.count += 1
+        request = {
+            "session": self.name,
+            "entries": [{"task": self.task, "n": self.count, "after": self.after, **parts}],
+        }
+        answer = eventually(
+            lambda: self.node.api("POST", "/work/calls", request)["entries"][0],
+            holds=lambda it: it["status"] != "later",
+        )
+        self.after = answer.get("after", self.after)
+        return answer
+
+    def call(self, name: str, **options: object) -> None:
+        assert self.say(calls=[{"id": name, "step": name, "input": {}, "options": options}])["start"]
+
+    def stops(self, *others: str) -> list[str]:
+        answer = poll(self.node, self.name, self.name, workflow_slots=0, holding=[self.task, *others])
+        return [stop["task"] for stop in answer["stop"]]
+
+
+@pytest.fixture(scope="module")
+def survivors():
+    """Functions that have lived through a possible rewind."""
+    with open_teller() as teller:
+        node, functions = teller.node, dict[str, Function]()
+        for name in ["namesake", "whole", "ahead", "doubted"]:
+            node.api("PUT", f"/tools/{name}", {"workflow": {}, "lease": "5m"})
+            teller.runs[name] = node.api("POST", "/runs", {"workflow": name})["run_id"]
+            functions[name] = Function(node, name)
+        functions["namesake"].say(calls=[{"id": "go", "wait": {"signal": "go"}}], suspend=True)
+        functions["whole"].call("pay")
+        functions["ahead"].call("read", idempotent=True)
+        functions["doubted"].call("pay", reconcile="ask")
+        teller.back_up()
+        teller.go("namesake")
+        functions["namesake"] = Function(node, "namesake")
+        functions["ahead"].say(results=[{"id": "read", "attempt": 1, "output": "lost"}])
+        teller.restore()
+        yield teller, functions
+
+
+def test_a_function_of_the_lost_time_does_not_stand_in_for_its_namesake(survivors):
+    teller, lost = survivors[0], survivors[1]["namesake"]
+    teller.go("namesake")
+    new = Function(teller.node, "namesake", lost.task)
+    assert new.task.rpartition(".")[0] == lost.task.rpartition(".")[0]
+    assert lost.stops(new.task) == [lost.task]
+    assert lost.say(end={"output": "lost"})["reason"] == "stale"
+    new.say(end={"output": "new"})
+    assert teller.ended("namesake")["result"] == "new"
+
+
+def test_a_function_that_has_lost_nothing_keeps_its_result(survivors):
+    teller, function = survivors[0], survivors[1]["whole"]
+    assert function.say()["status"] == "ok"
+    assert function.stops() == []
+    function.say(results=[{"id": "pay", "attempt": 1, "output": "paid"}], end={"output": "paid"})
+    assert teller.ended("whole")["result"] == "paid"
+
+
+def test_a_function_that_has_read_lost_events_begins_anew_though_its_run_has_as_many_again(survivors):
+    teller, function = survivors[0], survivors[1]["ahead"]
+    teller.go("ahead")
+    assert function.say().get("reason") == "stale"
+    Function(teller.node, "ahead").call("read", idempotent=True)
+
+
+def test_a_function_is_stopped_if_its_running_call_is_in_doubt_and_may_still_report_it(survivors):
+    teller, function = survivors[0], survivors[1]["doubted"]
+    assert eventually(function.stops) == [function.task]
+    assert "running" in teller.answer("doubted", "repeat")
+    function.say(results=[{"id": "pay", "attempt": 1, "output": "paid"}])
+    assert [call["output"] for call in Function(teller.node, "doubted").say()["record"]] == ["paid"]
