@@ -147,9 +147,8 @@ impl Run {
         let Some(rewind) = self.rewind() else {
             return false;
         };
-        // The lost time cannot have undone a call that it has not made.
         let undone = self.facts.graph.undone_by(step);
-        let is_checked = (undone.iter().chain([&step])).any(|it| rewind.checked.contains_key(it));
+        let is_checked = rewind.checked.contains_key(&step);
         let Some(rewound) = self
             .rewind_at(step)
             .filter(|_| !is_checked && !self.has_caught_up(step))
