@@ -49,8 +49,8 @@ class Server(ThreadingHTTPServer):
 
     request_queue_size = 4096
 
-    def __init__(self, respond: Callable[[Request], Response], *, for_load: bool = False) -> None:
-        super().__init__(("127.0.0.1", 0), _Handler)
+    def __init__(self, respond: Callable[[Request], Response], *, for_load: bool = False, port: int = 0) -> None:
+        super().__init__(("127.0.0.1", port), _Handler)
         self.responder, self.for_load = respond, for_load
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.requests: list[Request] = []

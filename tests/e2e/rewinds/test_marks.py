@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from kit import PATIENCE, Node, Postgres, program
+from kit import PATIENCE, Node, Postgres, eventually, program
 from marking import DATA, extents, locks_out_older, lose_data, offline, open_payment, proceed
 from tiers import longer
 
@@ -143,6 +143,35 @@ def test_accepted_corruption_marks_only_if_it_drops_records(end: str) -> None:
         segment.write_bytes(segment.read_bytes().replace(b"damaged_here", b"DAMAGED_HERE"))
         node.start().ready().restart()
         assert (extents(node), proceed(node, run), locks_out_older(node)) == (["certain"], "asks", True)
+
+
+@pytest.mark.parametrize(("is_noticed", "payment"), longer((True, "asks"), (False, "pays")))
+def test_a_payment_in_dropped_records_is_repeated_only_without_the_mark(payment: str, *, is_noticed: bool) -> None:
+    """The negative control loses the same records by a cut, which looks like a write that a crash has torn."""
+    with Node(settings="store.accept_corruption = true") as node:
+        run = open_payment(node)
+        node.api("PUT", "/tools/damaged_here", {})
+        assert proceed(node, run) == "pays"
+        node.until(run, "completed")
+        node.kill()
+        segment = min((node.folder / DATA / "journal").glob("*.segment"))
+        before, name, behind = segment.read_bytes().partition(b"damaged_here")
+        segment.write_bytes(before + name.upper() + behind if is_noticed else before)
+        node.start().ready()
+        assert (bool(extents(node)), proceed(node, run)) == (is_noticed, payment)
+
+
+def test_the_list_shows_that_an_undo_waits(node: Node) -> None:
+    steps = [
+        {"id": "book", "tool": "echo", "undo": {"tool": "echo"}},
+        {"id": "go", "wait": {"signal": "go"}},
+        {"id": "fail", "tool": "fail", "depends_on": ["book", "go"], "retry": {"max_attempts": 1}},
+    ]
+    run = node.start().ready().api("POST", "/runs", {"plan": {"steps": steps}})["run_id"]
+    node.kill()
+    offline(node, "store", "rewound")
+    node.start().ready().api("POST", f"/runs/{run}/signals/go", {})
+    eventually(lambda: "undo: until the rewind is cleared" in node.crane("store", "rewound", "--list").stdout)
 
 
 def test_the_command_marks_lists_and_clears(node: Node, backup: Backup) -> None:

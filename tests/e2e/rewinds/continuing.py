@@ -1,0 +1,224 @@
+"""What completes the open runs of each store in tests/stores, as in tests/it/upgrade and tests/compatibility."""
+
+import json
+import uuid
+from base64 import urlsafe_b64encode
+from collections.abc import Callable, Iterator
+from hashlib import sha256
+from typing import Any
+
+from kit import ROOT, Node, Process, Response, Server, eventually, python_worker, token_hash
+
+ECHO = {"steps": [{"id": "a", "tool": "echo"}]}
+PICTURE = "iVBORw0KGgprZXB0"
+"""What the agents of `applications` show to their model."""
+SUBSCRIBER = ("127.0.0.1", 44475)
+
+
+def open_runs(node: Node, query: str = "") -> list[Any]:
+    return [run for run in node.api("GET", f"/runs?limit=100&{query}") if not run["completed_at"]]
+
+
+def post(node: Node, run: Any, action: str) -> None:
+    node.api("POST", f"/runs/{run['run_id']}/{action}", {})
+
+
+def serve(node: Node, application: str) -> Process:
+    source = (ROOT / "tests/compatibility" / application).read_text()
+    return python_worker(node.folder, source, node.url, {"CRANE_CODE_VERSION": "v1"})
+
+
+def functions(node: Node, workflows: list[str], count: int, version: str = "v1", **opening: object) -> Iterator[Any]:
+    """Stands in for the worker of a store without an application: yields each task with its record, and ends it."""
+    session, headers = {"session": uuid.uuid4().hex}, {"x-crane-code-version": version}
+    poll = {**session, "tools": workflows, "slots": 0, "workflow_slots": 1, "wait": "1s"}
+
+    def send(**entry: object) -> Any:
+        return node.api("POST", "/work/calls", {**session, "entries": [entry]}, headers)["entries"][0]
+
+    for _ in range(count):
+        (task,) = eventually(lambda: node.api("POST", "/work", poll, headers)["tasks"])
+        answer = send(task=task["task"], n=1, after=0, **opening)
+        yield {**task, "record": answer.get("record")}
+        assert send(task=task["task"], n=2, after=answer["after"], end={"output": "done"})["reason"] == "ended"
+
+
+def end_functions(node: Node, workflows: list[str], count: int, recorded: str, version: str = "v1") -> None:
+    for task in functions(node, workflows, count, version):
+        assert recorded in json.dumps(task), task
+
+
+def signal_runs(node: Node, _: Any) -> None:
+    runs = [*node.api("GET", "/runs"), node.api("POST", "/runs", {"plan_name": "kept"})]
+    assert len(runs) == 3
+    for run in runs:
+        node.api("POST", f"/runs/{run['run_id']}/signals/go", {"more": 1})
+        assert node.until(run["run_id"], "completed")["result"] == 20_001
+
+
+def await_runs(node: Node, kept: Any) -> None:
+    for run, result in kept["unfinished"].items():
+        assert node.until(run, "completed")["result"] == result
+
+
+def use_link_and_keys(node: Node, kept: Any) -> None:
+    assert node.send("GET", kept["waiting"]["answer_path"]).status == 200
+    again = node.api("POST", "/plans/push/try-hook", {"body": kept["hook"]["body"]})
+    assert (again["duplicate"], again["run_id"]) == (True, kept["hook"]["run_id"])
+    request, key = {"plan": ECHO, "labels": kept["erased"]["labels"]}, {"idempotency-key": kept["erased"]["key"]}
+    assert node.ask("POST", "/runs", request, key).status == 410
+    assert node.api("GET", "/tenants/acme")["weight"] == kept["weights"]["acme"]
+    node.api("GET", f"/runs/{kept['evaluation']['run_id']}")
+    waiting = kept["waiting"]
+    with serve(node, "40949179/desk.py"), Server(lambda _: Response(204, b"", {}), port=SUBSCRIBER[1]):
+        node.send("POST", waiting["answer_path"], json.dumps(waiting["answer"]), {"content-type": "application/json"})
+        assert node.until(waiting["run_id"], "completed")["result"] == waiting["result"]
+        (delivery,) = kept["undelivered"]
+
+        def is_delivered() -> bool:
+            node.ask("POST", f"/runs/{delivery}/skip-timer", {})
+            return node.api("GET", f"/runs/{delivery}")["status"] == "completed"
+
+        eventually(is_delivered, lambda: node.api("GET", f"/runs/{delivery}"))
+
+
+def continue_workflows_and_threads(node: Node, kept: Any) -> None:
+    with serve(node, "168b84c5/shop.py") as worker:
+        for run, waiting in kept["waiting"].items():
+            node.api("POST", f"/runs/{run}/steps/{waiting['step']}/answer", "Monday")
+            assert node.until(run, "completed")["result"] == waiting["result"]
+        for key, behind in kept["asking"].items():
+            asking = node.api("GET", f"/threads/talk?key={key}&tenant=acme")["running"]["run_id"]
+            node.api("POST", f"/runs/{asking}/steps/talk.refund.1/approve", {})
+            assert node.until(behind, "completed")["result"] == "3 so far"
+        for delayed in kept["delayed"].values():
+            node.api("POST", f"/runs/{delayed}/skip-timer", {})
+            assert node.until(delayed, "completed")["result"] == "6 so far"
+        (turn,) = node.api("GET", "/threads/helpdesk?key=agent&tenant=acme")["delayed"]
+        post(node, turn, "skip-timer")
+        assert "first answer" in node.until(turn["run_id"], "completed")["result"]
+        assert worker.log.count("CALLED") == 2
+
+
+def continue_agents_and_functions(node: Node, _: Any) -> None:
+    for run in open_runs(node, "label=kind=files"):
+        post(node, run, "signals/go")
+    for run in open_runs(node, "label=kind=agent"):
+        post(node, run, "steps/a.1.1/approve")
+        assert PICTURE in str(node.until(run["run_id"], "completed")["result"])
+    for run in open_runs(node, "label=kind=sleeping"):
+        post(node, run, "skip-timer")
+    call = {"id": "c", "type": "function", "function": {"name": "echo", "arguments": '{"order": 7}'}}
+    messages = [
+        {"role": "user", "content": "Where is order 7?"},
+        {"role": "assistant", "content": None, "tool_calls": [call]},
+        {"role": "tool", "tool_call_id": "c", "content": "shipped"},
+    ]
+    proxy = {"key_sha256": sha256(b"one").hexdigest(), "started_ms": 0, "now_ms": 0}
+    for task in functions(node, ["first", "second"], 4, proxy=proxy):
+        token = urlsafe_b64encode(task["task"].encode()).decode().rstrip("=")
+        for count, recorded in [(1, "tool_calls"), (3, "kept999 ")]:
+            request = {"model": "m", "stream": True, "messages": messages[:count]}
+            assert recorded in node.ask("POST", f"/proxy/one.{token}/-/openai/v1/chat/completions", request).text
+
+
+def approve_refunds(node: Node, _: Any) -> None:
+    for wait in node.api("GET", "/waits"):
+        post(node, wait, f"steps/{wait['step']}/approve")
+    end_functions(node, ["chat"], 2, '"abcd"')
+
+
+def approve_as_finance(node: Node, _: Any) -> None:
+    node.stop()
+    node.token = "the-token-of-an-accountant-in-finance"
+    with (node.folder / "crane.toml").open("a") as settings:
+        settings.write(
+            f'\napi.tokens.ada = {{hash = "{token_hash(node.token)}", role = "admin", groups = ["finance"]}}'
+        )
+    for run in open_runs(node.start().ready()):
+        post(node, run, "signals/go")
+    for run in open_runs(node, "label=kind=asking"):
+        post(node, run, "steps/a/approve")
+
+
+def pay_and_look_up(node: Node, _: Any) -> None:
+    (approval,), (doubt,) = node.api("GET", "/waits"), node.api("GET", "/waits?kind=outcome")
+    with serve(node, "effects/payouts.py"):
+        post(node, approval, f"steps/{approval['step']}/approve")
+        assert node.until(approval["run_id"], "completed")["result"] == "paid 700"
+        post(node, doubt, f"steps/{doubt['step']}/try-now")
+        # The step has put its reference into its error.
+        assert node.until(doubt["run_id"], "completed")["result"] == f"found {doubt['outcome']['error'][-32:]}"
+
+
+def roll_back(node: Node, _: Any) -> None:
+    with serve(node, "notes/claims.py"):
+        for step in ("offer.approval.2", "offer.approval.3"):
+            (wait,) = eventually(lambda step=step: [it for it in node.api("GET", "/waits") if it["step"] == step])
+            post(node, wait, f"steps/{step}/approve")
+        eventually(lambda: not open_runs(node))
+    assert sorted(str(run["result"]) for run in node.api("GET", "/runs")) == ["40", "4200", "4200", "reminded"]
+
+
+def assume_payments(node: Node, _: Any) -> None:
+    for run in open_runs(node, "waiting_for=signal"):
+        post(node, run, "signals/go")
+    for wait in eventually(lambda: node.api("GET", "/waits?kind=outcome"), holds=lambda waits: len(waits) == 3):
+        node.api("POST", f"/runs/{wait['run_id']}/steps/paid/answer", {"outcome": "assume", "output": "paid"})
+
+
+def continue_turns(node: Node, _: Any) -> None:
+    for start in ("first", "second"):
+        post(node, node.api("GET", f"/threads/chat?key={start}-busy")["running"], "signals/go")
+        post(node, node.api("GET", f"/threads/chat?key={start}-delayed")["delayed"][0], "skip-timer")
+    end_functions(node, ["chat"], 6, '"state": "a"')
+
+
+def read_value(node: Node, _: Any) -> None:
+    (run,) = open_runs(node)
+    post(node, run, "signals/go")
+    node.until(run["run_id"], "completed")
+    assert node.api("GET", f"/runs/{run['run_id']}/result") == "x" * 20_000
+
+
+def serve_both_versions(node: Node, _: Any) -> None:
+    for version, cents in [("v1", 100), ("v2", 200)]:
+        for run in open_runs(node, f"waiting_for=signal&code_version={version}"):
+            post(node, run, "signals/go")
+        end_functions(node, ["order"], 2, f'"output": {cents}', version)
+
+
+def approve_orders(node: Node, _: Any) -> None:
+    for run in open_runs(node):
+        post(node, run, "steps/order.approval.1/approve")
+    end_functions(node, ["order"], 2, "x" * 20_000)
+
+
+def wake_and_release(node: Node, _: Any) -> None:
+    for run in open_runs(node, "label=state=sleeping"):
+        post(node, run, "skip-timer")
+    for run in open_runs(node, "label=state=held"):
+        node.api("POST", f"/runs/{run['run_id']}/steps/order:code/answer", "keep")
+    end_functions(node, ["order"], 4, "x" * 20_000)
+
+
+CONTINUATIONS: dict[str, Callable[[Node, Any], None]] = {
+    **dict.fromkeys(
+        ["cluster", "console", "doubts", "loops-and-waits", "receipts", "schedules", "workers"], signal_runs
+    ),
+    "format-1": await_runs,
+    "40949179": use_link_and_keys,
+    "168b84c5": continue_workflows_and_threads,
+    "applications": continue_agents_and_functions,
+    "chats": approve_refunds,
+    "customers": approve_as_finance,
+    "effects": pay_and_look_up,
+    "notes": roll_back,
+    "rewound": assume_payments,
+    "threads": continue_turns,
+    "values": read_value,
+    "versions": serve_both_versions,
+    "warnings": approve_orders,
+    "workflows": wake_and_release,
+}
+"""The other stores have no open runs."""
