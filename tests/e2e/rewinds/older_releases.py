@@ -5,8 +5,8 @@ import subprocess
 from contextlib import closing
 
 import pytest
-from kit import PATIENCE, Node, Postgres, cluster, eventually, program
-from marking import lose_data, offline, open_payment, proceed
+from kit import PATIENCE, Node, Postgres, cluster, eventually, members, program
+from marking import extents, lose_data, offline, open_payment, proceed
 
 OLD = os.environ["CRANE_OLD_BIN"]
 
@@ -69,6 +69,20 @@ def test_it_cannot_join_a_rewound_cluster() -> None:
         start(other, OLD)
         eventually(lambda: "was rewound" in other.log, lambda: other.log)
         assert len(survivor.api("GET", "/cluster")["replication"]["members"]) == 1
+
+
+@pytest.mark.parametrize(("is_old", "marks", "payment"), [(False, ["certain"], "asks"), (True, [], "pays")])
+def test_only_its_recovery_leaves_no_mark(marks: list[str], payment: str, *, is_old: bool) -> None:
+    """The negative control for the mark of `crane store recover`."""
+    with members(names=["a", "b"]) as (survivor, other):
+        start(other, OLD)
+        run = open_payment(start(survivor, OLD).ready())
+        survivor.kill()
+        lose_data(other)
+        command = [OLD if is_old else program(), "store", "recover", "--accept-loss"]
+        subprocess.run(command, cwd=survivor.folder, env=survivor.variables, check=True, timeout=PATIENCE)
+        start(survivor, program()).ready()
+        assert (extents(survivor), proceed(survivor, run)) == (marks, payment)
 
 
 def test_its_commands_work_beside_a_question_about_an_outcome() -> None:

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 from kit import Node, cluster, eventually, wait_for_owners
-from marking import DATA, extents, locks_out_older, lose_data, offline, open_payment, proceed
+from marking import extents, locks_out_older, lose_data, offline, open_payment, proceed
 
 
 @pytest.fixture
@@ -39,19 +39,6 @@ def test_a_recovery_marks_for_all_who_join() -> None:
         assert "is rewound (crane store recover)" in offline(nodes[0], "check")
         start(nodes)
         assert_marked_once(nodes, run)
-
-
-@pytest.mark.long
-def test_a_recovery_without_its_mark_pays() -> None:
-    """The negative control."""
-    with cluster(names=["a", "b"]) as nodes:
-        run = open_payment(nodes[0])
-        nodes[0].kill()
-        lose_data(nodes[1])
-        offline(nodes[0], "store", "recover", "--accept-loss")
-        (nodes[0].folder / DATA / "REWOUND").unlink()
-        start(nodes)
-        assert (extents(nodes[1]), proceed(nodes[1], run)) == ([], "pays")
 
 
 @pytest.mark.long
