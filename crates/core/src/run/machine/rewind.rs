@@ -138,7 +138,7 @@ impl Run {
                 && self.added_by(call).and_then(|it| self.code_of(it)) == Some(step)
         };
         extent == Extent::Possible
-            && self.is_code(step)
+            && self.executor(step).sends_entries()
             && (!self.is_with_worker(step) || self.calls_in_doubt().any(is_own))
     }
 

@@ -22,7 +22,8 @@ impl Run {
     /// Follows `run_rewound`, before it is applied.
     pub(in crate::run) fn end_era(&mut self, seq: Seq) {
         let steps = (0..self.steps.len()).map(StepIndex::from_position);
-        let functions = steps.filter(|it| self.is_code(*it) && self.is_with_worker(*it));
+        let functions =
+            steps.filter(|it| self.executor(*it).sends_entries() && self.is_with_worker(*it));
         let era = Era {
             mark: self.rewound().map(|it| it.marked_at),
             attempts: self.steps.iter().map(|it| it.attempt).collect(),
