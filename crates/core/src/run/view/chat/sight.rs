@@ -1,5 +1,7 @@
 //! What a pass lets a page see and confirm.
 
+use std::ops::Not;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -29,6 +31,15 @@ pub struct Sight {
     /// The inputs that the pass fixes. No call shows an argument with the name and the value of one.
     #[serde(skip_serializing_if = "Map::is_empty")]
     pub fixed: Map<String, Value>,
+    /// Whether the answers of models are shown although they have not streamed.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub unstreamed: bool,
+    /// Whether the sources that a shown answer cites are shown.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub sources: bool,
+    /// Whether the reasoning of a shown answer is shown.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub reasoning: bool,
 }
 
 impl Sight {
