@@ -33,6 +33,7 @@ mod memory;
 mod proxy;
 mod rehearsal;
 mod steps;
+mod stops;
 mod tasks;
 
 pub(crate) use driver::Refused;

@@ -34,6 +34,8 @@ pub(crate) struct AttemptText {
     pub(crate) first: u64,
     text: Mutex<String>,
     has_ended: AtomicBool,
+    /// Whether it takes no more pieces. The lock of `text` orders this flag.
+    is_stopped: AtomicBool,
 }
 
 impl AttemptText {
@@ -43,6 +45,12 @@ impl AttemptText {
         text.get(bytes..)
             .filter(|rest| !rest.is_empty())
             .map(str::to_owned)
+    }
+
+    /// Ends the text where it is, and returns it unless it is empty. What its filter holds back is never shown.
+    pub(crate) fn stop(&self) -> Option<String> {
+        self.is_stopped.store(true, Ordering::Relaxed);
+        self.after(0)
     }
 
     fn weight(&self) -> usize {
@@ -100,6 +108,7 @@ impl Texts {
             attempt,
             text: Mutex::default(),
             has_ended: AtomicBool::new(false),
+            is_stopped: AtomicBool::new(false),
         });
         lock(&self.table).all.insert(id, text.clone());
         TextWriter(Some(OpenText {
@@ -198,6 +207,9 @@ impl OpenText {
             return;
         }
         let mut text = lock(&self.text.text);
+        if self.text.is_stopped.load(Ordering::Relaxed) {
+            return;
+        }
         let fits = piece.floor_char_boundary(limits::TEXT_BYTES - text.len());
         text.push_str(&piece[..fits]);
         text.shrink_to(limits::TEXT_BYTES);

@@ -103,6 +103,7 @@ impl RunState {
         let count = self.queue.len().min(limits::TURN_INPUTS);
         self.admit_entries(count);
         self.keep_requests(count);
+        self.complete_stops(count);
         let tracked = self.track(count);
         let now = self.services.clock.now();
         self.refresh_tools();

@@ -1,4 +1,4 @@
-//! Text that a running step has produced so far, in pieces. It is not an event, and is stored nowhere.
+//! Text that a running step has produced so far, in pieces. It is not an event, and no piece is stored.
 
 use serde::{Deserialize, Serialize};
 

@@ -170,6 +170,8 @@ pub const STREAM_BACKLOG: usize = 128;
 pub const PROGRESS_BYTES: usize = 64 << 10;
 /// Limit: the streamed text of an attempt; its output has the whole text.
 pub const TEXT_BYTES: usize = 256 << 10;
+/// Limit: the streamed texts that a turn keeps when its page stops it, together.
+pub const STOPPED_TEXT_BYTES: usize = 1 << 20;
 /// Bytes of the texts of ended attempts that a node keeps for readers that are behind.
 pub const ENDED_TEXT_BYTES: usize = 8 << 20;
 /// How long text gathers between two polls for the events of a run in a cluster.

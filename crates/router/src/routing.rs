@@ -164,10 +164,14 @@ impl Routing {
             Ok(delivered) => delivered,
             Err(why) => return self.without_owner(run, request, why).await,
         };
-        match (request, &delivered.response) {
+        let cancels = || match request {
+            Request::Signal(signal) => signal.stops_turn(),
+            other => matches!(other, Request::Command(RunCommand::Cancel, _)),
+        };
+        match &delivered.response {
             // An earlier attempt of this very request may have ended it.
-            (Request::Command(RunCommand::Cancel, _), Response::Refused(error))
-                if delivered.again && error.kind == ErrorKind::Conflict =>
+            Response::Refused(error)
+                if delivered.again && error.kind == ErrorKind::Conflict && cancels() =>
             {
                 self.cancelled(run, delivered.response).await
             }

@@ -81,6 +81,11 @@ pub enum Addition {
     RunRewound(Rewound),
     /// An operator has cleared the rewind, so deadlines and undos go on.
     RewindCleared {},
+    /// A chat page stopped the turn when the attempt had streamed this text.
+    TextStopped {
+        /// The text, in which secrets are hidden.
+        text: Arc<str>,
+    },
 }
 
 impl Addition {

@@ -34,6 +34,7 @@ pub mod sequence_check;
 mod skip_timer;
 pub(super) mod spending;
 mod start;
+mod stop;
 mod thread;
 mod turn;
 pub(super) mod unknown;

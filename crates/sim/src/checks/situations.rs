@@ -20,6 +20,7 @@ pub(crate) enum Situation {
     CallSettledLate,
     CapFull,
     ChatResumed,
+    ChatStopped,
     DeliveryRepeated,
     EffectRepeated,
     ForkErased,

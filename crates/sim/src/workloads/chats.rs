@@ -1,13 +1,16 @@
-//! A chat page that speaks the protocol of the AI SDK. However often it resumes, it ends with the recorded answer.
+//! A chat page that speaks the protocol of the AI SDK. However often it resumes, it ends with the recorded answer, also
+//! if it has stopped that.
 
-use serde_json::json;
+use crane_core::event::Addition;
+use crane_core::{Event, RunId};
+use serde_json::{Value, json};
 
 use super::steps::{self, completed};
 use crate::checks::{Situation, in_time, journal};
 use crate::cluster::client::text;
 use crate::cluster::http::{Request, Response};
 use crate::workers::{Attempt, Program};
-use crate::world::{ensure, note, sleep};
+use crate::world::{below, ensure, note, sleep};
 
 const PROGRAM: Program = Program::Workflow {
     name: "support",
@@ -38,26 +41,14 @@ async fn converse(number: usize) {
     );
     let mut known = Vec::new();
     for id in ["first", "second"] {
-        let message =
-            json!({ "id": id, "role": "user", "parts": [{ "type": "text", "text": chat }] });
-        let mut request =
-            Request::post("/chat/ai-sdk", json!({ "id": chat, "messages": [message] }));
-        let reading = async {
-            loop {
-                let stream = request
-                    .header("authorization", &token)
-                    .patience(20_000)
-                    .stream()
-                    .await;
-                if let Some(shown) = read(&chat, stream).await {
-                    return shown;
-                }
-                Situation::ChatResumed.count();
-                sleep(500).await;
-                request = Request::get(format!("/chat/ai-sdk/{chat}/stream"));
-            }
+        let mut page = Page {
+            chat: &chat,
+            token: &token,
+            id,
+            stops_after: (below(2) == 0).then(|| below(12) as usize),
+            stopped_at: None,
         };
-        let shown = in_time(&chat, "never shows its answer", reading).await;
+        let shown = in_time(&chat, "never shows its answer", page.send()).await;
         let mut runs = journal::labeled("chat", &chat);
         runs.retain(|run| !known.contains(run));
         ensure!(
@@ -65,28 +56,95 @@ async fn converse(number: usize) {
             chat,
             "has the runs {runs:?} for one message"
         );
-        let result = completed(runs[0]).await["result"].take();
+        let answer = match &page.stopped_at {
+            Some(seen) => stopped_answer(runs[0], seen).await,
+            None => completed(runs[0]).await["result"].take(),
+        };
         ensure!(
-            result == shown,
+            answer == shown,
             runs[0],
-            "has the answer {result}, and its page shows {shown:?}"
+            "has the answer {answer}, and its page shows {shown:?}"
         );
         known.extend(runs);
     }
 }
 
-/// The text of the last answer in a stream that finishes.
-async fn read(chat: &str, mut stream: Response) -> Option<String> {
-    let mut shown = String::new();
-    loop {
-        let part = stream.event().await?.data;
-        note!("{chat} gets {part}");
-        match part["type"].as_str() {
-            Some("start") => shown.clear(),
-            Some("text-delta") => shown += text(&part["delta"]),
-            Some("error") => return None,
-            None => return Some(shown),
-            Some(_) => {}
+/// The text in the record of a turn whose page has stopped it after seeing some. The stop may have come too late.
+async fn stopped_answer(run: RunId, seen: &str) -> Value {
+    steps::ended_as(run, &["cancelled", "completed"]).await;
+    let records = journal::look(run, |journal| {
+        Vec::from_iter(journal.entries.iter().map(|entry| entry.record.clone()))
+    });
+    let mut answer = json!("");
+    for record in records {
+        if let Some(Addition::TextStopped { text: kept }) = record.event.addition() {
+            Situation::ChatStopped.count();
+            // An answer begins with its number, and the page may have seen that of a lost attempt.
+            let is_same = kept.split(' ').next() == seen.split(' ').next();
+            ensure!(
+                !is_same || kept.starts_with(seen),
+                run,
+                "keeps {kept:?}, though its page had {seen:?}"
+            );
+            answer = json!(&*kept);
+        } else if let Event::StepCompleted { output, .. } = &record.event
+            && let Some(whole) = output.to_value().get("text")
+        {
+            answer = whole.clone();
+        }
+    }
+    answer
+}
+
+/// A page with one message.
+struct Page<'a> {
+    chat: &'a str,
+    token: &'a str,
+    id: &'a str,
+    /// It stops the turn once it has more bytes of the answer than this.
+    stops_after: Option<usize>,
+    /// What it showed then.
+    stopped_at: Option<String>,
+}
+
+impl Page<'_> {
+    /// Sends the message, and resumes until a stream finishes. Returns the text of the answer.
+    async fn send(&mut self) -> String {
+        let (chat, id) = (self.chat, self.id);
+        let message =
+            json!({ "id": id, "role": "user", "parts": [{ "type": "text", "text": chat }] });
+        let mut request =
+            Request::post("/chat/ai-sdk", json!({ "id": chat, "messages": [message] }));
+        loop {
+            let asking = request.header("authorization", self.token);
+            let stream = asking.patience(20_000).stream().await;
+            if let Some(shown) = self.read(stream).await {
+                return shown;
+            }
+            Situation::ChatResumed.count();
+            sleep(500).await;
+            request = Request::get(format!("/chat/ai-sdk/{chat}/stream"));
+        }
+    }
+
+    /// The text of the last answer in a stream that finishes.
+    async fn read(&mut self, mut stream: Response) -> Option<String> {
+        let mut shown = String::new();
+        loop {
+            let part = stream.event().await?.data;
+            note!("{} gets {part}", self.chat);
+            match part["type"].as_str() {
+                Some("start") => shown.clear(),
+                Some("text-delta") => shown += text(&part["delta"]),
+                Some("error") => return None,
+                None => return Some(shown),
+                Some(_) => {}
+            }
+            if self.stops_after.take_if(|it| *it < shown.len()).is_some() {
+                let stop = Request::post("/chat/stop", json!({ "turn": self.id }));
+                stop.header("authorization", self.token).send().await;
+                self.stopped_at = Some(shown.clone());
+            }
         }
     }
 }

@@ -13,7 +13,9 @@ impl Run {
             | Addition::ChildReconciles {}
             | Addition::ChildInDoubt {} => status.is_some(),
             Addition::ApprovalAsked(_) => status == Some(StepStatus::Waiting),
-            Addition::CallInDoubt { .. } => status == Some(StepStatus::Running),
+            Addition::CallInDoubt { .. } | Addition::TextStopped { .. } => {
+                status == Some(StepStatus::Running)
+            }
             Addition::LookUpRequested {}
             | Addition::LookUpStarted { .. }
             | Addition::LookUpEnded { .. }
@@ -42,6 +44,9 @@ impl Run {
                 self.begin_rewind(rewound, at);
             }
             Addition::RewindCleared {} => self.end_rewind(at),
+            Addition::TextStopped { text } => self.change_turn(|turn| {
+                turn.stopped.insert(step, text);
+            }),
             Addition::LookUpRequested {} => self.follow_doubt(step, |doubt| {
                 doubt.look_up = None;
                 Some(at)

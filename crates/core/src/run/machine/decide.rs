@@ -105,6 +105,9 @@ impl Run {
             (_, Input::Signal(signal)) if signal.clears_rewind() => {
                 decision.events.extend(self.clearing(signal.by))
             }
+            (_, Input::Signal(signal)) if signal.stops_turn() => {
+                self.stop_turn(&signal, now, limits, decision)?
+            }
             (_, Input::Signal(signal)) if let Some(step) = self.doubted_by(&signal) => {
                 self.answer_doubt(step, &signal, now, limits, decision)?
             }

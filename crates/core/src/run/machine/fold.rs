@@ -192,6 +192,7 @@ impl Run {
             Event::RunReopened { round, restart, .. } => {
                 self.inherit_own_requests();
                 self.forget_last_times();
+                self.change_turn(|turn| turn.stopped.clear());
                 self.reopen(*round, restart.as_deref(), at);
                 self.restage_all(at);
                 self.release_versions();

@@ -1,11 +1,12 @@
 //! What a run knows of its thread, and the fold of that.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::concurrency::thread::{Handover, Sent, SentAnswer, Thread};
 use crate::ids::{RunId, StepIndex};
 use crate::json::Json;
-use crate::run::{Phase, Run};
+use crate::run::{Phase, Run, StepStatus};
 use crate::time::Timestamp;
 
 /// The facts of a run that is a message for a thread, or a fork of one.
@@ -24,6 +25,8 @@ pub(in crate::run) struct TurnFacts {
     /// Set if a page has sent its message.
     pub(in crate::run) sent: Option<Arc<Sent>>,
     pub(in crate::run) sent_answers: Vec<SentAnswer>,
+    /// What its steps had streamed when a page stopped it. A retry forgets that.
+    pub(in crate::run) stopped: BTreeMap<StepIndex, Arc<str>>,
 }
 
 impl Run {
@@ -71,6 +74,12 @@ impl Run {
     /// The messages of pages that have answered its questions, oldest first.
     pub fn sent_answers(&self) -> &[SentAnswer] {
         self.turn_facts().map_or(&[], |turn| &turn.sent_answers)
+    }
+
+    /// What a step had streamed when a page stopped the turn. Until its attempt has ended, that is still its live text.
+    pub fn stopped_text(&self, step: StepIndex) -> Option<&str> {
+        let text = self.turn_facts()?.stopped.get(&step)?;
+        (self.status_of(step) != Some(StepStatus::Running)).then_some(&**text)
     }
 
     /// Whether it has the message of a page with this id, as its own or as an answer.
@@ -132,6 +141,7 @@ impl Run {
             joined: None,
             sent: None,
             sent_answers: Vec::new(),
+            stopped: BTreeMap::new(),
         }));
         self.facts.queuing.needs_turn = self.thread().is_some();
     }

@@ -85,7 +85,8 @@ impl Followed {
     /// The event with a reference in place of a value that the reader does not need. `None` if the stream has left out a
     /// value that it does need.
     fn without_large_value(&self, mut record: Record) -> Option<Record> {
-        let is_needed = (self.needs)(&self.run, &record);
+        // The fold itself reads an addition.
+        let is_needed = (self.needs)(&self.run, &record) || record.event.addition().is_some();
         match record.event.value_mut() {
             Some(value) if is_needed && is_left_out(value) => return None,
             Some(value) if !is_needed && value.size() > limits::FOLLOWED_VALUE_BYTES => {

@@ -4,10 +4,12 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use crane_actors::passes::Pass;
+use crane_actors::submit::SubmitError;
 use crane_api_types::ErrorType;
+use crane_core::run::Signal;
 use crane_core::run::view::chat::run_of_id;
-use crane_core::{Run, limits};
-use crane_router::ErrorKind;
+use crane_core::{Run, RunId, limits};
+use crane_router::{ErrorKind, RouteError};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -41,7 +43,7 @@ struct ChatStopped {
 
 /// Cancels a turn of the pass's thread, be it running or waiting.
 ///
-/// For a message that another turn has taken, that turn is cancelled.
+/// Its answer stays as far as it has got. For a message that another turn has taken, that turn is cancelled.
 #[utoipa::path(
     post, path = "/chat/stop", tag = "chat", operation_id = "stop_chat_turn",
     request_body = ChatStop,
@@ -108,8 +110,8 @@ async fn stop(api: &Api, pass: &Pass, mut run: Run) -> Result<bool, ApiError> {
         }
         let next = match run.joined() {
             Some(turn) => turn,
-            None => match api.node.router().cancel(run.id, Some(pass.name())).await {
-                Ok(_) => return Ok(true),
+            None => match Box::pin(cancel(api, pass, run.id)).await {
+                Ok(()) => return Ok(true),
                 // It has ended or joined another turn meanwhile.
                 Err(error) if error.kind == ErrorKind::Conflict => run.id,
                 Err(error) => return Err(refusal::of(error)),
@@ -121,4 +123,14 @@ async fn stop(api: &Api, pass: &Pass, mut run: Run) -> Result<bool, ApiError> {
         run = next;
     }
     Ok(false)
+}
+
+/// Cancels a run so that it keeps its text, unless a node of the cluster could not read that yet.
+async fn cancel(api: &Api, pass: &Pass, run: RunId) -> Result<(), RouteError> {
+    let (router, by) = (api.node.router(), pass.name());
+    match api.node.runtime().check_option("stop").await {
+        Ok(()) => router.signal(run, Signal::stop_turn(by)).await.map(drop),
+        Err(SubmitError::Invalid(_)) => router.cancel(run, Some(by)).await.map(drop),
+        Err(error) => Err(error.into()),
+    }
 }
