@@ -33,6 +33,7 @@ mod tenants;
 mod threads;
 mod tools;
 pub(crate) mod transcript;
+mod updates;
 mod waits;
 
 use std::collections::BTreeMap;

@@ -6,12 +6,13 @@
 //!
 //! [`Runtime::connect`]: crate::Runtime::connect
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use crane_core::cap::Stalled;
 use crane_core::model::{Conversation, EarlierStep};
 use crane_core::run::{ChildOrder, ChildReport, Signal};
-use crane_core::{Address, RunId, ShardId};
+use crane_core::{Address, NodeName, RunId, ShardId};
 use futures_util::future::BoxFuture;
 
 use crate::mail::submit::Request;
@@ -58,6 +59,14 @@ pub trait Runs: fmt::Debug + Send + Sync + 'static {
 
     /// Sends a hint to the owner of a shard, if that is another node.
     fn hint(&self, shard: ShardId, hint: Hint) -> BoxFuture<'_, ()>;
+
+    /// The next lines of threads that other nodes have changed, and whether none can have been missed. Advances the cursor.
+    fn changed_lines<'a>(
+        &'a self,
+        _cursor: &'a mut BTreeMap<NodeName, i64>,
+    ) -> BoxFuture<'a, (Vec<RunId>, bool)> {
+        Box::pin(std::future::ready((Vec::new(), true)))
+    }
 
     /// Sends something to a run. A repeat is recognized by the signal's key, or by the step that it answers.
     fn signal(&self, id: RunId, signal: Signal) -> BoxFuture<'_, Result<(), Unreached>>;

@@ -13,6 +13,7 @@ use crate::mail::pending_ack::PendingAck;
 use crate::mail::run::RunMsg;
 use crate::observe::mailbox::Mail;
 use crate::triggers::notify;
+use crate::triggers::threads::updates::Writing;
 
 impl RunState {
     /// Keeps events for the next batch, for [`crane_core::limits::UNSEEN_DELAY`] at most.
@@ -72,7 +73,11 @@ impl RunState {
             std::mem::take(&mut self.unsaved.spans),
         );
         let batch = (append, self.unsaved.outbox.take());
+        let writing = Writing::to_run(&self.services, &self.run);
         notify::append(&self.services, &self.term, batch, move |result| {
+            if let Some(writing) = writing {
+                writing.end(&result);
+            }
             if let (Some(sink), Ok(())) = (sink, &result) {
                 sink.export(spans);
             }

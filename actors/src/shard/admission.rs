@@ -21,6 +21,7 @@ use crate::support::background::background;
 use crate::support::lease::is_loss;
 use crate::support::term::ShardTerm;
 use crate::triggers::notify::{self, Outbox};
+use crate::triggers::threads::updates::Writing;
 
 impl ShardState {
     /// Takes a new run in: into a slot if there is one, else into the durable queue.
@@ -94,7 +95,11 @@ impl ShardState {
         let before = services.notifier.watch(&Run::empty(run.id));
         let outbox =
             before.and_then(|before| Outbox::of(&services, before, (&run, &turn.records), epoch));
+        let writing = Writing::to_run(&services, &run);
         notify::append(&self.services, term, (append, outbox), move |result| {
+            if let Some(writing) = writing {
+                writing.end(&result);
+            }
             let id = run.id;
             if result.is_ok() {
                 services.activity.note(&run, &turn.records);

@@ -21,6 +21,7 @@ use crate::support::error::LoadError;
 use crate::support::term::ShardTerm;
 use crate::tools::tasks::token::TaskId;
 use crate::triggers::notify::{self, Outbox};
+use crate::triggers::threads::updates::Writing;
 
 impl ShardState {
     /// An actor stopped without a failure: its run has ended or sleeps, its shard closes, or it could not
@@ -228,6 +229,7 @@ async fn fail(
     let append = Append::new(term.epoch(), &run, &turn.records);
     let decided = (&run, &turn.records[..]);
     let outbox = before.and_then(|before| Outbox::of(services, before, decided, term.epoch()));
+    let _writing = Writing::to_run(services, &run);
     notify::commit(services, term, (append, outbox)).await?;
     services.activity.note(&run, &turn.records);
     services.count(&run, &turn.records);

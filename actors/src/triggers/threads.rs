@@ -25,6 +25,7 @@ mod replacing;
 mod rows;
 pub(crate) mod sent;
 mod settle;
+pub(crate) mod updates;
 pub(crate) mod upkeep;
 pub(crate) mod view;
 pub(crate) mod waiting;

@@ -13,8 +13,10 @@ use crane_actors::runs::Hint;
 use crane_actors::runtime::TenantFigures;
 use crane_actors::supervision::Tree;
 use crane_actors::tenants::DailyCost;
+use crane_cluster::gateway::CallError;
 use crane_cluster::gateway::envelope::{self, Reply};
 use crane_core::breaker::{Mode, State};
+use crane_core::ids::SHARD_COUNT;
 use crane_core::tenant::Tenant;
 use crane_core::{Epoch, NodeName, RunId, ShardId, limits};
 use futures_util::future::join_all;
@@ -46,6 +48,8 @@ enum Topic {
     Hint(Hint),
     /// The figures of the one tenant in the list, or of all. An option would not tell the default tenant from none.
     Tenants(Vec<Tenant>),
+    /// The lines of threads that have changed.
+    Lines(ChangeCursor),
 }
 
 impl Topic {
@@ -69,6 +73,56 @@ pub(crate) async fn send_hint(cluster: &dyn ClusterView, shard: ShardId, hint: H
         && let Err(error) = cluster.call(&node, &message).await
     {
         tracing::debug!(%node, %error, "a hint was not delivered");
+    }
+}
+
+/// The next lines that other nodes have changed, and whether all nodes that can write have told all of theirs.
+pub(crate) async fn changed_lines(
+    cluster: &dyn ClusterView,
+    cursor: &mut ChangeCursor,
+) -> (Vec<RunId>, bool) {
+    let nodes = BTreeSet::from_iter(cluster.peers().into_iter().map(|peer| peer.node));
+    // A node that gossip has lost can still write for as long as it has shards.
+    let mut is_complete = (0..SHARD_COUNT).all(|shard| match cluster.place(ShardId(shard)) {
+        Place::Local(_) => true,
+        Place::Remote { node, .. } => nodes.contains(&node),
+        Place::Unowned => false,
+    });
+    is_complete &= cursor.keys().all(|node| nodes.contains(node));
+    cursor.retain(|node, _| nodes.contains(node));
+    let (topic, mut lines) = (Topic::Lines(cursor.clone()), Vec::new());
+    let asked = Vec::from_iter(
+        nodes
+            .iter()
+            .map(|node| ask_other::<ChangedRuns>(cluster, node, &topic)),
+    );
+    let reports = join_all(asked).await;
+    for (node, report) in nodes.into_iter().zip(reports) {
+        is_complete &= report.as_ref().is_some_and(|changed| !changed.has_gap);
+        if let Some(changed) = report {
+            cursor.insert(node, changed.position);
+            lines.extend(changed.runs);
+        }
+    }
+    (lines, is_complete)
+}
+
+async fn ask_other<T: DeserializeOwned>(
+    cluster: &dyn ClusterView,
+    node: &NodeName,
+    topic: &Topic,
+) -> Option<T> {
+    let message = topic.message().filter(|_| cluster.reaches(node))?;
+    report_in(node, cluster.call(node, &message).await)
+}
+
+fn report_in<T: DeserializeOwned>(node: &NodeName, reply: Result<Reply, CallError>) -> Option<T> {
+    match reply {
+        Ok(Reply::Done(bytes)) => serde_json::from_slice(&bytes).ok(),
+        failed => {
+            tracing::debug!(%node, ?failed, "a node has sent no report");
+            None
+        }
     }
 }
 
@@ -222,19 +276,11 @@ impl Reports {
 
     async fn ask<T: DeserializeOwned>(&self, node: &NodeName, topic: &Topic) -> Option<T> {
         let cluster = self.routing.cluster();
-        let message = topic.message()?;
-        let reply = match node == cluster.me() {
-            true => Ok(self.respond(&message.body).await),
-            false if cluster.reaches(node) => cluster.call(node, &message).await,
-            false => return None,
-        };
-        match reply {
-            Ok(Reply::Done(bytes)) => serde_json::from_slice(&bytes).ok(),
-            failed => {
-                tracing::debug!(%node, ?failed, "a node has sent no report");
-                None
-            }
+        if node != cluster.me() {
+            return ask_other(cluster.as_ref(), node, topic).await;
         }
+        let message = topic.message()?;
+        report_in(node, Ok(self.respond(&message.body).await))
     }
 
     /// The report of this node.
@@ -256,6 +302,10 @@ impl Reports {
             Ok(Topic::Condition) => to_vec(&NodeCondition::of(runtime)),
             Ok(Topic::HeldUp) => to_vec(&Box::pin(runtime.held_up()).await),
             Ok(Topic::ForceBreaker(tool, mode)) => to_vec(&runtime.force_breaker(&tool, mode)),
+            Ok(Topic::Lines(cursor)) => {
+                let after = cursor.get(self.routing.cluster().me()).copied();
+                to_vec(&runtime.changed_lines(after))
+            }
             Ok(Topic::Changes(cursor)) => {
                 let after = cursor.get(self.routing.cluster().me()).copied();
                 to_vec(&activity.changes.read(after, runtime.now()))

@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 
 use crate::error::{ErrorKind, RouteError};
 use crate::protocol::{FamilyMessage, PayloadQuery, Request, Response, RunValue, View};
+use crate::reports::{ChangeCursor, changed_lines};
 use crate::router::{ended, wait_kind};
 use crate::routing::Routing;
 
@@ -32,6 +33,13 @@ impl Runs for Routing {
             shard,
             hint,
         ))
+    }
+
+    fn changed_lines<'a>(
+        &'a self,
+        cursor: &'a mut ChangeCursor,
+    ) -> BoxFuture<'a, (Vec<RunId>, bool)> {
+        Box::pin(changed_lines(self.cluster().as_ref(), cursor))
     }
 
     fn stalled_elsewhere(&self) -> BoxFuture<'_, Vec<Stalled>> {

@@ -137,7 +137,7 @@ def requests_for(client, values):
         if path.endswith("/audit"):
             # Each export of a case adds an entry.
             url += "?before=" + client.get(url, params={"limit": 1}).headers["x-next"]
-        if path.endswith("/runs/events"):
+        if path.endswith(("/runs/events", "/chat/updates")):
             yield url, given, True
             continue
         yield url, given, False

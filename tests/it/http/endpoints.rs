@@ -423,7 +423,10 @@ fn no_operation_of_the_document_is_left_out_here() {
                 "/docs" | "/metrics" => 200,
                 "/answer/{token}" | "/follow/{token}" => 404,
                 "/hooks/{name}" | "/chat/ai-sdk" | "/chat/ag-ui" | "/chat/stop" => 405,
-                "/chat/ai-sdk/{id}/stream" | "/chat/messages" | "/chat/files/{id}" => 401,
+                "/chat/ai-sdk/{id}/stream"
+                | "/chat/messages"
+                | "/chat/updates"
+                | "/chat/files/{id}" => 401,
                 other => panic!("{other} is not tried here"),
             };
             assert_eq!(serving.ask("GET", path, "", b"").status, status);

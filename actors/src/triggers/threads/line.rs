@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::OwnedMutexGuard;
 
 use super::rows::{self, Head, Numbered, parse, row};
+use super::updates::Writing;
 use crate::mail::runs::Hint;
 use crate::support::error::ReadError;
 use crate::triggers::services::Services;
@@ -227,7 +228,10 @@ impl<'a> Line<'a> {
             let head = self.stored.0.clone();
             write.expected.insert(self.key("head"), head);
         }
-        commit(self.services.store.as_ref(), Write::Rows(write)).await
+        let writing = Writing::to_line(self.services, self.id);
+        let result = commit(self.services.store.as_ref(), Write::Rows(write)).await;
+        writing.end(&result);
+        result
     }
 
     /// Lets the rows by which a thread is found follow its head. Most changes touch none of them.

@@ -7,6 +7,7 @@ use crane_core::{Round, Run, RunId};
 use tokio::sync::Notify;
 
 use super::settle::Ended;
+use super::updates::Updates;
 
 /// A run that is durable, and waits for its turn or for the end of the turn that it has joined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +56,7 @@ impl LocalLine {
     }
 }
 
-/// The threads that this node has to do with right now. An idle one has nothing here.
+/// The threads that this node has to do with right now. An idle one has nothing here, unless a page watches it.
 #[derive(Debug, Default)]
 pub(crate) struct LocalThreads {
     /// The lines that have a keeper.
@@ -63,6 +64,7 @@ pub(crate) struct LocalThreads {
     /// How many requests are bringing a run to a line, by line and run.
     coming: Mutex<HashMap<(RunId, RunId), usize>>,
     arrivals: Mutex<HashMap<RunId, Weak<Notify>>>,
+    pub(crate) updates: Arc<Updates>,
 }
 
 /// While it lives, this node does not give up the place of a run that does not exist.
@@ -121,6 +123,6 @@ impl Drop for Coming<'_> {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

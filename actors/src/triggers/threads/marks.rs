@@ -12,6 +12,7 @@ use crane_store::{Error, Row, RowWrite, Write, commit};
 use serde::{Deserialize, Serialize};
 
 use super::rows::{self, ERASED, PASSES, parse, row};
+use super::updates::{Writing, all_lines};
 use crate::mail::submit::subject::Subject;
 use crate::triggers::services::Services;
 
@@ -62,9 +63,9 @@ pub(crate) async fn watch(services: &Services, thread: &Thread) -> Result<EraseM
 
 /// Marks the thread or the tenant that a job erases, whether or not it has any rows.
 pub(crate) async fn set(services: &Services, subject: &Subject, job: RunId) -> Result<(), Error> {
-    let key = match subject {
-        Subject::Thread(line) => key(*line),
-        Subject::Tenant(name) => key_of_tenant(name),
+    let (key, line) = match subject {
+        Subject::Thread(line) => (key(*line), *line),
+        Subject::Tenant(name) => (key_of_tenant(name), all_lines()),
         Subject::Run(_) | Subject::Turn(..) => return Ok(()),
     };
     if !has_passes(services).await? || job_in(services, &key).await? == Some(job) {
@@ -72,7 +73,10 @@ pub(crate) async fn set(services: &Services, subject: &Subject, job: RunId) -> R
     }
     let at = services.clock.now();
     let write = change(key, Some(row(&Mark { job, at })?));
-    commit(services.store.as_ref(), Write::Rows(write)).await
+    let writing = Writing::to_line(services, line);
+    let result = commit(services.store.as_ref(), Write::Rows(write)).await;
+    writing.end(&result);
+    result
 }
 
 /// Deletes a mark if all passes from before it have expired, unless it has just been replaced.

@@ -82,3 +82,11 @@ pub const CHAT_FOLDED_STEP_BYTES: usize = 4 << 10;
 pub const CHAT_ECHOED_BYTES: usize = 1 << 10;
 /// Messages of a client whose order a stream remembers.
 pub const CHAT_ORDERED_IDS: usize = 4_096;
+/// The shortest pause between two updates of a page, and how often a node with pages asks the others for changes.
+pub const UPDATE_PAUSE: std::time::Duration = std::time::Duration::from_millis(200);
+/// How often all pages of a node read their threads while it may miss changes.
+pub const UPDATE_SWEEP: std::time::Duration = std::time::Duration::from_secs(5);
+/// Pages that read their threads at a time.
+pub const UPDATE_READS: usize = 4;
+/// The stream of a page ends if such a read takes longer, including its wait.
+pub const UPDATE_READ_WAIT: std::time::Duration = std::time::Duration::from_secs(30);

@@ -79,6 +79,7 @@ const TABLE: &[(&str, &str, Need, Reach)] = &[
     ("GET", "/chat/ai-sdk/{id}/stream", Need::Pass, Closed),
     ("POST", "/chat/ag-ui", Need::Pass, Closed),
     ("GET", "/chat/messages", Need::Pass, Closed),
+    ("GET", "/chat/updates", Need::Pass, Closed),
     ("POST", "/chat/stop", Need::Pass, Closed),
     ("GET", "/chat/files/{id}", Need::Pass, Closed),
     ("GET", "/me", Need::Token, Open),

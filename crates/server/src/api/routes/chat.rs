@@ -25,6 +25,7 @@ mod stop;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod updates;
 
 use crate::api::http::routing::Routes;
 
@@ -35,4 +36,5 @@ pub(super) fn routes() -> Routes {
         .merge(history::routes())
         .merge(stop::routes())
         .merge(files::routes())
+        .merge(updates::routes())
 }

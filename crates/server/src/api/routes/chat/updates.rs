@@ -1,0 +1,55 @@
+//! `GET /chat/updates`: tells an open page when to read its messages again.
+
+use std::convert::Infallible;
+
+use axum::body::Body;
+use axum::extract::State;
+use axum::response::Response;
+use crane_core::limits;
+use futures_util::{StreamExt as _, stream};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::access::Holder;
+use super::ai_sdk::ChatEvent;
+use crate::api::http::routing::{Routes, handlers};
+use crate::api::routes::events::{self, Subscriber};
+use crate::api::routes::followed::COMMENT;
+use crate::api::state::Api;
+use crate::life::Phase;
+
+const CHANGED: &str = "data: {\"type\":\"changed\"}\n\n";
+
+pub(super) fn routes() -> Routes {
+    Routes::default().at_root(handlers!(get_updates))
+}
+
+/// Says when the thread has a new or changed turn.
+///
+/// Each event is `{"type":"changed"}`. The first comes at once, so a page that reconnects misses nothing. The stream
+/// ends when the pass expires or is revoked, and when the node stops or cannot read its store.
+#[utoipa::path(
+    get, path = "/chat/updates", tag = "chat", operation_id = "watch_chat_updates",
+    responses((status = OK, body = ChatEvent, description = "The events", content_type = "text/event-stream")),
+)]
+async fn get_updates(State(api): State<Api>, Holder(pass): Holder) -> Response {
+    let (runtime, life) = (api.node.runtime(), api.life.clone());
+    let expires = Instant::now() + pass.until.since(runtime.now());
+    let end = async move {
+        timeout_at(expires, life.reached(Phase::Closing))
+            .await
+            .is_ok()
+    };
+    let changes = runtime.thread_updates(&pass.thread, pass.marks);
+    let texts = stream::unfold(
+        (changes, Subscriber::new()),
+        |(mut changes, subscriber)| async move {
+            let text = match timeout(limits::STREAM_HEARTBEAT, changes.changed()).await {
+                Ok(Ok(())) => CHANGED,
+                Ok(Err(_)) => return None,
+                Err(_) => COMMENT,
+            };
+            Some((Ok::<_, Infallible>(text), (changes, subscriber)))
+        },
+    );
+    events::respond(Body::from_stream(texts.take_until(end)))
+}
