@@ -14,9 +14,11 @@
 
 mod calls;
 mod ids;
+mod manner;
 mod message;
 mod progress;
 mod sight;
+mod silence;
 mod texts;
 mod turn;
 mod values;

@@ -6,7 +6,7 @@ use super::message::Status;
 use super::sight::{Sight, open_question};
 use crate::ids::StepIndex;
 use crate::run::state::workflows::Stage;
-use crate::run::{Run, RunStatus, StepStatus};
+use crate::run::{Hold, Run, RunStatus, StepStatus};
 
 /// Whether the step, or a call around it, does nothing unless its function asks for it again.
 pub(super) fn is_dormant(run: &Run, step: StepIndex) -> bool {
@@ -43,6 +43,25 @@ pub(super) fn is_at_work(run: &Run, step: StepIndex) -> bool {
         | StepStatus::Skipped
         | StepStatus::Cancelled => false,
     }
+}
+
+/// Whether the step asks the page for an approval, or has done so.
+pub(super) fn has_asked(sight: &Sight, run: &Run, step: StepIndex) -> bool {
+    let has_waited = run.step(step).is_some_and(|state| match run.is_wait(step) {
+        true => state.question.is_some(),
+        false => state.started_at.is_some() && state.input.is_none(),
+    });
+    let is_for_approval = run.hold(step).is_none_or(|hold| hold == Hold::Approval);
+    sight.asks(run, step)
+        || (has_waited && is_for_approval || run.is_call_approved(step))
+            && sight.may_confirm(run, step)
+}
+
+/// Whether a call had its output when the function made a later one.
+pub(super) fn precedes(run: &Run, step: StepIndex, later: StepIndex) -> bool {
+    let later = run.outward_steps(later).find_map(|it| run.call_state(it));
+    let calls = run.call_state(step).zip(later);
+    run.output(step).is_some() && calls.is_some_and(|(call, later)| call.ended < later.added)
 }
 
 /// The status of the last answer of a turn. `at_work` has the steps that are shown and [at work](is_at_work).

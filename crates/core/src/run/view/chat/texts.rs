@@ -1,5 +1,6 @@
 //! The text of a step: what it has streamed while it runs, and then what is recorded.
 
+use super::manner::Manner;
 use super::sight::{Sight, takes_words};
 use super::values::{ProxiedReply, Values, Wanted, conversation_of};
 use crate::delta::StepDelta;
@@ -24,8 +25,8 @@ enum Source {
 #[derive(Debug)]
 pub(super) struct ShownText {
     source: Source,
-    /// Whether its model answers with data, and not with words.
-    has_schema: bool,
+    /// How its model answers, once that is known.
+    manner: Option<Manner>,
     pub(super) text: String,
     /// The attempt that has streamed `text`, and how many characters that has; `None` for a recorded text.
     streamed: Option<(Attempt, usize)>,
@@ -56,7 +57,7 @@ impl ShownText {
         };
         Some(Self {
             source,
-            has_schema: false,
+            manner: (sight.unstreamed && source == Source::Proxied).then_some(Manner::Streamed),
             text: String::new(),
             streamed: None,
             version: 0,
@@ -71,14 +72,39 @@ impl ShownText {
     /// Whether it is a text for the page, as far as is known by now.
     pub(super) fn is_shown(&self, run: &Run, step: StepIndex) -> bool {
         match self.source {
-            Source::Proxied | Source::Question => true,
+            Source::Question => true,
+            Source::Proxied => self.manner == Some(Manner::Streamed),
             // A summary repeats the results of tools.
-            Source::Model(_) => !self.has_schema && !run.is_summary(step),
+            Source::Model(_) => self.manner != Some(Manner::Data) && !run.is_summary(step),
             Source::Output => {
                 let call = run.record_around(step).zip(run.recorded_call(step));
                 call.is_none_or(|(record, call)| !record.parents.contains(&call.id))
             }
         }
+    }
+
+    /// Whether it is an answer in words that did not stream, which a page sees only as an exception.
+    pub(super) fn is_withheld(&self) -> bool {
+        self.manner == Some(Manner::Whole)
+    }
+
+    /// Finds out how its model answers. Crane's own calls always stream.
+    pub(super) fn read_manner(
+        &mut self,
+        run: &Run,
+        step: StepIndex,
+        values: &mut Values,
+    ) -> Result<Manner, Wanted> {
+        let manner = match (self.source, self.manner) {
+            (Source::Proxied, Some(known)) => known,
+            (Source::Proxied, None) => values.manner(run, step)?,
+            (Source::Model(caller), _) => match values.terms(run, caller)? {
+                Some(terms) if terms.has_schema => Manner::Data,
+                Some(_) | None => Manner::Streamed,
+            },
+            (Source::Output | Source::Question, _) => Manner::Streamed,
+        };
+        Ok(*self.manner.insert(manner))
     }
 
     /// Whether nothing more will be added.
@@ -97,18 +123,18 @@ impl ShownText {
         let Some(state) = run.step(step) else {
             return Ok(());
         };
-        if let Source::Model(caller) = self.source {
-            self.has_schema = values.terms(run, caller)?.is_some_and(|it| it.has_schema);
-        }
+        self.read_manner(run, step, values)?;
         let is_streaming = |(attempt, _): (Attempt, usize)| {
             state.status == StepStatus::Running && state.attempt == attempt
         };
         if self.streamed.is_some_and(is_streaming) {
             return Ok(());
         }
-        let output = run.output(step).filter(|_| self.is_shown(run, step));
+        let is_shown = self.is_shown(run, step);
+        let output = run.output(step).filter(|_| is_shown || self.is_withheld());
         let text = match (self.source, output) {
             (Source::Question, _) => state.question.as_deref().unwrap_or_default().to_owned(),
+            (_, None) if is_shown => run.stopped_text(step).unwrap_or_default().to_owned(),
             (_, None) => String::new(),
             (Source::Proxied | Source::Model(_), Some(_)) => {
                 let reply = values.reply(run, step, proxied)?;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::calls::ShownCall;
 use super::ids;
 use super::message::{Answer, Call, Message, Part, Status, Text, UserMessage};
-use super::progress::{self, is_at_work, is_replaced};
+use super::progress::{self, has_asked, is_at_work, is_replaced, precedes};
 use super::sight::Sight;
 use super::texts::ShownText;
 use super::values::{ProxiedReply, Values, Wanted};
@@ -213,7 +213,9 @@ impl TurnMessages {
         let answers = run.sent_answers().iter();
         let ends = Vec::from_iter(answers.map(|answer| answer.steps_before));
         let mut drafts = Vec::from_iter((0..=ends.len()).map(|_| Draft::new()));
-        let mut at_work = Vec::new();
+        let (mut at_work, mut has_answered) = (Vec::new(), false);
+        // The texts since the last question, shown or not.
+        let mut recent = Vec::new();
         for Entry {
             step, id, content, ..
         } in &self.entries
@@ -234,28 +236,35 @@ impl TurnMessages {
                         input,
                         state: call.state(&self.sight, run, *step, id),
                     };
+                    if has_asked(&self.sight, run, *step) {
+                        draft.add_withheld(run, &mut recent, Some(*step));
+                    }
                     draft.add_call(call, state.completed_at);
                     at_work.extend(is_at_work(run, *step).then_some(*step));
                 }
                 Content::Text(text) if text.is_shown(run, *step) => {
                     let is_coming = !text.is_question() && is_at_work(run, *step);
                     at_work.extend(is_coming.then_some(*step));
+                    if !text.is_question() {
+                        recent.push((*step, id.as_str(), text));
+                        has_answered |= !text.text.trim().is_empty();
+                    } else if state.question.is_some() {
+                        draft.add_withheld(run, &mut recent, Some(*step));
+                    }
                     if !text.text.is_empty() {
-                        let part = Text {
-                            id: id.clone(),
-                            text: text.text.clone(),
-                            is_done: text.is_done(),
-                            begins_step: false,
-                            version: text.version,
-                        };
-                        draft.add_text(part, state.attempted_at);
+                        draft.add_text(id, text, state.attempted_at);
                     } else if is_coming {
                         // A stream cannot put a part in front of one that it has sent.
                         break;
                     }
                 }
-                Content::Text(_) => {}
+                Content::Text(text) => recent.push((*step, id.as_str(), text)),
             }
+        }
+        let has_result = run.result.as_ref().is_some_and(|it| it.as_str() != "null");
+        let is_mute = run.phase == Phase::Completed && !has_result && !has_answered;
+        if let Some(last) = drafts.last_mut().filter(|_| is_mute) {
+            last.add_withheld(run, &mut recent, None);
         }
         (drafts, at_work)
     }
@@ -307,10 +316,40 @@ impl Draft {
         self.parts.push(Part::Call(call));
     }
 
-    fn add_text(&mut self, mut text: Text, began: Timestamp) {
-        text.begins_step =
+    fn add_text(&mut self, id: &str, text: &ShownText, began: Timestamp) {
+        let begins_step =
             self.ends_with_call() && self.calls_ended.is_some_and(|ended| ended <= began);
-        self.parts.push(Part::Text(text));
+        self.parts.push(Part::Text(Text {
+            begins_step,
+            version: text.version,
+            ..Text::new(id.to_owned(), text.text.clone(), text.is_done())
+        }));
+    }
+
+    /// Adds the last of the `recent` texts if it was withheld, before a question or at the end of the turn. It stands
+    /// here and not at its step, since a stream cannot put a part in front of one that it has sent.
+    fn add_withheld(
+        &mut self,
+        run: &Run,
+        recent: &mut Vec<(StepIndex, &str, &ShownText)>,
+        question: Option<StepIndex>,
+    ) {
+        // The approval of a call is about its arguments, so only the words that came with them belong to it.
+        let is_of_call = question.is_some_and(|step| !run.is_wait(step));
+        let last = recent.drain(..).rfind(|(step, _, text)| {
+            let is_earlier = question.is_none_or(|question| precedes(run, *step, question));
+            let has_words = text.is_withheld() && is_earlier || text.is_shown(run, *step);
+            is_of_call || has_words && !text.text.trim().is_empty()
+        });
+        if let Some((step, id, text)) = last
+            && text.is_withheld()
+            && text.is_done()
+            && !text.text.is_empty()
+            && question.is_none_or(|question| precedes(run, step, question))
+            && let Some(state) = run.step(step)
+        {
+            self.add_text(id, text, state.attempted_at);
+        }
     }
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
+use super::manner::{self, Manner, Start};
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::model::grant::Grant;
@@ -35,6 +36,8 @@ pub(super) struct Values {
     lent: BTreeMap<(PayloadHash, usize), String>,
     /// Those of each `llm` or `agent` step.
     terms: BTreeMap<StepIndex, Terms>,
+    /// The manner of each proxied call that stores its settings itself.
+    manners: BTreeMap<StepIndex, Manner>,
     /// The output that was read last of a model step. Its text and all of its calls are in there.
     reply: Option<(Json, Reply)>,
 }
@@ -94,11 +97,29 @@ impl Values {
 
     /// The route of a proxied call, without a look at the conversation behind it.
     fn route(&self, request: &Json) -> Result<String, Wanted> {
-        let text = self
-            .start(request, ROUTE_BYTES)?
-            .strip_prefix(r#"{"route":"#);
-        let mut rest = serde_json::Deserializer::from_str(text.unwrap_or_default());
-        Ok(String::deserialize(&mut rest).unwrap_or_default())
+        self.start(request, ROUTE_BYTES).map(manner::route)
+    }
+
+    /// The manner of a proxied call. Little more of its request is read than the settings.
+    pub(super) fn manner(&mut self, run: &Run, step: StepIndex) -> Result<Manner, Wanted> {
+        let known = self.manners.get(&step).copied();
+        let (None, Some(call)) = (known, run.recorded_call(step)) else {
+            return Ok(known.unwrap_or(Manner::Silent));
+        };
+        let mut bytes = ROUTE_BYTES;
+        let manner = loop {
+            match Start::read(self.start(&call.input, bytes)?) {
+                Some(Start::Own(manner)) => break manner,
+                Some(Start::Like(id)) => {
+                    let owner = request_before(run, step, &id);
+                    return owner.map_or(Ok(Manner::Silent), |owner| self.manner(run, owner));
+                }
+                None if bytes < call.input.size() => bytes = call.input.size().min(bytes * 32),
+                None => break Manner::Silent,
+            }
+        };
+        self.manners.insert(step, manner);
+        Ok(manner)
     }
 
     /// The terms of an `llm` or `agent` step; `None` before it has begun.
@@ -146,6 +167,16 @@ impl Values {
         }
         Ok(self.reply.as_ref().map(|(_, reply)| reply))
     }
+}
+
+/// The earlier proxied call of the same workflow with this id. A run that follows the event stream has no index of them.
+fn request_before(run: &Run, step: StepIndex, id: &str) -> Option<StepIndex> {
+    let mut earlier = (0..step.position()).map(StepIndex::from_position);
+    earlier.find(|other| {
+        run.recorded_call(*other).is_some_and(|call| *call.id == *id)
+            && run.parent_of(*other) == run.parent_of(step)
+            && run.executor(*other).stores_a_request()
+    })
 }
 
 /// Whether the steps that this one adds are the turns of a model, and the calls that it asks for.

@@ -1,0 +1,92 @@
+//! How a model was asked to answer. That is read from the request, so it is known before the first word arrives.
+
+use serde::Deserialize;
+use serde_json::Value;
+
+/// How a model call answers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Manner {
+    /// With words that its caller takes as they come.
+    Streamed,
+    /// With words that its caller gets at once, and may check before anybody reads them.
+    Whole,
+    /// With data for the program.
+    Data,
+    /// With no text, or its request cannot be read.
+    Silent,
+}
+
+/// What the start of a stored request says about its manner.
+pub(super) enum Start {
+    Own(Manner),
+    /// It has the settings of the call with this id.
+    Like(String),
+}
+
+/// The settings of all wires that decide the manner.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Head {
+    stream: Value,
+    response_format: Value,
+    text: Value,
+    output_config: Value,
+    output_format: Value,
+    #[serde(alias = "generationConfig")]
+    generation_config: Value,
+    guided_json: Value,
+    structured_outputs: Value,
+}
+
+impl Head {
+    fn asks_for_data(&self) -> bool {
+        let gemini = &self.generation_config;
+        let formats = [
+            &self.response_format,
+            &self.text["format"],
+            &self.output_config["format"],
+            &self.output_format,
+            &self.guided_json,
+            &self.structured_outputs,
+            // Gemini takes a schema only together with one of these.
+            &gemini["responseMimeType"],
+            &gemini["response_mime_type"],
+            &gemini["responseFormat"]["text"]["schema"],
+        ];
+        let is_plain = |it: &Value| it.is_null() || it["type"] == "text" || *it == "text/plain";
+        !formats.into_iter().all(is_plain)
+    }
+}
+
+impl Start {
+    /// Reads the first bytes of a stored request; `None` if they do not have all of its settings.
+    pub(super) fn read(request: &str) -> Option<Self> {
+        // Only strings precede that member, and their quotes are escaped.
+        let (before, member) = request.split_once(r#","head"#)?;
+        if let Some(id) = member.strip_prefix(r#"_of":"#) {
+            return first(id).map(Self::Like);
+        }
+        let head: Head = first(member.strip_prefix(r#"":"#)?)?;
+        let route = route(before);
+        Some(Self::Own(if route.ends_with("/embeddings") {
+            Manner::Silent
+        } else if head.asks_for_data() {
+            Manner::Data
+        } else if route.contains("streamGenerateContent") || head.stream == true {
+            Manner::Streamed
+        } else {
+            Manner::Whole
+        }))
+    }
+}
+
+/// The route in the first bytes of a stored request.
+pub(super) fn route(request: &str) -> String {
+    let rest = request.strip_prefix(r#"{"route":"#);
+    rest.and_then(first).unwrap_or_default()
+}
+
+/// The value with which a text begins.
+fn first<T: for<'de> Deserialize<'de>>(text: &str) -> Option<T> {
+    T::deserialize(&mut serde_json::Deserializer::from_str(text)).ok()
+}

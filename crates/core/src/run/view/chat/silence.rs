@@ -1,0 +1,66 @@
+//! The warning for a turn whose page gets none of the answers of its models.
+
+use super::manner::Manner;
+use super::sight::Sight;
+use super::texts::ShownText;
+use super::values::{Values, Wanted};
+use crate::event::{Event, Fact};
+use crate::ids::StepIndex;
+use crate::run::Run;
+use crate::warning::WarningKind;
+
+const MESSAGE: &str = "the page has got no answer, because the model calls did not stream or had a schema, and the \
+    result is no text; return the answer as a string, stream it, or make the pass with unstreamed=True \
+    (unstreamed: true in TypeScript), which also shows what a guardrail has blocked";
+
+impl Run {
+    /// The warning that precedes this end of a turn, judged by the pass that has sent its message.
+    pub(in crate::run) fn warn_of_hidden_answer(&self, end: &Event) -> Option<Fact> {
+        let (sent, Event::RunCompleted { result }) = (self.sent()?, end) else {
+            return None;
+        };
+        let steps = || (0..self.steps.len()).map(StepIndex::from_position);
+        steps().find(|step| self.executor(*step).stores_a_request())?;
+        let result = self.payload(result)?.as_str();
+        if serde_json::from_str::<String>(result).is_ok_and(|text| !text.trim().is_empty()) {
+            return None;
+        }
+        let sight = Sight {
+            steps: sent.filtered_steps.clone(),
+            ..Sight::default()
+        };
+        let (mut values, mut is_hidden) = (Values::default(), false);
+        for step in steps().rev() {
+            let text = (self.address(step)).and_then(|at| ShownText::of(&sight, self, step, &at));
+            let Some(mut text) = text.filter(|it| !it.is_question() && self.output(step).is_some())
+            else {
+                continue;
+            };
+            // The decision is made again when all payloads that it has missed are loaded.
+            let manner = lending(self, &mut values, |it| text.read_manner(self, step, it));
+            if text.is_shown(self, step) || manner == Some(Manner::Whole) && result == "null" {
+                return None;
+            }
+            is_hidden |= self.executor(step).stores_a_request() && manner != Some(Manner::Silent);
+        }
+        is_hidden.then(|| self.warning(StepIndex(0), WarningKind::HiddenAnswer, MESSAGE))?
+    }
+}
+
+/// Reads with the payloads that the run has in memory; `None` if it lacks one.
+fn lending<T>(
+    run: &Run,
+    values: &mut Values,
+    mut read: impl FnMut(&mut Values) -> Result<T, Wanted>,
+) -> Option<T> {
+    values.give_back();
+    loop {
+        let wanted = match read(values) {
+            Ok(value) => return Some(value),
+            Err(wanted) => wanted,
+        };
+        let whole = run.payload(&wanted.value)?.as_str();
+        let start = &whole[..whole.floor_char_boundary(wanted.bytes)];
+        values.lend(&wanted, start.to_owned());
+    }
+}
