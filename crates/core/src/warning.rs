@@ -69,6 +69,8 @@ pub enum WarningKind {
     RepeatedEffect,
     /// An at-most-once call has completed after its caller had given it up.
     AbandonedEffect,
+    /// A turn has completed, and its page has got none of the answers of its models.
+    HiddenAnswer,
 }
 
 impl WarningKind {

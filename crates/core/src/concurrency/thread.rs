@@ -117,6 +117,9 @@ pub struct Sent {
     /// The turn that it regenerates or edits.
     #[serde(default)]
     pub replaces: Option<RunId>,
+    /// The `steps` of the pass, or an empty list if it shows unstreamed answers. No field may follow this one.
+    #[serde(default, rename = "_steps", skip_serializing_if = "Option::is_none")]
+    pub filtered_steps: Option<Vec<String>>,
 }
 
 impl Sent {
@@ -127,6 +130,7 @@ impl Sent {
             pass: pass.into(),
             fixed,
             replaces,
+            filtered_steps: None,
         }
     }
 

@@ -31,6 +31,7 @@ export const KINDS = [
   'text_arithmetic',
   'repeated_effect',
   'abandoned_effect',
+  'hidden_answer',
 ] as const
 
 /** The kind of a warning of a run. */

@@ -51,7 +51,9 @@ impl Run {
                 decision.note(Event::RunCancelled)
             }
             Phase::Running if root.open == 0 && !self.facts.children.are_open() => {
-                decision.note(self.completion(limits))
+                let end = self.completion(limits);
+                decision.events.extend(self.warn_of_hidden_answer(&end));
+                decision.note(end)
             }
             Phase::Failing if root.active == 0 => decision.note(self.step_failure()),
             Phase::Cancelling if root.active == 0 => decision.note(Event::RunCancelled),

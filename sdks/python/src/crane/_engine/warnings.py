@@ -37,6 +37,7 @@ Kind = Literal[
     "text_arithmetic",
     "repeated_effect",
     "abandoned_effect",
+    "hidden_answer",
 ]
 
 standing: list[str] = []

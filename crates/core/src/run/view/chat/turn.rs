@@ -83,6 +83,11 @@ impl TurnMessages {
         if self.shown == Some(run.seq) {
             return Ok(());
         }
+        if let (None, Some(sent), Some(accepted)) = (&self.sent, run.sent(), &run.accepted) {
+            let input = self.values.whole(&accepted.input)?;
+            self.sent = Some(UserMessage::of_input(&sent.id, input));
+            Arc::make_mut(&mut self.sight).hide_inputs_of(input);
+        }
         self.scan(run);
         if self.updated.0 != run.seq {
             self.updated = (run.seq, 0);
@@ -155,12 +160,8 @@ impl TurnMessages {
         self.scanned = self.scanned.max(run.steps.len());
     }
 
-    /// Reads what pages have sent, and the result.
+    /// Reads what pages have answered, and the result.
     fn read_words(&mut self, run: &Run) -> Result<(), Wanted> {
-        if let (None, Some(sent), Some(accepted)) = (&self.sent, run.sent(), &run.accepted) {
-            let input = self.values.whole(&accepted.input)?;
-            self.sent = Some(UserMessage::of_input(&sent.id, input));
-        }
         for answer in run.sent_answers().iter().skip(self.answers.len()) {
             let text = self.values.string(&answer.data)?;
             self.answers.push(UserMessage::of_text(&answer.id, text));

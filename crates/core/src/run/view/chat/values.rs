@@ -173,7 +173,8 @@ impl Values {
 fn request_before(run: &Run, step: StepIndex, id: &str) -> Option<StepIndex> {
     let mut earlier = (0..step.position()).map(StepIndex::from_position);
     earlier.find(|other| {
-        run.recorded_call(*other).is_some_and(|call| *call.id == *id)
+        run.recorded_call(*other)
+            .is_some_and(|call| *call.id == *id)
             && run.parent_of(*other) == run.parent_of(step)
             && run.executor(*other).stores_a_request()
     })

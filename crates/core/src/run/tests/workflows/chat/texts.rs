@@ -3,6 +3,33 @@
 use super::super::proxy::{digest, reply_with};
 use super::*;
 use crate::model::ModelFailure;
+use crate::proxy::{Piece, RequestDigest};
+
+/// A request with these settings, behind a long prompt.
+fn asking(settings: Value, text: &str) -> RequestDigest {
+    let mut head = json!({"instructions": "Help. ".repeat(9_000)});
+    if let (Value::Object(head), Value::Object(settings)) = (&mut head, settings) {
+        head.extend(settings);
+    }
+    RequestDigest {
+        head: Piece::plain(Json::from_value(&head)),
+        ..digest("", &[text])
+    }
+}
+
+/// A turn with a proxied answer for each text. One that begins with `~` has streamed, and one with `{` had a schema.
+fn answered(texts: &[&str]) -> Flow {
+    let mut flow = turn();
+    flow.say(json!({"proxy": proxy::opening("key1", 0)}));
+    for text in texts {
+        let format = text.contains('{').then(|| json!({"type": "json_object"}));
+        let settings = json!({"stream": text.starts_with('~'), "response_format": format});
+        let request = flow.request(asking(settings, text));
+        let call = flow.begin(&request);
+        flow.report(call.address.as_str(), reply_with(text, 5, |_| ()));
+    }
+    flow
+}
 
 fn failure(kind: ErrorKind) -> Outcome {
     Outcome::Unanswered(ModelFailure {
@@ -83,7 +110,7 @@ fn steps_replace_the_model_calls_of_the_function_itself() {
     let mut flow = turn();
     flow.say(json!({"proxy": proxy::opening("key1", 0), "calls": [local("a", "draft")]}));
     for (parent, text) in [(Some("a"), "Inside"), (None, "Outside")] {
-        let mut request = flow.request(digest("Help.", &[&text.repeat(500)]));
+        let mut request = flow.request(asking(json!({"stream": true}), &text.repeat(500)));
         request.parent = parent.map(Arc::from);
         let call = flow.begin(&request);
         flow.report(call.address.as_str(), reply_with(text, 5, |_| ()));
@@ -103,6 +130,55 @@ fn steps_replace_the_model_calls_of_the_function_itself() {
         let wanted = format!("<Hi> running[{texts}]");
         assert_eq!(seen(&flow, json!({ "steps": steps })), wanted);
     }
+}
+
+#[test]
+fn an_answer_that_did_not_stream_is_shown_only_in_place_of_any_other() {
+    for (texts, result, shown, warnings) in [
+        (&["a", "~b", "~{c", "~d", "e"][..], Value::Null, "~b|~d", 0),
+        (&["a", "b", "{c"], Value::Null, "b", 0),
+        (&["a", "b"], json!("No."), "No.", 0),
+        (&["a", "b"], json!("b"), "b", 0),
+        (&["a", "b"], json!({"blocked": true}), "", 1),
+        (&["a"], json!(""), "", 1),
+        (&["a"], json!(false), "", 1),
+        (&["~{a"], Value::Null, "", 1),
+        (&["~a", "b"], json!({}), "~a", 0),
+        (&[], json!({}), "", 0),
+    ] {
+        let mut flow = answered(texts);
+        let all = format!("<Hi> running[{}]", texts.join("|"));
+        assert_eq!(seen(&flow, json!({"unstreamed": true})), all);
+        flow.say(json!({"end": {"output": result}}));
+        assert_eq!(seen(&flow, json!({})), format!("<Hi> completed[{shown}]"));
+        assert_eq!(flow.bench.run.warnings().count(), warnings, "{texts:?}");
+    }
+}
+
+#[test]
+fn a_question_to_the_page_shows_the_last_text_before_it() {
+    for (texts, kind, wanted) in [
+        (&["a", "b", "{c", ""][..], "string", "completed[b|Send?]"),
+        (&["a", "~b"], "string", "completed[~b|Send?]"),
+        (&["a"], "integer", "waiting[]"),
+    ] {
+        let mut flow = answered(texts);
+        flow.say(json!({"calls": [ask("Send", json!({"type": kind}))]}));
+        assert_eq!(seen(&flow, json!({})), format!("<Hi> {wanted}"));
+        assert!(!seen(&flow, json!({"steps": []})).contains('|'));
+    }
+}
+
+#[test]
+fn an_answer_that_comes_after_a_question_stays_hidden() {
+    let (mut flow, mut page) = (answered(&[]), Page::with(json!({})));
+    let request = flow.request(asking(json!({}), "late"));
+    flow.begin(&request);
+    page.hear(&flow, "order.model.1", 0, "late");
+    flow.say(json!({"calls": [ask("Send", Value::Null)]}));
+    assert_eq!(page.sees(&flow), "<Hi> completed[Send?]");
+    flow.report("order.model.1", reply_with("late", 5, |_| ()));
+    assert_eq!(page.sees(&flow), "<Hi> completed[Send?]");
 }
 
 #[test]
