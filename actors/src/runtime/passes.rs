@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use crane_core::concurrency::thread::Thread;
-use crane_core::file::FileId;
-use crane_core::{ToolName, limits};
+use crane_core::file::{FileId, files_in};
+use crane_core::run::view::chat::calls_of_code;
+use crane_core::{Run, ToolName, limits};
 use crane_store::Error;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -26,8 +27,15 @@ impl Runtime {
     /// # Errors
     /// All that is wrong with the order; its tenant is being erased; or the store fails.
     pub async fn make_pass(&self, order: Order) -> Result<String, SubmitError> {
-        if order.on_behalf_of.is_some() {
-            self.check_option("on_behalf_of").await?;
+        for (option, is_set) in [
+            ("on_behalf_of", order.on_behalf_of.is_some()),
+            ("unstreamed", order.sight.unstreamed),
+            ("sources", order.sight.sources),
+            ("reasoning", order.sight.reasoning),
+        ] {
+            if is_set {
+                self.check_option(option).await?;
+            }
         }
         if check_pass(&self.services, &order).is_err() {
             catalog::catch_up(&self.services, Some(&*order.workflow)).await?;
@@ -80,12 +88,45 @@ impl Runtime {
     /// # Errors
     /// When the store fails.
     pub async fn file_proof(&self, pass: &Pass, file: FileId) -> Result<String, ReadError> {
-        let grant = FileGrant {
-            thread: pass.thread.clone(),
-            until: pass.until,
-            marks: pass.marks,
-        };
-        Ok(self.seal(&file_purpose(file), &grant).await?)
+        Ok(self.seal(&file_purpose(file), &pass.file_grant()).await?)
+    }
+
+    /// Has a pass show a link with each file that its calls return; `url` makes that of the file and its proof.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn link_files(
+        &self,
+        pass: &mut Pass,
+        url: impl Fn(FileId, &str) -> String + Send + Sync + 'static,
+    ) -> Result<(), ReadError> {
+        let (links, store) = (&self.services.links, self.services.store.as_ref());
+        let (sealer, grant) = (links.sealer(store).await?, pass.file_grant());
+        Arc::make_mut(&mut pass.sight).link_files(move |run, file| {
+            let mut grant = grant.clone();
+            grant.run = Some(run);
+            // A grant is plain data, and small.
+            let content = serde_json::to_vec(&grant).unwrap_or_default();
+            let proof = sealer.seal(&file_purpose(file), &content);
+            url(file, &proof.unwrap_or_default())
+        });
+        Ok(())
+    }
+
+    /// Whether a call of a run has returned a file without having been given its id. Anybody can write the value of a
+    /// file, so one that calls have only passed on may come from a page or a model.
+    ///
+    /// # Errors
+    /// When the store fails, or has lost a payload.
+    pub async fn has_returned(&self, run: &Run, file: FileId) -> Result<bool, ReadError> {
+        let (payloads, id) = (self.payloads(), file.to_string());
+        for (input, output) in calls_of_code(run) {
+            let returned = files_in(payloads.whole(output).await?.as_str());
+            if returned.contains(&file) && !payloads.whole(input).await?.as_str().contains(&id) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// What such a proof allows, even if it has expired; `None` when this store has not made it for this file.

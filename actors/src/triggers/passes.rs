@@ -94,9 +94,22 @@ pub struct FileGrant {
     pub until: Timestamp,
     /// The marks of that pass.
     pub marks: EraseMarks,
+    /// The turn in which a shown call has returned the file, which the thread then need not name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run: Option<RunId>,
 }
 
 impl Pass {
+    /// What its links to the files of messages allow.
+    pub(crate) fn file_grant(&self) -> FileGrant {
+        FileGrant {
+            thread: self.thread.clone(),
+            until: self.until,
+            marks: self.marks,
+            run: None,
+        }
+    }
+
     /// Its name as the sender of an answer or an order.
     pub fn name(&self) -> Arc<str> {
         match &self.maker {

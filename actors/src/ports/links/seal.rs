@@ -18,15 +18,13 @@ use super::{Key, Links, mac, made};
 
 const NONCE_BYTES: usize = 24;
 
-impl Links {
-    /// A token with this content, which opens only for the same `purpose`.
-    pub(crate) async fn seal(
-        &self,
-        store: &dyn RunStore,
-        purpose: &str,
-        content: &[u8],
-    ) -> Result<String, Error> {
-        let key = self.key.get_or_try_init(|| made(store)).await?;
+/// Makes tokens with the key of a store.
+pub(crate) struct Sealer(Key);
+
+impl Sealer {
+    /// As [`Links::seal`].
+    pub(crate) fn seal(&self, purpose: &str, content: &[u8]) -> Result<String, Error> {
+        let key = &self.0;
         let digest = mac(key, &format!("nonce {purpose}\n")).chain_update(content);
         let mut token = digest.finalize().into_bytes()[..NONCE_BYTES].to_vec();
         let payload = Payload {
@@ -36,6 +34,23 @@ impl Links {
         let sealed = cipher(key).encrypt(XNonce::from_slice(&token), payload);
         token.extend(sealed.map_err(|_| Error::Unsuitable("too large to encrypt".into()))?);
         Ok(URL_SAFE_NO_PAD.encode(token))
+    }
+}
+
+impl Links {
+    /// A token with this content, which opens only for the same `purpose`.
+    pub(crate) async fn seal(
+        &self,
+        store: &dyn RunStore,
+        purpose: &str,
+        content: &[u8],
+    ) -> Result<String, Error> {
+        self.sealer(store).await?.seal(purpose, content)
+    }
+
+    /// What seals tokens without waiting for the store.
+    pub(crate) async fn sealer(&self, store: &dyn RunStore) -> Result<Sealer, Error> {
+        Ok(Sealer(*self.key.get_or_try_init(|| made(store)).await?))
     }
 
     /// The content of a token, if this store has sealed it for this purpose.

@@ -39,6 +39,15 @@ pub struct NewChatPass {
     /// The person who chats. An approval with `not_submitter` excludes a caller with this name or subject.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_behalf_of: Option<String>,
+    /// Whether the answers of models that have not streamed are shown too; false by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unstreamed: Option<bool>,
+    /// Whether the sources that are no web pages are shown too; false by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sources: Option<bool>,
+    /// Whether the reasoning of shown answers is shown; false by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reasoning: Option<bool>,
 }
 
 impl NewChatPass {

@@ -9,6 +9,8 @@ import { type ChatPass, type Duration, duration } from '../serialization/values.
 import { withTenant } from './starter.js'
 
 const OPTIONS = ['input', 'labels', 'ttl', 'steps', 'tools', 'confirm', 'regenerate', 'onBehalfOf']
+/** These are sent only if they are set, since an older node refuses them. */
+const SHOWN = ['unstreamed', 'sources', 'reasoning'] as const
 
 /** What a chat pass lets a browser do and see. `I` is the input of the workflow. */
 export interface ChatPassOptions<I = Record<string, unknown>> {
@@ -28,6 +30,12 @@ export interface ChatPassOptions<I = Record<string, unknown>> {
   regenerate?: boolean
   /** The person for whom the application acts. An approval with `notSubmitter` excludes them. */
   onBehalfOf?: string
+  /** Whether the answers of models that have not streamed are shown too. Default: false. */
+  unstreamed?: boolean
+  /** Whether the sources that are no web pages are shown too. Default: false. */
+  sources?: boolean
+  /** Whether the reasoning of shown answers is shown. Default: false. */
+  reasoning?: boolean
 }
 
 /** Returns the body of `POST /passes`. */
@@ -35,7 +43,7 @@ export function passRequest(workflow: string, options: ChatPassOptions): object 
   if (typeof workflow !== 'string') {
     throw new TypeError("invalid arguments of chatPass; use a workflow's name and options, as in ('chat', { input })")
   }
-  checkOptions(options, OPTIONS, 'a chat pass')
+  checkOptions(options, [...OPTIONS, ...SHOWN], 'a chat pass')
   if (outsideOfSteps()) {
     throw new CraneError(
       "a workflow's own code cannot make a chat pass, since each replay would get another one; make it in a step",
@@ -44,6 +52,7 @@ export function passRequest(workflow: string, options: ChatPassOptions): object 
   const { onBehalfOf, ...rest } = options
   return {
     ...rest,
+    ...Object.fromEntries(SHOWN.map((name) => [name, options[name] || undefined])),
     on_behalf_of: onBehalfOf,
     workflow,
     labels: withTenant(options.labels),

@@ -13,6 +13,7 @@
 //! run from the store and for one that follows the event stream, and however often they were updated on the way.
 
 mod calls;
+mod files;
 mod ids;
 mod manner;
 mod message;
@@ -23,6 +24,7 @@ mod texts;
 mod turn;
 mod values;
 
+pub use files::{calls_of_code, state_names};
 pub use ids::run_of_id;
 pub use message::{Answer, Call, CallState, Message, Part, Status, Text, UserMessage};
 pub use sight::{Sight, open_question};

@@ -71,6 +71,9 @@ async fn post_pass(
     order.sight.steps = asked.steps;
     order.sight.tools = asked.tools.unwrap_or_default();
     order.sight.confirm = asked.confirm.unwrap_or_default();
+    order.sight.unstreamed = asked.unstreamed.unwrap_or(false);
+    order.sight.sources = asked.sources.unwrap_or(false);
+    order.sight.reasoning = asked.reasoning.unwrap_or(false);
     order.sight.fixed = asked.input.unwrap_or_default();
     if let Some(scope) = &scope {
         scope.set_labels(&mut order.labels)?;

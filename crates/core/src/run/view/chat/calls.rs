@@ -80,6 +80,9 @@ impl ShownCall {
                     output = packed.take();
                     drop_classes(&mut output);
                 }
+                if let Some(linker) = &sight.linker {
+                    linker.link(run.id, &mut output);
+                }
                 Some(Json::from_value(&output))
             }
             None => None,
@@ -234,18 +237,17 @@ fn shown_input(sight: &Sight, input: Option<Value>) -> Json {
     };
     // The event stream has no credentials, so both sides are compared without them.
     let mut input = hide::input(&input).into_owned();
-    let fixed = Value::Object(sight.fixed.clone());
-    if let Value::Object(fixed) = &*hide::input(&fixed) {
-        drop_fixed(&mut input, fixed);
-    }
+    let fixed = [&sight.fixed, &sight.sent];
+    let fixed = fixed.map(|inputs| hide::input(&Value::Object(inputs.clone())).into_owned());
+    drop_fixed(&mut input, &fixed);
     Json::from_value(&input)
 }
 
-/// Removes the members that repeat a fixed input, at any depth.
-fn drop_fixed(value: &mut Value, fixed: &Map<String, Value>) {
+/// Removes the members that repeat an input of one of these passes, at any depth.
+fn drop_fixed(value: &mut Value, fixed: &[Value]) {
     match value {
         Value::Object(members) => {
-            members.retain(|name, member| fixed.get(name) != Some(&*member));
+            members.retain(|name, member| fixed.iter().all(|it| it.get(name) != Some(&*member)));
             (members.values_mut()).for_each(|member| drop_fixed(member, fixed));
         }
         Value::Array(items) => items.iter_mut().for_each(|item| drop_fixed(item, fixed)),

@@ -1,13 +1,18 @@
 //! What a pass lets a page see and confirm.
 
+use std::collections::BTreeMap;
 use std::ops::Not;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
+use super::files::Linker;
 use super::ids;
 use crate::event::{CallKind, WaitKind};
-use crate::ids::{Address, StepIndex};
+use crate::file::FileId;
+use crate::ids::{Address, RunId, StepIndex};
 use crate::limits;
 use crate::plan::{Finding, WaitFor};
 use crate::run::view::StepNames;
@@ -40,9 +45,29 @@ pub struct Sight {
     /// Whether the reasoning of a shown answer is shown.
     #[serde(skip_serializing_if = "Not::not")]
     pub reasoning: bool,
+    /// The inputs that the pass which has sent the turn has fixed. They are hidden like `fixed`.
+    #[serde(skip)]
+    pub(super) sent: Map<String, Value>,
+    #[serde(skip)]
+    pub(super) linker: Option<Linker>,
 }
 
 impl Sight {
+    /// Has each file in the output of a shown call come with the `url` that this function makes.
+    pub fn link_files(&mut self, url: impl Fn(RunId, FileId) -> String + Send + Sync + 'static) {
+        self.linker = Some(Linker(Arc::new(url)));
+    }
+
+    /// Also hides what a pass has fixed in this input of a turn, which is all but the message.
+    pub(super) fn hide_inputs_of(&mut self, input: &str) {
+        let mut all: BTreeMap<String, &RawValue> = serde_json::from_str(input).unwrap_or_default();
+        all.retain(|name, _| !matches!(name.as_str(), "text" | "files"));
+        for (name, text) in all {
+            let value = serde_json::from_str(text.get()).unwrap_or_default();
+            self.sent.insert(name, value);
+        }
+    }
+
     /// What is wrong with its names.
     pub fn check(&self) -> Vec<Finding> {
         let steps = StepNames(self.steps.as_deref().unwrap_or_default());
@@ -163,7 +188,7 @@ fn has(list: &[String], name: &str) -> bool {
 }
 
 /// The target and the label of a step that is a call to a page.
-fn names(run: &Run, step: StepIndex) -> impl Iterator<Item = &str> {
+pub(super) fn names(run: &Run, step: StepIndex) -> impl Iterator<Item = &str> {
     let (target, label) = match (run.recorded_call(step), run.facts.graph.call(step)) {
         // The workflow is the turn itself.
         _ if step == StepIndex(0) || run.begins_turn(step) => (None, None),

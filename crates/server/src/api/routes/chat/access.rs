@@ -11,7 +11,7 @@ use crane_api_types::ErrorType;
 use crane_core::concurrency::thread::Thread;
 use crane_core::{Run, RunId, Timestamp};
 
-use super::refusal;
+use super::{files, refusal};
 use crate::api::access::auth;
 use crate::api::http::error::ApiError;
 use crate::api::state::Api;
@@ -24,9 +24,9 @@ impl FromRequestParts<Api> for Holder {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, ApiError> {
-        Ok(Self(Arc::new(
-            Box::pin(pass_of(api, &parts.headers)).await?,
-        )))
+        let mut pass = Box::pin(pass_of(api, &parts.headers)).await?;
+        Box::pin(files::link(api, &mut pass)).await?;
+        Ok(Self(Arc::new(pass)))
     }
 }
 

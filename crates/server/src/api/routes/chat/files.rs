@@ -1,15 +1,16 @@
-//! `GET /chat/files/{id}`: the files of a thread, for its page.
+//! `GET /chat/files/{id}`: the files of a thread and of its shown calls, for its page.
 
 use axum::extract::{RawQuery, State};
 use axum::http::HeaderMap;
 use axum::response::Response;
-use crane_actors::passes::{PATH, Pass};
+use crane_actors::chat::{CallState, Message, Part, Transcript};
+use crane_actors::passes::{FileGrant, PATH, Pass};
 use crane_api_types::ErrorType;
-use crane_core::concurrency::thread::Thread;
-use crane_core::file::FileId;
+use crane_core::file::{FileId, files_in};
 use crane_core::tenant::Tenant;
+use crane_core::{RunId, limits};
 
-use super::{access, refusal};
+use super::{access, history, refusal};
 use crate::api::http::error::ApiError;
 use crate::api::http::query;
 use crate::api::http::routing::{Routes, handlers};
@@ -25,7 +26,22 @@ pub(super) fn routes() -> Routes {
 pub(super) async fn url(api: &Api, pass: &Pass, file: FileId) -> Result<String, ApiError> {
     let proof = api.node.runtime().file_proof(pass, file).await;
     let (proof, node) = (proof.map_err(refusal::of)?, passes::public_url(api).await?);
-    Ok(format!("{node}{PATH}files/{file}?proof={proof}"))
+    Ok(address(&node, file, &proof))
+}
+
+/// Has a pass show such an address with each file that its calls return.
+pub(super) async fn link(api: &Api, pass: &mut Pass) -> Result<(), ApiError> {
+    if pass.sight.tools.is_empty() && pass.sight.confirm.is_empty() {
+        return Ok(());
+    }
+    let node = passes::public_url(api).await?;
+    let url = move |file: FileId, proof: &str| address(&node, file, proof);
+    let linked = api.node.runtime().link_files(pass, url).await;
+    linked.map_err(refusal::of)
+}
+
+fn address(node: &str, file: FileId, proof: &str) -> String {
+    format!("{node}{PATH}files/{file}?proof={proof}")
 }
 
 /// The file that such an address names, whichever pass it was made for.
@@ -34,7 +50,7 @@ pub(super) fn named_by(url: &str) -> Option<FileId> {
     folder.ends_with(PATH).then(|| file.parse().ok())?
 }
 
-/// Returns a file that the thread of the pass names, or one `Range` of it.
+/// Returns a file that the thread of the pass names or that a shown call has returned, or one `Range` of it.
 ///
 /// A type that a browser could execute is sent as `application/octet-stream`.
 #[utoipa::path(
@@ -59,25 +75,86 @@ async fn get_chat_file(
 ) -> Result<Response, ApiError> {
     let [proof] = query::values(query.as_deref(), ["proof"])?;
     let file = id.parse::<FileId>().ok();
-    let thread = match proof {
-        Some(proof) => Box::pin(proven(&api, file, &proof)).await?,
-        None => Box::pin(access::pass_of(&api, &headers)).await?.thread,
+    let (thread, run, pass) = if let Some(proof) = proof {
+        let grant = Box::pin(proven(&api, file, &proof)).await?;
+        (grant.thread, grant.run, None)
+    } else {
+        let pass = Box::pin(access::pass_of(&api, &headers)).await?;
+        (pass.thread.clone(), None, Some(pass))
     };
     let unknown = || ApiError::new(ErrorType::NotFound, "this chat has no such file");
     let file = file.ok_or_else(unknown)?;
     let is_named = api.node.runtime().thread_has_file(&thread, file);
-    if !Box::pin(is_named).await.map_err(refusal::of)? {
-        return Err(unknown());
-    }
+    let is_named = Box::pin(is_named).await.map_err(refusal::of)?;
     let tenant = Tenant::new(thread.tenant.as_deref().unwrap_or_default());
-    match files::respond(&api, file, Some(&tenant), &headers).await {
+    let response = async {
+        let is_open = match (run, &pass) {
+            _ if is_named => true,
+            (Some(run), _) => returns(&api, run, file, None).await?,
+            (None, Some(pass)) => is_shown(&api, pass, &tenant, file).await?,
+            (None, None) => false,
+        };
+        match is_open {
+            true => files::respond(&api, file, Some(&tenant), &headers).await,
+            false => Err(unknown()),
+        }
+    };
+    match Box::pin(response).await {
         Err(error) if error.error_type == ErrorType::NotFound => Err(unknown()),
         response => response,
     }
 }
 
-/// The thread for which a valid proof of this file was made.
-async fn proven(api: &Api, file: Option<FileId>, proof: &str) -> Result<Thread, ApiError> {
+/// Whether a call that the pass shows has returned the file, in any turn.
+async fn is_shown(api: &Api, pass: &Pass, tenant: &Tenant, file: FileId) -> Result<bool, ApiError> {
+    let (store, mut before) = (api.node.runtime().files(), None);
+    // An id that is made up costs no search.
+    store.record_for(file, tenant).await?;
+    loop {
+        let (turns, next) = history::turns(api, pass, before, limits::CHAT_PAGE).await?;
+        let runs = Vec::from_iter(turns.into_iter().rev().map(|turn| turn.run));
+        for run in runs {
+            if store.is_named_by(file, run).await? && returns(api, run, file, Some(pass)).await? {
+                return Ok(true);
+            }
+        }
+        if next.is_none() {
+            return Ok(false);
+        }
+        before = next;
+    }
+}
+
+/// Whether the file comes from a call of this turn. Without a pass, a proof says that it was shown.
+async fn returns(
+    api: &Api,
+    run: RunId,
+    file: FileId,
+    pass: Option<&Pass>,
+) -> Result<bool, ApiError> {
+    let (runtime, Some(run)) = (api.node.runtime(), history::load(api, run).await?) else {
+        return Ok(false);
+    };
+    if let Some(pass) = pass {
+        let mut transcript = Transcript::new(runtime.clone(), pass.sight.clone());
+        let updated = Box::pin(transcript.update(&run)).await;
+        updated.map_err(refusal::of)?;
+        if !transcript.messages().iter().any(|it| has_output(it, file)) {
+            return Ok(false);
+        }
+    }
+    let returned = Box::pin(runtime.has_returned(&run, file)).await;
+    returned.map_err(refusal::of)
+}
+
+fn has_output(message: &Message, file: FileId) -> bool {
+    let names = |state: &CallState| matches!(state, CallState::Done(it) if files_in(it.as_str()).contains(&file));
+    let has = |part: &Part| matches!(part, Part::Call(call) if names(&call.state));
+    matches!(message, Message::Answer(answer) if answer.parts.iter().any(has))
+}
+
+/// What a valid proof of this file allows.
+async fn proven(api: &Api, file: Option<FileId>, proof: &str) -> Result<FileGrant, ApiError> {
     let forged = || {
         access::unauthorized("the proof is not one of this file; use the URL as the message has it")
     };
@@ -87,5 +164,5 @@ async fn proven(api: &Api, file: Option<FileId>, proof: &str) -> Result<Thread, 
         .file_grant(file.ok_or_else(forged)?, proof);
     let grant = grant.await.map_err(refusal::of)?.ok_or_else(forged)?;
     access::check_valid(api, &grant.thread, grant.until, &grant.marks).await?;
-    Ok(grant.thread)
+    Ok(grant)
 }

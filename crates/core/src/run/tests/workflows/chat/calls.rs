@@ -102,8 +102,10 @@ fn arguments_have_no_fixed_input_and_no_credential_and_outputs_no_class() {
     );
     assert_eq!(
         seen(&flow, json!({"tools": ["find"]})),
-        format!("<Hi> running[find{{customer:ada,to:{{customer:ada}},{rest}")
+        format!("<Hi> running[find{{to:{{}},{rest}")
     );
+    let other = json!({"tools": ["find"], "fixed": {"customer": "bob"}});
+    assert!(seen(&flow, other).contains("find{to:{},cc:{},"));
 }
 
 #[test]
