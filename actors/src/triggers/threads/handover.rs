@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::line::Line;
 use super::rows::{Numbered, Work, row};
 
-/// An item of `interrupted`, as functions get it.
+/// An item of `interrupted`. Functions get it without the `agents` of its work.
 #[derive(Serialize)]
 struct Interrupted {
     run_id: RunId,

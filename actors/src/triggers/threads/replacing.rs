@@ -17,6 +17,7 @@ struct Interrupted {
     run_id: RunId,
     steps: Vec<Finished>,
     unknown: Vec<Unknown>,
+    agents: Option<Json>,
 }
 
 impl Line<'_> {
@@ -118,9 +119,19 @@ impl Line<'_> {
             let after = (self.head.cleared).max(upto.saturating_sub(limits::THREAD_PAGE as u64));
             let page = self.numbered::<Turn>(Numbered::Turn, after, limits::THREAD_PAGE);
             for (number, turn) in page.await?.into_iter().rev() {
-                if let Some(Interrupted { steps, unknown, .. }) = closed.remove(&turn.run) {
-                    self.keep_open(number, &turn, Work { steps, unknown })
-                        .await?;
+                if let Some(Interrupted {
+                    steps,
+                    unknown,
+                    agents,
+                    ..
+                }) = closed.remove(&turn.run)
+                {
+                    let work = Work {
+                        steps,
+                        unknown,
+                        agents,
+                    };
+                    self.keep_open(number, &turn, work).await?;
                     self.make_room().await?;
                 }
             }

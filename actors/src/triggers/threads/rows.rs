@@ -242,6 +242,9 @@ pub(super) struct Open {
 pub(super) struct Work {
     pub(super) steps: Vec<Finished>,
     pub(super) unknown: Vec<Unknown>,
+    /// What the agents had that have continued the thread.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) agents: Option<Json>,
 }
 
 /// A call that has completed.

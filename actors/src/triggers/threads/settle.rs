@@ -22,6 +22,8 @@ pub(super) struct Ended {
     state: Option<Json>,
     /// What it has done, if its message has reached no completed turn.
     work: Option<Work>,
+    /// Whether agents have continued the thread in that work.
+    has_agents: bool,
     was_due: bool,
     was_admitted: bool,
     /// The messages that end with it. A completed turn releases those that it has not delivered.
@@ -53,6 +55,7 @@ impl Ended {
             turn,
             state: run.new_state().cloned(),
             work: (!is_completed && !run.replaces_state()).then(|| work_of(run)),
+            has_agents: !is_completed && run.has_thread_agents(),
             was_due: !run.was_never_due(),
             was_admitted: run.was_admitted(),
             taken,
@@ -132,6 +135,10 @@ impl Line<'_> {
             None => None,
         };
         let turn = self.whole_turn(ended.turn.clone()).await?;
+        let agents = match ended.has_agents {
+            true => Box::pin(self.cut_off_agents(place.run)).await?,
+            false => None,
+        };
         // These may need writes of their own. The holder stays until the last, so nothing is admitted in between.
         if place.round > Round(1) {
             Box::pin(self.follow_retry(&turn, ended)).await?;
@@ -158,10 +165,31 @@ impl Line<'_> {
             self.head.has_state = true;
             self.set(self.key("state"), state).await?;
         }
-        if let Some(work) = &ended.work {
-            self.keep_open(number, &turn, work.clone()).await?;
+        if let Some(work) = ended.work.clone() {
+            self.keep_open(number, &turn, Work { agents, ..work })
+                .await?;
         }
         Ok(self.keep_turn(number, turn, place.round).await?)
+    }
+
+    /// What the agents of a run had. It is left out if a value is lost, so that this does not stop the line.
+    async fn cut_off_agents(&self, run: RunId) -> Result<Option<Json>, ReadError> {
+        let Some(mut run) = self.load(run).await? else {
+            return Ok(None);
+        };
+        loop {
+            let missing = match run.cut_off_agents() {
+                Ok(agents) => return Ok(agents),
+                Err(missing) => missing,
+            };
+            match self.services.payloads.load(&missing).await {
+                Err(error) if error.is_damage() => {
+                    tracing::error!(%error, "the conversation of a thread's turn cannot be read");
+                    return Ok(None);
+                }
+                loaded => run.lend(loaded?),
+            }
+        }
     }
 
     /// Settles a message that a turn has taken, as that turn has ended. Its own node then ends its run likewise.

@@ -187,6 +187,9 @@ pub struct TaskThread {
     /// The messages that no completed turn has had, oldest first.
     #[schema(value_type = Vec<InterruptedMessage>)]
     pub interrupted: Option<Json>,
+    /// Whether an agent had continued the thread in one of their turns; left out if not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cut_off: bool,
 }
 
 /// A message that no completed turn has had.

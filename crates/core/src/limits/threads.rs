@@ -30,6 +30,11 @@ pub const INTERRUPTED_STEPS: usize = 500;
 pub const INTERRUPTED_VALUE_BYTES: usize = 16 << 10;
 /// So are all that follow so many bytes of them.
 pub const INTERRUPTED_WORK_BYTES: usize = 512 << 10;
+/// What a refused request counts against the interrupted turns in it; any other failure counts 1. With so many strikes,
+/// such a turn loses the messages that no model has accepted.
+pub const REFUSAL_STRIKES: u32 = 3;
+/// With so many, only the note about its calls is left.
+pub const NOTE_ONLY_STRIKES: u32 = 9;
 /// An input and a result that are larger together are not in the row of their turn, so that pages of turns are small.
 pub const TURN_ROW_BYTES: usize = 16 << 10;
 /// A change of a thread that has staged more bytes writes them before it stages another turn.

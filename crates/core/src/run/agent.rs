@@ -11,6 +11,7 @@ mod answer;
 mod call;
 mod chat;
 mod context;
+mod cut_off;
 pub(super) mod driver;
 mod request;
 pub(super) mod state;

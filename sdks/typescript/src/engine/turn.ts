@@ -51,6 +51,7 @@ export class Turn {
   }
 
   get interrupted(): Interrupted[] {
+    this.#leaveCutOff({ toAgents: false })
     return withFiles(structuredClone(this.#handover.interrupted ?? [])) as Interrupted[]
   }
 
@@ -92,15 +93,22 @@ export class Turn {
   leaveToAgent(): void {
     if (this.newState !== undefined) throw twoKeepers()
     this.#isKeptByAgent = true
+    this.#leaveCutOff({ toAgents: true })
   }
 
   /** Warns if the function, which has returned, erases fields, or seems to count on a change that it has not set. */
   review(): void {
+    if (this.newState === undefined) this.#leaveCutOff({ toAgents: true })
     this.#reviewDropped()
     this.#reviewDrift()
     if (this.#watched.every(([value, json]) => jsonOf(value) === json)) return
     const problem = 'the state was changed in place and never set, so the next turn will not see that'
     warn(this.#root, 'unrecorded_change', `${problem}; call ctx.setState(...) after the last change`)
+  }
+
+  /** Records who deals with what agents had in interrupted turns. Only the first decision of a turn counts. */
+  #leaveCutOff({ toAgents }: { toAgents: boolean }): void {
+    if (this.#handover.cut_off && !this.#root.isOver) this.#root.attempt.remember(':interrupted', toAgents)
   }
 
   #reviewDrift(): void {

@@ -214,4 +214,6 @@ export interface Interrupted {
 export interface Handover extends ThreadId {
   state?: unknown
   interrupted?: Interrupted[]
+  /** Whether an agent had continued the thread in one of those turns. */
+  cut_off?: boolean
 }

@@ -76,29 +76,30 @@ impl Run {
         taken.map(|it| steering_message(&it["input"])).collect()
     }
 
-    /// The agents that have added to the conversation of the thread, in the order of their ends. Each comes behind the
+    /// The agents that continue the conversation of the thread, in the order of their ends. Each comes behind the
     /// events that have ended and added it.
-    fn thread_agents(&self) -> Vec<(Seq, Seq, StepIndex)> {
+    pub(super) fn thread_agents(&self) -> Vec<(Seq, Seq, StepIndex)> {
         let continues = |step| {
             let form = self.definition(step).filter(|_| self.is_agent(step));
             form.is_some_and(|form| form.written_input["continue"] == THREAD)
         };
         let calls = self.facts.workflows.all.values().flat_map(|it| &it.calls);
-        let agents = calls.filter(|(step, _)| continues(**step) && self.still_counts(**step));
+        let agents = calls.filter(|(step, _)| continues(**step));
         let mut agents = Vec::from_iter(agents.map(|(step, it)| (it.ended, it.added, *step)));
         agents.sort_unstable();
         agents
     }
 
-    /// The conversation of the thread as it was before this event.
-    fn thread_conversation(&self, before: Seq) -> Result<Vec<Message>, ToolError> {
+    /// The conversation of the thread as it was before this event. The `strikes` count against interrupted turns.
+    fn thread_conversation(&self, before: Seq, strikes: u32) -> Result<Vec<Message>, ToolError> {
         let given = self.turn_facts().and_then(|it| it.handover.state.as_ref());
         let given = given.and_then(|state| self.payload(state));
         let given = state::read(&given.map(Json::to_value).unwrap_or_default());
         let mut pieces = vec![(Seq(0), given.map_err(ToolError::invalid_input)?)];
+        pieces.push((Seq(0), self.cut_off_messages(before, strikes)));
         for (ended, added, agent) in self.thread_agents() {
-            if ended >= before {
-                break;
+            if ended >= before || !self.still_counts(agent) {
+                continue;
             } else if self.last_summary(agent).is_some() {
                 pieces.retain(|(ended, _)| *ended > added);
             }
@@ -109,7 +110,7 @@ impl Run {
 
     /// The messages of the thread that an agent continues.
     pub(super) fn thread_before(&self, agent: StepIndex) -> Result<Vec<Message>, ToolError> {
-        self.thread_conversation(self.call_state(agent).map_or(Seq(0), |call| call.added))
+        self.thread_conversation(self.call_state(agent).map_or(Seq(0), |call| call.added), 0)
     }
 
     /// The messages of an agent that has completed. Of one that a fork has kept, only its question and answer are left.
@@ -136,18 +137,31 @@ impl Run {
         messages
     }
 
-    /// Notes the thread's new state, if agents of the turn have continued its conversation.
+    /// Notes the thread's new state, if agents of this turn or of interrupted ones have continued its conversation.
     pub(in crate::run) fn keep_conversation(
         &self,
         limits: &Limits,
         decision: &mut Decision,
     ) -> Result<(), ToolError> {
-        let continues = || self.has_thread_record() && !self.thread_agents().is_empty();
-        let Some(code) = self.code_of(StepIndex(0)).filter(|_| continues()) else {
+        let Some((turn, code)) = self.turn_facts().zip(self.code_of(StepIndex(0))) else {
             return Ok(());
         };
+        let agents = self.thread_agents();
+        if agents.iter().any(|(_, _, agent)| self.still_counts(*agent)) {
+            self.note_state(code, self.conversation_state(0, limits)?, decision);
+        } else if turn.new_state.is_none()
+            && self.continues_cut_off()
+            // No model has tried these messages, and one that it refuses would stay in the state.
+            && let Ok(state) = self.conversation_state(limits::REFUSAL_STRIKES, limits)
+        {
+            self.note_state(code, state, decision);
+        }
+        Ok(())
+    }
+
+    fn conversation_state(&self, strikes: u32, limits: &Limits) -> Result<Json, ToolError> {
         let mut conversation = Conversation {
-            messages: self.thread_conversation(self.seq.next())?,
+            messages: self.thread_conversation(self.seq.next(), strikes)?,
             ..Conversation::default()
         };
         let mut room = limits::THREAD_FILE_BYTES;
@@ -162,7 +176,6 @@ impl Run {
             return Err(ToolError::new(ErrorKind::Limit, problem));
         }
         self.check_value("state", &state, limits)?;
-        self.note_state(code, state, decision);
-        Ok(())
+        Ok(state)
     }
 }

@@ -134,7 +134,7 @@ impl Run {
     }
 
     /// The output or error of a call for the model; `None` until it has ended. Its images go into `files`.
-    fn result_text(
+    pub(super) fn result_text(
         &self,
         step: StepIndex,
         turn: u32,

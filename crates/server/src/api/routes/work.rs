@@ -331,6 +331,20 @@ fn thread(given: GivenThread) -> TaskThread {
     (thread.name, thread.key) = (given.name.to_string(), given.key.to_string());
     thread.state = given.state;
     thread.interrupted = given.interrupted.or_else(|| Some(Json::from_trusted("[]")));
+    // Functions put this list into prompts, and what agents had is only for the node.
+    let may_have_agents = |list: &&mut Json| list.as_str().contains(r#""agents":"#);
+    if let Some(list) = thread.interrupted.as_mut().filter(may_have_agents) {
+        let mut items = list.to_value();
+        for item in items.as_array_mut().into_iter().flatten() {
+            let agents = item
+                .as_object_mut()
+                .and_then(|it| it.shift_remove("agents"));
+            thread.cut_off |= agents.is_some();
+        }
+        if thread.cut_off {
+            *list = Json::from_value(&items);
+        }
+    }
     thread
 }
 

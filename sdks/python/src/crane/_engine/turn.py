@@ -96,8 +96,9 @@ class Turn:
     def _recorded(self) -> bytes:
         return encode_plain(self._given.get("state"))
 
-    def interrupted(self) -> list[Interrupted]:
+    def interrupted(self, attempt: "Attempt") -> list[Interrupted]:
         """A copy of the recorded list."""
+        self._leave_cut_off(attempt, to_agents=False)
         return [_interrupted(one) for one in from_json(encode_plain(self._given.get("interrupted") or []))]
 
     def read(self, default: object, hint: Any) -> Any:
@@ -141,6 +142,7 @@ class Turn:
         if self.new:
             raise misused(without_retry(RuntimeError(_BOTH_WAYS)), scope)
         self._is_conversation = True
+        self._leave_cut_off(scope.attempt, to_agents=True)
 
     def last_member(self, root: Scope) -> bytes:
         """What the end of a turn that completes says about the state."""
@@ -149,7 +151,15 @@ class Turn:
             warn(root, "unrecorded_change", f"{problem}; call ctx.set_state(...) after the last change")
         if self._dropped and self.new and self.new != b"null":
             report_dropped(root, self._dropped, from_json(self.new))
+        if not self.new:
+            self._leave_cut_off(root.attempt, to_agents=True)
         return b',"state":' + self.new if self.new else b""
+
+    def _leave_cut_off(self, attempt: "Attempt", *, to_agents: bool) -> None:
+        """Records who deals with what agents had in interrupted turns. Only the first decision of a turn counts."""
+        if self._given.get("cut_off"):
+            with attempt.host.lock:
+                attempt.remember(attempt.root, ":interrupted", to_agents)
 
     def _returns(self, hint: Any) -> lenient_outputs.Lenient:
         return lenient_outputs.Lenient(self._what, None if hint is Any else output_of(hint))

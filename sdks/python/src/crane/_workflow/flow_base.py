@@ -109,7 +109,7 @@ class Basics(Unlisted):
     @property
     def interrupted(self) -> list[Interrupted]:
         """The messages since the thread's last completed turn, oldest first, with what their turns have done."""
-        return state_of(self._attempt, "ctx.interrupted").interrupted()
+        return state_of(self._attempt, "ctx.interrupted").interrupted(self._attempt)
 
     @overload
     def state(self, default: None = None) -> Any: ...

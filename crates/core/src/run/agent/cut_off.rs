@@ -1,0 +1,287 @@
+//! What the agents of a thread had in a turn that was stopped or has failed, and how a later turn continues from there.
+//!
+//! ```text
+//!   the ended run ── settling ──> `agents` of an item of `interrupted` ──> requests of a later turn ──> the state
+//! ```
+//!
+//! Architecture Invariant: what is handed on cannot fail a thread for good. Only a completed turn clears `interrupted`,
+//! so each later agent that gets no answer counts against what it was given, which shrinks to a note in the end.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::transcript::Extent;
+use crate::ids::{Seq, StepIndex};
+use crate::json::Json;
+use crate::limits::{self, NOTE_ONLY_STRIKES, REFUSAL_STRIKES};
+use crate::model::attachment::leave_out_files;
+use crate::model::conversation::{excerpt, stub};
+use crate::model::grant::wire_name;
+use crate::model::{CallResult, Message, state};
+use crate::run::{Run, RunStatus, StepStatus};
+use crate::tool::ErrorKind;
+
+/// The id of the value that is true if a function leaves the interrupted turns to its agents. An SDK that records none
+/// cannot tell whether the function has read them.
+const LEFT_TO_AGENTS: &str = ":interrupted";
+
+/// What one agent had. It is stored as it stands here.
+#[derive(Serialize, Deserialize)]
+struct CutOff {
+    /// In the form of a state.
+    messages: Value,
+    /// How many of them a model has accepted or written.
+    accepted: usize,
+    /// The tool of each call, and the words for what has become of that call.
+    calls: Vec<(String, String)>,
+    /// How much its end counts against the messages before its own.
+    strikes: u32,
+}
+
+/// An item of `interrupted`.
+#[derive(Deserialize)]
+struct Interrupted {
+    #[serde(default)]
+    agents: Vec<CutOff>,
+}
+
+impl CutOff {
+    /// Its part of a conversation, after so many strikes against it.
+    fn told(&self, strikes: u32) -> Vec<Message> {
+        let mut messages = state::read(&self.messages).unwrap_or_default();
+        if strikes >= NOTE_ONLY_STRIKES {
+            messages.clear();
+        } else if strikes >= REFUSAL_STRIKES {
+            withhold(&mut messages, self.accepted);
+        }
+        let mut calls = self.calls.iter();
+        for message in &mut messages {
+            if let Message::Tool(result) = message
+                && let Some((_, mark)) = calls.next()
+            {
+                result.text = format!("[{mark}] {}", result.text);
+            }
+        }
+        // The note repeats the marks, since results may become stubs.
+        let calls = self.calls.iter().take(limits::INTERRUPTED_STEPS);
+        let calls = Vec::from_iter(calls.map(|(tool, mark)| format!("{tool} ({mark})")));
+        let calls = match calls.is_empty() {
+            true if messages.is_empty() => return messages,
+            true => String::new(),
+            false => format!(" Your tool calls in it: {}.", calls.join(", ")),
+        };
+        messages.push(Message::User(format!(
+            "[That turn was cut off, so the user may have got no answer.{calls}]"
+        )));
+        messages
+    }
+}
+
+/// Removes the content behind the first `accepted` messages. Each call keeps a result.
+fn withhold(messages: &mut Vec<Message>, accepted: usize) {
+    for message in messages.split_off(accepted.min(messages.len())) {
+        if let Message::Tool(mut result) = message {
+            (result.text, result.files) = ("The result is left out.".to_owned(), Vec::new());
+            messages.push(Message::Tool(result));
+        }
+    }
+}
+
+/// The messages as a state that fits into `room`, from which its size is taken: whole, shortened, or else empty.
+fn fitted(mut messages: Vec<Message>, room: &mut usize) -> Value {
+    let mut written = state::written(&messages);
+    if written.size() > *room {
+        for message in &mut messages {
+            leave_out_files(message);
+            match message {
+                Message::User(text) => *text = excerpt(text, limits::INTERRUPTED_VALUE_BYTES),
+                Message::Tool(CallResult { text, .. }) => {
+                    *text = stub(text.len()).unwrap_or_else(|| text.clone());
+                }
+                Message::Parts(_) | Message::Assistant(_) => {}
+            }
+        }
+        written = state::written(&messages);
+    }
+    let Some(left) = room.checked_sub(written.size()) else {
+        return Value::Null;
+    };
+    *room = left;
+    written.to_value()
+}
+
+impl Run {
+    /// Whether its function has called an agent that continues the thread.
+    pub fn has_thread_agents(&self) -> bool {
+        !self.thread_agents().is_empty()
+    }
+
+    /// What those agents had, for the member `agents` of its item in `interrupted`. Only for a copy of a run that has
+    /// ended without completing.
+    ///
+    /// # Errors
+    /// The references whose payloads it needs first: see [`Run::lend`].
+    pub fn cut_off_agents(&mut self) -> Result<Option<Json>, Vec<Json>> {
+        let mut room = limits::INTERRUPTED_WORK_BYTES;
+        let mut agents = self.thread_agents();
+        // A retry leaves behind what was undone.
+        agents.retain(|(_, _, agent)| self.find(&self.name_of(*agent)) == Some(*agent));
+        agents.sort_unstable_by_key(|(_, added, _)| *added);
+        let agents = agents.into_iter();
+        let all = Vec::from_iter(agents.filter_map(|(_, _, it)| self.cut_off(it, &mut room)));
+        self.unless_missing((!all.is_empty()).then(|| Json::from_value(&json!(all))))
+    }
+
+    /// Whether the turn adds what interrupted ones had to the conversation.
+    pub(super) fn continues_cut_off(&self) -> bool {
+        let record = self.facts.workflows.all.get(&StepIndex(0));
+        let said = record.and_then(|it| it.values.iter().find(|it| *it.id == *LEFT_TO_AGENTS));
+        said.and_then(|said| self.payload(&said.value))
+            .is_some_and(|value| value.as_str() == "true")
+    }
+
+    /// The messages of the interrupted turns as they were before this event, with at least so many `strikes`.
+    pub(super) fn cut_off_messages(&self, before: Seq, mut strikes: u32) -> Vec<Message> {
+        let list = self.handover().and_then(|it| it.interrupted.as_ref());
+        let list = list.filter(|_| self.continues_cut_off());
+        let Some(list) = list.and_then(|list| self.payload(list)) else {
+            return Vec::new();
+        };
+        let list: Vec<Interrupted> = serde_json::from_str(list.as_str()).unwrap_or_default();
+        for (ended, _, agent) in self.thread_agents() {
+            if ended >= before || self.still_counts(agent) {
+                break;
+            } else if self.status_of(agent) == Some(StepStatus::Failed) {
+                strikes += self.strikes(agent);
+            }
+        }
+        let mut pieces = Vec::new();
+        for agent in list.iter().flat_map(|item| &item.agents).rev() {
+            pieces.push(agent.told(strikes));
+            strikes += agent.strikes;
+        }
+        pieces.into_iter().rev().flatten().collect()
+    }
+
+    /// `None` for an agent that has not begun. A final answer is left out, since the function may have rejected it.
+    fn cut_off(&self, agent: StepIndex, room: &mut usize) -> Option<CutOff> {
+        let mut messages = self.task(agent).ok()?.opening.clone();
+        let (mut accepted, mut calls) = (0, Vec::new());
+        let marks = Marks::of(self);
+        let extent = Extent {
+            is_whole: true,
+            stubs_before: 0,
+            result_bytes: limits::INTERRUPTED_VALUE_BYTES,
+        };
+        for step in self.model_steps(agent) {
+            let Some(reply) = self.reply(step).filter(|_| !self.is_summary(step)) else {
+                continue;
+            };
+            let (turn, asked) = (self.turn_of(step), reply.calls.clone());
+            messages.extend((!asked.is_empty()).then_some(Message::Assistant(reply)));
+            accepted = messages.len();
+            for (call, position) in asked.into_iter().zip(1_u32..) {
+                let made = self.facts.graph.added_at(agent, turn, position);
+                let mut files = Vec::new();
+                let result = made.and_then(|it| self.result_text(it, turn, extent, &mut files));
+                let result = result.unwrap_or_else(|| Err("the turn has ended".to_owned()));
+                let mark = made.and_then(|it| marks.of_call(it)).unwrap_or("not run");
+                calls.push((wire_name(&call.name), mark.to_owned()));
+                messages.push(Message::Tool(CallResult {
+                    id: position.to_string(),
+                    name: call.name,
+                    is_error: result.is_err(),
+                    text: result.unwrap_or_else(|error| error),
+                    files,
+                }));
+            }
+            messages.extend(self.steering(agent, turn));
+        }
+        let strikes = self.strikes(agent);
+        if strikes >= REFUSAL_STRIKES || self.was_refused_by_model(agent) {
+            withhold(&mut messages, accepted);
+        }
+        Some(CutOff {
+            messages: fitted(messages, room),
+            accepted,
+            calls,
+            strikes,
+        })
+    }
+
+    fn model_steps(&self, agent: StepIndex) -> Vec<StepIndex> {
+        let parts = self.facts.graph.parts_inside(agent);
+        Vec::from_iter(parts.filter(|part| part.call == 0).map(|part| part.first))
+    }
+
+    /// Whether a provider has refused an agent's last request, and none has answered it.
+    fn was_refused_by_model(&self, agent: StepIndex) -> bool {
+        let last = self.model_steps(agent).pop();
+        let open = last.filter(|step| self.output(*step).is_none());
+        let state = open.and_then(|step| self.facts.models.calls.get(&step));
+        let mut failures = state.into_iter().flat_map(|state| &state.failures);
+        failures.any(|call| matches!(call.kind, ErrorKind::Permanent | ErrorKind::ContextFull))
+    }
+
+    /// How much the end of an agent counts against its first request.
+    fn strikes(&self, agent: StepIndex) -> u32 {
+        let is_answer = |step: StepIndex| self.output(step).is_some() && !self.is_summary(step);
+        if self.model_steps(agent).into_iter().any(is_answer) {
+            return 0;
+        }
+        let mut budgets = self.budget_owners(agent).chain([Some(agent)]);
+        let is_too_dear = budgets.any(|owner| self.facts.ledger.account(owner).exhausted.is_some());
+        let has_failed = self.status_of(agent) == Some(StepStatus::Failed);
+        match is_too_dear || self.was_refused_by_model(agent) {
+            true => REFUSAL_STRIKES,
+            false => u32::from(has_failed || self.status() == RunStatus::Failed),
+        }
+    }
+}
+
+/// Says what has become of the calls of an ended run.
+struct Marks<'a> {
+    run: &'a Run,
+    undone: Vec<StepIndex>,
+    /// The steps whose outcome is unknown, or that of their undo.
+    unknown: Vec<StepIndex>,
+}
+
+impl<'a> Marks<'a> {
+    fn of(run: &'a Run) -> Self {
+        let steps = (0..run.steps.len()).map(StepIndex::from_position);
+        let unknown = run.unknown_calls().chain(run.steps_with_unsettled_child());
+        Self {
+            run,
+            undone: steps.filter(|step| run.is_undone(*step)).collect(),
+            unknown: Vec::from_iter(unknown.map(|it| run.graph().undone_by(it).unwrap_or(it))),
+        }
+    }
+
+    /// `None` for a call that has not begun.
+    fn of_call(&self, call: StepIndex) -> Option<&'static str> {
+        let run = self.run;
+        let state = run.step(call)?;
+        let is_inside = |step: &StepIndex| run.outward_steps(*step).any(|it| it == call);
+        let is_around = |step: &StepIndex| run.outward_steps(call).any(|it| it == *step);
+        let is_undone = (run.outward_steps(call))
+            .flat_map(|step| run.callers(step).chain([step]))
+            .any(|step| run.is_undone(step));
+        let is_done = state.status == StepStatus::Completed;
+        Some(if !is_done && state.attempt.0 == 0 {
+            return None;
+        } else if is_undone && (is_done || run.is_undone(call)) {
+            "undone"
+        } else if self.unknown.iter().any(|it| is_inside(it) || is_around(it)) {
+            "outcome unknown"
+        } else if self.undone.iter().any(is_inside) {
+            "undone, at least in part"
+        } else if is_done {
+            "done"
+        } else if state.status == StepStatus::Failed && !state.is_unanswered {
+            "failed"
+        } else {
+            "outcome unknown"
+        })
+    }
+}
