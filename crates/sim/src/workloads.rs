@@ -10,6 +10,7 @@ pub(crate) mod payments;
 mod payouts;
 pub(crate) mod proxy;
 mod queues;
+mod reminders;
 mod restores;
 mod runs;
 pub(crate) mod steps;
@@ -47,6 +48,7 @@ pub(crate) enum Workload {
     Claims,
     Threads,
     Chats,
+    Reminders,
     Proxy,
     Agents,
     Budgets,
@@ -83,6 +85,7 @@ impl Workload {
             Self::Claims => claims::run().boxed(),
             Self::Threads => threads::run().boxed(),
             Self::Chats => chats::run().boxed(),
+            Self::Reminders => reminders::run().boxed(),
             Self::Proxy => proxy::run().boxed(),
             Self::Agents => steps::every(5_000, models::agents).boxed(),
             Self::Budgets => models::budgets().boxed(),
