@@ -27,7 +27,8 @@ impl Runtime {
     /// # Errors
     /// When the store fails.
     pub async fn thread(&self, thread: &Thread) -> Result<Option<ThreadView>, ReadError> {
-        Box::pin(reading::thread(&self.services, thread)).await
+        let read = reading::thread(&self.services, thread);
+        self.memory().reading(read).await
     }
 
     /// The threads with this name and of this tenant, or with any; `after` is the `next` of the page before.
@@ -54,7 +55,8 @@ impl Runtime {
         before: Option<u64>,
         limit: usize,
     ) -> Result<TurnPage, ReadError> {
-        Box::pin(reading::turns(&self.services, thread.line(), before, limit)).await
+        let read = reading::turns(&self.services, thread.line(), before, limit);
+        self.memory().reading(read).await
     }
 
     /// The latest turn with the message that a page has sent with this id, or the turn whose question that has answered.
@@ -67,7 +69,8 @@ impl Runtime {
         thread: &Thread,
         message_id: &str,
     ) -> Result<Option<SentTurn>, ReadError> {
-        Box::pin(sent::turn(&self.services, thread.line(), message_id)).await
+        let read = sent::turn(&self.services, thread.line(), message_id);
+        self.memory().reading(read).await
     }
 
     /// As [`Runtime::thread_turns`], without the turns that were regenerated or edited. Also returns the `before` of
@@ -81,7 +84,8 @@ impl Runtime {
         before: Option<u64>,
         limit: usize,
     ) -> Result<(Vec<SentTurn>, Option<u64>), ReadError> {
-        Box::pin(sent::turns(&self.services, thread.line(), before, limit)).await
+        let read = sent::turns(&self.services, thread.line(), before, limit);
+        self.memory().reading(read).await
     }
 
     /// The marks that a new pass carries, so that erasing its thread or its tenant revokes it.
@@ -105,7 +109,8 @@ impl Runtime {
     /// # Errors
     /// When the store fails.
     pub async fn thread_has_file(&self, thread: &Thread, file: FileId) -> Result<bool, ReadError> {
-        Box::pin(sent::has_file(&self.services, thread.line(), file)).await
+        let read = sent::has_file(&self.services, thread.line(), file);
+        self.memory().reading(read).await
     }
 
     /// The turn that holds the line of a thread.

@@ -14,6 +14,7 @@
 //! Architecture Invariant: work that has a hold waits for nothing that may itself wait for memory, except through that
 //! hold or for a bounded time. A call gives its memory back while it waits for a permit, and a run after its turn.
 
+pub mod clients;
 #[cfg(test)]
 mod tests;
 
@@ -46,6 +47,7 @@ struct Shared {
     limit: usize,
     tickets: AtomicU64,
     state: Mutex<State>,
+    clients: clients::Clients,
 }
 
 /// The place of a hold in the queue, which it keeps when it grows.
@@ -100,6 +102,7 @@ impl Memory {
             limit,
             tickets: AtomicU64::new(0),
             state: Mutex::new(state),
+            clients: clients::Clients::new(limit),
         }))
     }
 

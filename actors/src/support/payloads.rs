@@ -10,7 +10,7 @@ use crane_core::run::view::ValueBudget;
 use crane_store::RunStore;
 
 use crate::support::error::ReadError;
-use crate::support::memory::{Hold, Memory, is_large};
+use crate::support::memory::{Hold, Memory, clients, is_large};
 
 /// The error of a run that needs a payload which the store has lost. The log has the file.
 pub(crate) const DAMAGED: &str = "a stored input or output of the run is missing or damaged; `crane check` shows which. \
@@ -34,6 +34,9 @@ impl PayloadReader {
 
     /// Waits for room to read so many bytes; the store may have a copy of them meanwhile.
     async fn room(&self, bytes: usize) -> Option<Hold> {
+        if clients::room(bytes).await {
+            return None;
+        }
         let hold = is_large(bytes).then(|| self.1.urgent_hold())?;
         Box::pin(hold.cover(2 * bytes)).await;
         Some(hold)

@@ -115,6 +115,7 @@ impl Server {
             head_bytes: config.max_header_bytes,
             body: config.body_timeout,
             body_rate: config.body_rate,
+            body_lead: config.request_timeout.max(config.body_timeout),
         };
         Self {
             shared: Arc::new(Shared {

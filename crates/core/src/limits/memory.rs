@@ -17,3 +17,8 @@ pub const MEMORY_STALL: Duration = Duration::from_secs(1);
 pub const MEMORY_HEAD_START: Duration = Duration::from_secs(120);
 /// The timeout of a task moves by this much at a time while its input or output waits for memory.
 pub const MEMORY_EXTENSION: Duration = Duration::from_secs(5);
+/// For so many bytes of the limit, one large response is made of a thread or a chat at a time. The copies of the largest
+/// values then take half of the limit.
+pub const READER_BYTES: usize = 8 * super::RESOLVED_BYTES;
+/// For so many bytes of the limit, one row of unknown size is read for a client at a time.
+pub const PROBE_BYTES: usize = 4 * super::RESOLVED_BYTES;

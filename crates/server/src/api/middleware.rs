@@ -22,6 +22,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready as poll_ready};
 use std::time::Duration;
 
+use axum::body::HttpBody as _;
 use axum::extract::{MatchedPath, Request};
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, header};
@@ -73,6 +74,8 @@ struct Rules {
     unmatched: Arc<Route>,
     /// How long a request may take until its response begins.
     allowed: Duration,
+    /// So many bytes of a small body add a second to that.
+    body_rate: u64,
     /// Tests of the layer alone have none.
     api: Option<Api>,
 }
@@ -115,6 +118,7 @@ impl Middleware {
                 parameters: Parameters::default(),
             }),
             allowed: config.request_timeout,
+            body_rate: config.body_rate.max(1),
             api,
         }))
     }
@@ -166,7 +170,11 @@ impl Rules {
                 let handler = |request| inner.call(request);
                 Either::Left(memory::serve(runtime, request, allowed, handler))
             }
-            Some(_) | None => Either::Right(InTime::new(inner.call(request), allowed)),
+            Some(_) | None => {
+                let sending =
+                    Duration::from_secs(request.body().size_hint().lower() / self.body_rate);
+                Either::Right(InTime::new(inner.call(request), allowed + sending))
+            }
         }
     }
 

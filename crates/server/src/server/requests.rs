@@ -29,6 +29,8 @@ pub(super) struct RequestLimits {
     pub(super) body: Duration,
     /// Bytes of a body that may take a second more.
     pub(super) body_rate: u64,
+    /// How far a body can be ahead of that rate, so that a fast start does not pay for a long stall.
+    pub(super) body_lead: Duration,
 }
 
 /// The API as one connection sees it.
@@ -111,7 +113,7 @@ impl Future for Answering {
 struct Received {
     incoming: Incoming,
     limits: RequestLimits,
-    start: Instant,
+    deadline: Instant,
     /// Since when the node has not asked for more, such as while it waits for memory. That is not the client's time.
     unasked_since: Option<Instant>,
     bytes: u64,
@@ -123,16 +125,18 @@ impl Received {
         Self {
             incoming,
             limits,
-            start: Instant::now(),
+            deadline: Instant::now() + limits.body,
             unasked_since: None,
             bytes: 0,
             timeout: None,
         }
     }
 
-    fn deadline(&self) -> Instant {
-        let earned = self.bytes.saturating_mul(1_000) / self.limits.body_rate.max(1);
-        self.start + self.limits.body + Duration::from_millis(earned)
+    fn earn(&mut self, bytes: u64) {
+        self.bytes += bytes;
+        let earned = bytes.saturating_mul(1_000_000) / self.limits.body_rate.max(1);
+        let latest = Instant::now() + self.limits.body_lead;
+        self.deadline = latest.min(self.deadline + Duration::from_micros(earned));
     }
 }
 
@@ -145,17 +149,17 @@ impl hyper::body::Body for Received {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, io::Error>>> {
         if let Some(since) = self.unasked_since.take() {
-            self.start += since.elapsed();
+            self.deadline += since.elapsed();
         }
         if let Poll::Ready(frame) = Pin::new(&mut self.incoming).poll_frame(cx) {
             if let Some(Ok(frame)) = &frame {
-                self.bytes += frame.data_ref().map_or(0, Bytes::len) as u64;
+                self.earn(frame.data_ref().map_or(0, Bytes::len) as u64);
             }
             self.unasked_since =
                 crane_actors::memory::is_large(self.bytes as usize).then(Instant::now);
             return Poll::Ready(frame.map(|frame| frame.map_err(io::Error::other)));
         }
-        let deadline = self.deadline();
+        let deadline = self.deadline;
         let timeout = self
             .timeout
             .get_or_insert_with(|| Box::pin(sleep_until(deadline)));

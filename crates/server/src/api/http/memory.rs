@@ -1,22 +1,25 @@
 //! Large bodies of requests in the node's memory.
 //!
-//! A request is read only as far as there is room for it and its parsed form, and that wait is not part of its time
-//! limit. Responses are counted in `outgoing`.
+//! A request is read only as far as there is room for it and its parsed form. Neither that wait nor the time that its
+//! client takes is part of its time limit; the listener cuts off a client that is too slow. Responses are counted in
+//! `outgoing`.
 
-use std::pin::{Pin, pin};
-use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use axum::body::{Body, Bytes, HttpBody};
+use axum::body::{Body, BodyDataStream, Bytes, HttpBody};
 use axum::extract::Request;
-use axum::response::Response;
+use axum::response::{IntoResponse as _, Response};
 use crane_actors::Runtime;
-use crane_actors::memory::{COPIES, Hold, is_large};
+use crane_actors::memory::clients::Transfer;
+use crane_actors::memory::{COPIES, Hold, Memory, is_large};
+use crane_api_types::ErrorType;
 use crane_core::limits;
+use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
-use hyper::body::Frame;
 use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout};
 
+use super::error::ApiError;
 use super::time_limit::{self, InTime};
 
 /// How many times its size a body takes when it is parsed; small records take about that much.
@@ -46,86 +49,111 @@ where
         None if path == Some("/work/calls") => (runtime.memory().urgent_hold(), COPIES),
         None => (runtime.memory().urgent_hold(), PARSED_COPIES),
     };
-    let (reading, is_read) = oneshot::channel();
+    let ((begun, has_begun), (crowded, is_crowded)) = (oneshot::channel(), oneshot::channel());
     let request = request.map(|body| {
-        Body::new(Admitted {
-            announced: body
-                .size_hint()
-                .exact()
-                .and_then(|bytes| bytes.try_into().ok()),
-            body,
+        let announced = body.size_hint().exact();
+        let admitted = Admitted {
+            announced: announced.and_then(|bytes| bytes.try_into().ok()),
+            body: body.into_data_stream(),
+            memory: runtime.memory().clone(),
             hold: hold.clone(),
             copies,
+            allowed,
             received: 0,
-            waiting: None,
-            _reading: reading,
-        })
+            expected: 0,
+            reserved_at: None,
+            slow: None,
+            begun: Some(begun),
+            crowded: Some(crowded),
+        };
+        let pieces = futures_util::stream::unfold(admitted, async |mut admitted| {
+            let piece = admitted.next().await?;
+            Some((piece, admitted))
+        });
+        Body::from_stream(pieces.fuse())
     });
     let response = InTime::new(handler(request), limits::LONGEST_DURATION);
-    Box::pin(async move {
-        let mut response = pin!(hold.timeout(allowed, response));
+    let refusal = async move {
+        if timeout(allowed, has_begun).await.is_err() {
+            return time_limit::too_late(allowed);
+        }
+        if is_crowded.await.is_ok() {
+            let detail = "the node has no memory for another slow upload; send it again later";
+            return ApiError::new(ErrorType::Unavailable, detail).into_response();
+        }
+        let end = Instant::now() + allowed;
         // By then a run has taken the value over. The handler may wait for that run, and the run for room.
-        let handed_over = async {
-            let _ = is_read.await;
-            tokio::time::sleep(limits::MEMORY_TURN).await;
-        };
-        let response = tokio::select! {
-            response = &mut response => response,
-            () = handed_over => {
-                hold.set(0);
-                response.await
-            }
-        };
-        response.unwrap_or_else(|| time_limit::too_late(allowed))
+        tokio::time::sleep(limits::MEMORY_TURN.min(allowed)).await;
+        hold.set(0);
+        tokio::time::sleep_until(end).await;
+        time_limit::too_late(allowed)
+    };
+    Box::pin(async move {
+        tokio::select! {
+            biased;
+            response = response => response,
+            refusal = refusal => refusal,
+        }
     })
 }
 
 /// The body of a request. It reserves room once it has proved to be large, and not for what it only announces.
 struct Admitted {
-    body: Body,
+    body: BodyDataStream,
+    memory: Memory,
     hold: Hold,
     copies: usize,
+    /// How long it may keep the room for its copies from other work while it waits for its client.
+    allowed: Duration,
     announced: Option<usize>,
     received: usize,
-    /// Returns the last frame when there is room.
-    waiting: Option<BoxFuture<'static, Frame<Bytes>>>,
-    /// Dropped with the body.
-    _reading: oneshot::Sender<()>,
+    /// The size for which it has room.
+    expected: usize,
+    /// Since when it has had the room for its copies.
+    reserved_at: Option<Instant>,
+    /// What it has in place of that while it arrives slowly.
+    slow: Option<Transfer>,
+    /// Dropped when the handler begins to read.
+    begun: Option<oneshot::Sender<()>>,
+    /// Refuses the request. It is dropped with the body otherwise.
+    crowded: Option<oneshot::Sender<()>>,
 }
 
-impl HttpBody for Admitted {
-    type Data = Bytes;
-    type Error = axum::Error;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        loop {
-            if let Some(waiting) = &mut self.waiting {
-                let frame = ready!(waiting.as_mut().poll(cx));
-                self.waiting = None;
-                return Poll::Ready(Some(Ok(frame)));
+impl Admitted {
+    async fn next(&mut self) -> Option<Result<Bytes, axum::Error>> {
+        drop(self.begun.take());
+        let piece = loop {
+            self.make_way();
+            if let Ok(piece) = timeout(limits::MEMORY_TURN, self.body.next()).await {
+                break piece;
             }
-            let frame = match ready!(Pin::new(&mut self.body).poll_frame(cx)) {
-                Some(Ok(frame)) => frame,
-                end => return Poll::Ready(end),
-            };
-            self.received += frame.data_ref().map_or(0, Bytes::len);
-            let expected = self.announced.unwrap_or(self.received.next_power_of_two());
-            let needed = self.copies * expected.min(limits::RESOLVED_BYTES);
-            if !is_large(self.received) || needed <= self.hold.bytes() {
-                return Poll::Ready(Some(Ok(frame)));
-            }
-            let hold = self.hold.clone();
-            self.waiting = Some(Box::pin(async move {
-                hold.cover(needed).await;
-                frame
-            }));
+        };
+        self.received += piece.iter().flatten().map(Bytes::len).sum::<usize>();
+        let expected = self.announced.unwrap_or(self.received.next_power_of_two());
+        let expected = expected.min(limits::RESOLVED_BYTES);
+        if is_large(self.received) && (expected > self.expected || piece.is_none()) {
+            self.hold.cover(self.copies * expected).await;
+            drop(self.slow.take());
+            (self.expected, self.reserved_at) = (expected, Some(Instant::now()));
         }
+        piece
     }
 
-    fn is_end_stream(&self) -> bool {
-        self.waiting.is_none() && self.body.is_end_stream()
+    /// A slow body keeps only the room for its own bytes until it is complete, so that it holds up no other work.
+    fn make_way(&mut self) {
+        let kept = self.reserved_at.map_or(Duration::ZERO, |at| at.elapsed());
+        if kept < limits::MEMORY_TURN {
+            return;
+        }
+        self.slow = self.memory.arriving(self.expected);
+        if self.slow.is_some() {
+            self.reserved_at = None;
+            self.hold.set(0);
+        } else if kept > self.allowed
+            && self.memory.in_use().waiters > 0
+            && let Some(crowded) = self.crowded.take()
+        {
+            let _ = crowded.send(());
+        }
     }
 }

@@ -6,7 +6,8 @@ use std::task::{Context, Poll, ready};
 use axum::body::{Body, Bytes, HttpBody};
 use axum::response::Response;
 use crane_actors::Runtime;
-use crane_actors::memory::{Charge, Memory, is_large};
+use crane_actors::memory::clients::Transfer;
+use crane_actors::memory::{Memory, is_large};
 use hyper::body::{Frame, SizeHint};
 
 use super::memory::may_be_large;
@@ -17,9 +18,16 @@ pub(in crate::api) fn prepare(response: Response, runtime: Option<&Runtime>) -> 
         return response;
     }
     response.map(|body| {
+        let memory = runtime.map(Runtime::memory);
+        let bytes = usize::try_from(body.size_hint().lower())
+            .ok()
+            .filter(|bytes| is_large(*bytes));
         Body::new(Outgoing {
+            whole: memory
+                .zip(bytes)
+                .map(|(memory, bytes)| memory.unsent(bytes)),
             rest: Some(body),
-            memory: runtime.map(|runtime| runtime.memory().clone()),
+            memory: memory.cloned(),
         })
     })
 }
@@ -31,12 +39,14 @@ pub(in crate::api) fn prepare(response: Response, runtime: Option<&Runtime>) -> 
 struct Outgoing {
     rest: Option<Body>,
     memory: Option<Memory>,
+    /// Counts a body that is ready until the connection asks for it.
+    whole: Option<Transfer>,
 }
 
 /// A part that is counted until its last byte is written.
 struct Charged {
     bytes: Bytes,
-    _charge: Charge,
+    _charge: Transfer,
 }
 
 impl AsRef<[u8]> for Charged {
@@ -49,7 +59,7 @@ impl Outgoing {
     fn count(&self, bytes: Bytes) -> Bytes {
         match self.memory.as_ref().filter(|_| is_large(bytes.len())) {
             Some(memory) => Bytes::from_owner(Charged {
-                _charge: memory.charge(bytes.len()),
+                _charge: memory.unsent(bytes.len()),
                 bytes,
             }),
             None => bytes,
@@ -65,6 +75,7 @@ impl HttpBody for Outgoing {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        let _whole = self.whole.take();
         let Some(body) = &mut self.rest else {
             return Poll::Ready(None);
         };

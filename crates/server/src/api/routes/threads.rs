@@ -149,10 +149,13 @@ async fn get_thread(
     State(api): State<Api>,
     NamedThread(thread): NamedThread,
 ) -> Result<Response, ApiError> {
-    let found = Box::pin(api.node.runtime().thread(&thread)).await;
-    let found = found.map_err(failed)?;
-    let view = found.unwrap_or_else(|| ThreadView::empty(&thread));
-    answer::json(StatusCode::OK, &view)
+    let runtime = api.node.runtime();
+    let read = async {
+        let found = runtime.thread(&thread).await.map_err(failed)?;
+        let view = found.unwrap_or_else(|| ThreadView::empty(&thread));
+        answer::json(StatusCode::OK, &view)
+    };
+    runtime.memory().reading(read).await
 }
 
 /// Lists the latest turns of a thread, oldest first, also those whose runs retention has removed.
@@ -177,8 +180,12 @@ async fn get_turns(
         number.ok_or_else(|| ApiError::parameter("before", "must be the number of a turn"))
     };
     let (before, limit) = (before.map(number).transpose()?, page_length(limit)?);
-    let page = api.node.runtime().thread_turns(&thread, before, limit);
-    answer::json(StatusCode::OK, &Box::pin(page).await.map_err(failed)?)
+    let runtime = api.node.runtime();
+    let read = async {
+        let page = runtime.thread_turns(&thread, before, limit).await;
+        answer::json(StatusCode::OK, &page.map_err(failed)?)
+    };
+    runtime.memory().reading(read).await
 }
 
 /// Cancels the running turn of a thread.

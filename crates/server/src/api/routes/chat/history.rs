@@ -4,11 +4,12 @@ use axum::extract::{RawQuery, State};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
 use crane_actors::chat::{Transcript, of_kept};
+use crane_actors::memory::{clients, is_large};
 use crane_actors::passes::Pass;
 use crane_actors::runtime::SentTurn;
 use crane_core::run::view::chat::{CallState, Message, Part};
-use crane_core::{Run, RunId, limits};
-use futures_util::StreamExt as _;
+use crane_core::{Json, Run, RunId, limits};
+use futures_util::future::try_join_all;
 use serde_json::Value;
 
 use super::access::Holder;
@@ -70,10 +71,13 @@ async fn get_messages(
         number.ok_or_else(|| ApiError::parameter("before", "must be x-next of the last response"))
     };
     let before = before.map(number).transpose()?;
-    let page = Box::pin(Page::read(&api, &pass, before, limit)).await?;
-    let next = page.next;
-    let messages = Box::pin(page.encode(&api, &pass, format)).await?;
-    let mut response = answer::json(StatusCode::OK, &messages)?;
+    let read = async {
+        let page = Page::read(&api, &pass, before, limit).await?;
+        let next = page.next;
+        let messages = page.encode(&api, &pass, format).await?;
+        answer::json(StatusCode::OK, &messages).map(|response| (response, next))
+    };
+    let (mut response, next) = api.node.runtime().memory().reading(read).await?;
     if let Some(next) = next {
         let headers = response.headers_mut();
         headers.insert("x-next", HeaderValue::from(next));
@@ -98,7 +102,11 @@ pub(super) async fn turns(
         let is_enough = all > 0 && turns.len() == all;
         found.extend(turns.into_iter().rev());
         before = next;
-        if is_enough || before.is_none() || found.len() >= limit {
+        let values = found
+            .iter()
+            .flat_map(|turn: &SentTurn| turn.input.iter().chain(&turn.result));
+        let is_full = values.map(Json::size).sum::<usize>() > limits::THREAD_PAGE_BYTES;
+        if is_enough || is_full || before.is_none() || found.len() >= limit {
             break;
         }
         wanted = limit.max(limits::THREAD_PAGE);
@@ -128,20 +136,26 @@ pub(super) async fn load(api: &Api, run: RunId) -> Result<Option<Run>, ApiError>
 async fn messages_of(
     api: &Api,
     pass: &Pass,
-    turn: SentTurn,
+    mut turn: SentTurn,
 ) -> Result<(SentTurn, Vec<Message>), ApiError> {
     let Some(run) = load(api, turn.run).await? else {
         let messages = of_kept(&turn);
         return Ok((turn, messages));
     };
+    (turn.input, turn.result) = (None, None);
+    Ok((turn, recorded(api, pass, &run).await?))
+}
+
+/// The messages that follow from the record of a run.
+pub(super) async fn recorded(api: &Api, pass: &Pass, run: &Run) -> Result<Vec<Message>, ApiError> {
     let mut transcript = Transcript::new(api.node.runtime().clone(), pass.sight.clone());
-    let updated = Box::pin(transcript.update(&run)).await;
+    let updated = Box::pin(transcript.update(run)).await;
     updated.map_err(refusal::of)?;
-    Ok((turn, transcript.messages().to_vec()))
+    Ok(transcript.messages().to_vec())
 }
 
 /// About how many bytes a message has.
-fn size(message: &Message) -> usize {
+pub(super) fn size(message: &Message) -> usize {
     let of_part = |part: &Part| match part {
         Part::Text(text) => text.id.len() + text.text.len(),
         Part::Call(call) => match &call.state {
@@ -167,16 +181,22 @@ impl Page {
     ) -> Result<Self, ApiError> {
         let (found, next) = turns(api, pass, before, limit).await?;
         let (count, turns) = (found.len(), Vec::new());
-        let (mut page, mut bytes) = (Self { turns, next }, 0);
-        let reads = found.into_iter().rev();
-        let reads = Vec::from_iter(reads.map(|turn| Box::pin(messages_of(api, pass, turn))));
-        let mut reads = futures_util::stream::iter(reads).buffered(limits::CHAT_PAGE_LOADS);
-        while let Some((turn, messages)) = reads.next().await.transpose()? {
-            bytes += messages.iter().map(size).sum::<usize>();
-            page.turns.push((turn.run, messages));
-            if bytes > limits::CHAT_PAGE_BYTES && page.turns.len() < count {
-                page.next = Some(turn.number);
-                break;
+        let (mut page, mut bytes, mut counted) = (Self { turns, next }, 0, 0);
+        let mut older = found.into_iter().rev();
+        'page: while page.turns.len() < count {
+            // Many small values make a large page too.
+            if is_large(bytes) {
+                clients::room(bytes - std::mem::replace(&mut counted, bytes)).await;
+            }
+            let reads = older.by_ref().take(limits::CHAT_PAGE_LOADS);
+            let reads = Vec::from_iter(reads.map(|turn| Box::pin(messages_of(api, pass, turn))));
+            for (turn, messages) in try_join_all(reads).await? {
+                bytes += messages.iter().map(size).sum::<usize>();
+                page.turns.push((turn.run, messages));
+                if bytes > limits::CHAT_PAGE_BYTES && page.turns.len() < count {
+                    page.next = Some(turn.number);
+                    break 'page;
+                }
             }
         }
         page.turns.reverse();

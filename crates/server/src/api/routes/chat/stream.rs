@@ -18,6 +18,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
+use crane_actors::memory::Memory;
 use crane_actors::passes::Pass;
 use crane_core::run::view::chat::Answer;
 use crane_core::{RunId, limits};
@@ -26,7 +27,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::difference::{Baseline, Diverged};
 use super::encoder::{Cut, Encoder, Reach};
-use super::history::{Format, Page};
+use super::history::{self, Format, Page};
 use crate::api::http::error::ApiError;
 use crate::api::routes::events::{self, Subscriber};
 use crate::api::routes::followed::COMMENT;
@@ -99,6 +100,10 @@ impl From<RouteError> for Cut {
 }
 
 impl Stream {
+    fn memory(&self) -> Memory {
+        self.api.node.runtime().memory().clone()
+    }
+
     /// The next events; `None` at the end.
     async fn next(&mut self) -> Option<String> {
         if self.is_over {
@@ -127,7 +132,7 @@ impl Stream {
         while self.out.is_empty() && !self.is_over {
             match self.turn.take() {
                 Some(turn) => self.listen(turn, comment).await?,
-                None => Box::pin(self.next_turn()).await?,
+                None => self.memory().reading(self.next_turn()).await?,
             }
         }
         Ok(())
@@ -168,6 +173,7 @@ impl Stream {
 
     /// Waits for news of the turn, and tells them.
     async fn listen(&mut self, mut turn: Box<Turn>, comment: Instant) -> Result<(), Cut> {
+        turn.count(&self.memory());
         let is_waiting = turn.sent.is_none();
         if is_waiting {
             let asking = self.holder.asking(&self.api, &self.pass, turn.wanted.run);
@@ -183,8 +189,8 @@ impl Stream {
             () = sleep_until(comment) => self.out.push_str(COMMENT),
             frames = turn.hear(&self.api) => {
                 // The events end before the run does if it is erased.
-                turn.read(&frames?.ok_or(Cut::Lost)?).await?;
-                return self.tell(turn).await;
+                let frames = frames?.ok_or(Cut::Lost)?;
+                return self.memory().reading(self.follow(turn, frames)).await;
             }
             frames = self.holder.hear(&self.api), if is_waiting => {
                 Box::pin(self.holder.read(frames?)).await?;
@@ -192,6 +198,11 @@ impl Stream {
         }
         self.turn = Some(turn);
         Ok(())
+    }
+
+    async fn follow(&mut self, mut turn: Box<Turn>, frames: Bytes) -> Result<(), Cut> {
+        turn.read(&frames).await?;
+        self.tell(turn).await
     }
 
     /// Tells what the page lacks of a turn, and keeps the turn if more is to come.
@@ -294,12 +305,19 @@ impl Stream {
         let mut page = Page::read(&self.api, &self.pass, None, turns).await?;
         self.is_stale = false;
         if let Some(turn) = current {
-            let (run, messages) = (turn.run, turn.messages.to_vec());
+            let run = turn.run;
             let found = page.turns.iter().position(|(other, _)| *other == run);
             match found {
-                Some(position) => page.turns[position].1 = messages,
+                Some(position) => {
+                    let messages = &mut page.turns[position].1;
+                    *messages = turn.with_words(std::mem::take(messages));
+                }
                 None if turn.has_ended => {}
-                None => page.turns.insert(0, (run, messages)),
+                None => {
+                    let stored = history::load(&self.api, run).await?.ok_or(Cut::Lost)?;
+                    let recorded = history::recorded(&self.api, &self.pass, &stored).await?;
+                    page.turns.insert(0, (run, turn.with_words(recorded)));
+                }
             }
             let behind = page.turns.get(found.unwrap_or(0) + 1..).unwrap_or_default();
             self.plan.add_unfinished(behind);

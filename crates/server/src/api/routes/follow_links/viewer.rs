@@ -59,6 +59,11 @@ impl Viewer {
         if self.followed.run.seq <= self.seen {
             return Ok(());
         }
+        let memory = self.runtime.memory().clone();
+        memory.reading(self.write_status(out)).await
+    }
+
+    async fn write_status(&mut self, out: &mut String) -> Result<(), RouteError> {
         self.seen = self.followed.run.seq;
         let current = (
             self.followed.run.status(),

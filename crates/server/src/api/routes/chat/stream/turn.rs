@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use crane_actors::chat::{Transcript, of_kept};
+use crane_actors::memory::{Charge, Memory, is_large};
 use crane_actors::passes::Pass;
 use crane_core::run::view::chat::{Answer, Message};
 use crane_core::{Event, Record, Run, RunId, limits};
@@ -27,14 +28,31 @@ pub(super) struct Turn {
     source: Source,
     /// What the page has of the wanted answer, once that has begun.
     pub(super) sent: Option<Baseline>,
+    counted: Option<(usize, Charge)>,
 }
 
 /// What a snapshot takes from the turn that is being followed.
 #[derive(Clone, Copy)]
 pub(super) struct Current<'a> {
     pub(super) run: RunId,
-    pub(super) messages: &'a [Message],
+    /// Those of the user are empty, since they may be large and only a snapshot has them.
+    messages: &'a [Message],
     pub(super) has_ended: bool,
+}
+
+impl Current<'_> {
+    /// Its messages, with those of the user as they are among the `recorded` ones.
+    pub(super) fn with_words(self, mut recorded: Vec<Message>) -> Vec<Message> {
+        recorded.retain(|message| matches!(message, Message::User(_)));
+        let whole = |message: &Message| {
+            let found = recorded.iter().position(|it| it.id() == message.id());
+            match (message, found) {
+                (Message::User(_), Some(position)) => recorded.remove(position),
+                _ => message.clone(),
+            }
+        };
+        self.messages.iter().map(whole).collect()
+    }
 }
 
 enum Source {
@@ -134,7 +152,7 @@ impl Turn {
             Some(run) if !pass.covers(&run) => return Ok(None),
             Some(run) => {
                 let mut transcript =
-                    Transcript::new(api.node.runtime().clone(), pass.sight.clone());
+                    Transcript::new(api.node.runtime().clone(), pass.sight.clone()).without_words();
                 transcript.update(&run).await.map_err(refusal::of)?;
                 Source::Run(Box::new(Live::new(api, run)), Box::new(transcript))
             }
@@ -147,6 +165,7 @@ impl Turn {
             wanted,
             source,
             sent: None,
+            counted: None,
         }))
     }
 
@@ -154,6 +173,15 @@ impl Turn {
         match &self.source {
             Source::Run(live, _) => Some(live.run()),
             Source::Kept(_) => None,
+        }
+    }
+
+    /// Counts the answers that it keeps while it waits. A transcript has each of them twice.
+    pub(super) fn count(&mut self, memory: &Memory) {
+        let bytes: usize = self.messages().iter().map(history::size).sum();
+        // Renewing it for each piece of text would look like progress to the work that waits for room.
+        if is_large(bytes.abs_diff(self.counted.as_ref().map_or(0, |(bytes, _)| *bytes))) {
+            self.counted = Some((bytes, memory.charge(2 * bytes)));
         }
     }
 

@@ -1,0 +1,160 @@
+//! The part of the memory that depends on clients, who may be many and slow.
+//!
+//! ```text
+//!   reading ── has become large ──> room beside unsent responses? ──> a turn ──> copies, encodes ──> unsent
+//! ```
+//!
+//! A reader learns only bit by bit how much it needs. So it waits once, for one of a few turns, and then finishes without
+//! waiting again. It waits for slow clients outside of the node's queue, and all that clients take is a charge, never a
+//! hold. They can therefore delay other large readers, but stop no run.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use crane_core::{Json, limits};
+use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, watch};
+
+use super::{COPIES, Charge, Memory, is_large};
+
+tokio::task_local! {
+    static READER: Option<Arc<Reader>>;
+}
+
+#[derive(Debug)]
+pub(super) struct Clients {
+    turns: Arc<Semaphore>,
+    /// For reads of rows whose size is not known.
+    probes: Semaphore,
+    /// Bytes of the large responses that clients have not taken yet.
+    unsent: watch::Sender<usize>,
+    /// Bytes of the large requests that arrive slowly.
+    arriving: watch::Sender<usize>,
+}
+
+impl Clients {
+    pub(super) fn new(limit: usize) -> Self {
+        Self {
+            turns: Arc::new(Semaphore::new((limit / limits::READER_BYTES).max(1))),
+            probes: Semaphore::new((limit / limits::PROBE_BYTES).max(1)),
+            unsent: watch::Sender::new(0),
+            arriving: watch::Sender::new(0),
+        }
+    }
+}
+
+/// Bytes on their way to or from a client, which are counted while this exists.
+#[derive(Debug)]
+pub struct Transfer(Charge, watch::Sender<usize>);
+
+impl Drop for Transfer {
+    fn drop(&mut self) {
+        self.1.send_modify(|all| *all -= self.0.1);
+    }
+}
+
+impl Memory {
+    /// Counts a part of a response until its client has taken it.
+    pub fn unsent(&self, bytes: usize) -> Transfer {
+        let unsent = &self.0.clients.unsent;
+        unsent.send_modify(|all| *all += bytes);
+        Transfer(self.charge(bytes), unsent.clone())
+    }
+
+    /// Counts a request that arrives slowly; `None` if such requests have a quarter of the limit already.
+    pub fn arriving(&self, bytes: usize) -> Option<Transfer> {
+        let arriving = &self.0.clients.arriving;
+        let fits = arriving.send_if_modified(|all| {
+            let fits = *all < self.0.limit / 4;
+            *all += if fits { bytes } else { 0 };
+            fits
+        });
+        fits.then(|| Transfer(self.charge(bytes), arriving.clone()))
+    }
+
+    /// Does work that reads stored values for a client, and counts them with their copies until its end. It must not
+    /// wait for a run or a client. Inside of other such work it is a part of that.
+    pub fn reading<F: Future>(&self, work: F) -> impl Future<Output = F::Output> + use<F> {
+        let reader = current().unwrap_or_else(|| {
+            Arc::new(Reader {
+                memory: self.clone(),
+                bytes: AtomicUsize::new(0),
+                copies: Mutex::new(None),
+                turn: OnceCell::new(),
+            })
+        });
+        READER.scope(Some(reader), Box::pin(work))
+    }
+}
+
+struct Reader {
+    memory: Memory,
+    /// What it has read so far.
+    bytes: AtomicUsize,
+    copies: Mutex<Option<Charge>>,
+    turn: OnceCell<Option<OwnedSemaphorePermit>>,
+}
+
+impl Reader {
+    async fn wait_for_turn(&self, needed: usize) -> Option<OwnedSemaphorePermit> {
+        let (clients, limit) = (&self.memory.0.clients, self.memory.0.limit);
+        // The copies of the largest values may never fit, and smaller readers pass those that do not fit now.
+        let needed = needed.min(limit / 4);
+        let fits = |unsent: &usize| unsent + needed <= limit / 2;
+        let mut unsent = clients.unsent.subscribe();
+        loop {
+            drop(unsent.wait_for(fits).await);
+            let turn = clients.turns.clone().acquire_owned().await;
+            let still_fits = fits(&unsent.borrow());
+            if still_fits {
+                self.memory.urgent_hold().cover(needed).await;
+                return turn.ok();
+            }
+        }
+    }
+}
+
+fn current() -> Option<Arc<Reader>> {
+    READER.try_with(Clone::clone).ok().flatten()
+}
+
+/// Within [`Memory::reading`], waits until so many more bytes may be read. Elsewhere it returns false at once.
+pub async fn room(more: usize) -> bool {
+    let Some(reader) = current() else {
+        return false;
+    };
+    let bytes = reader.bytes.fetch_add(more, Ordering::Relaxed) + more;
+    if is_large(bytes) {
+        let wait = || reader.wait_for_turn(COPIES * bytes);
+        Box::pin(reader.turn.get_or_init(wait)).await;
+        let all = COPIES * reader.bytes.load(Ordering::Relaxed);
+        let mut copies = reader.copies.lock().unwrap_or_else(PoisonError::into_inner);
+        *copies = Some(reader.memory.charge(all));
+    }
+    true
+}
+
+/// Reads a row that may be large. If it is, a reader waits for its turn without it, and then reads it again.
+pub(crate) async fn row<E, F>(read: impl Fn() -> F) -> Result<Option<Json>, E>
+where
+    F: Future<Output = Result<Option<Json>, E>>,
+{
+    let reader = current().filter(|reader| !reader.turn.initialized());
+    let probe = match &reader {
+        Some(reader) => reader.memory.0.clients.probes.acquire().await.ok(),
+        None => None,
+    };
+    let row = read().await?;
+    let bytes = row.as_ref().map_or(0, Json::size);
+    let kept = (probe.is_none() || !is_large(bytes)).then_some(row);
+    drop(probe);
+    room(bytes).await;
+    match kept {
+        Some(row) => Ok(row),
+        None => read().await,
+    }
+}
+
+/// Does work that others wait for, such as under a lock. It waits for no client, even if a reader has started it.
+pub(crate) fn apart<F: Future>(work: F) -> impl Future<Output = F::Output> {
+    READER.scope(None, work)
+}
