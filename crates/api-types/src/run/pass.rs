@@ -24,7 +24,7 @@ pub struct NewChatPass {
     /// How long it is valid: `15m` by default, and at most `24h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<String>,
-    /// The steps whose text is shown; by default the model calls outside of every step.
+    /// The steps whose text is shown; by default the model calls that stream outside of every step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steps: Option<Vec<String>>,
     /// The steps and tools whose calls are shown; none by default.

@@ -472,9 +472,25 @@ class Client(Administration):
         confirm: Names | None = None,
         regenerate: bool = False,
         on_behalf_of: str | None = None,
+        unstreamed: bool = False,
+        sources: bool = False,
+        reasoning: bool = False,
     ) -> ChatPass:
         """Returns a pass by which a browser chats with a thread of this workflow, as `Workflow.chat_pass` does."""
-        body = passes.request(workflow, input, labels, on_behalf_of, ttl, steps, tools, confirm, regenerate)
+        body = passes.request(
+            workflow,
+            input,
+            labels,
+            on_behalf_of,
+            ttl,
+            steps,
+            tools,
+            confirm,
+            regenerate,
+            unstreamed,
+            sources,
+            reasoning,
+        )
         return await passes.send(self._transport, body)
 
     async def score(self, run: RunRef, name: str, value: float, *, comment: str | None = None) -> Score:

@@ -21,6 +21,9 @@ def request(
     tools: Names | None,
     confirm: Names | None,
     regenerate: bool,
+    unstreamed: bool,
+    sources: bool,
+    reasoning: bool,
 ) -> bytes:
     """The body of `POST /passes`."""
     if outside_of_steps():
@@ -37,6 +40,10 @@ def request(
         tools=names(tools, "tools of a chat pass"),
         confirm=names(confirm, "confirm of a chat pass"),
         regenerate=regenerate,
+        # These are sent only if they are set, since an older node refuses them.
+        unstreamed=unstreamed or None,
+        sources=sources or None,
+        reasoning=reasoning or None,
     )
     return encode(members)
 

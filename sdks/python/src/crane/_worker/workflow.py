@@ -176,15 +176,23 @@ class Workflow(Generic[P, R]):
         confirm: Names | None = None,
         regenerate: bool = False,
         on_behalf_of: str | None = None,
+        unstreamed: bool = False,
+        sources: bool = False,
+        reasoning: bool = False,
     ) -> "crane.ChatPass":
         """Returns a pass by which a browser chats with one thread, for `ttl` (15 minutes; at most 24 h).
 
         `input` has all arguments but `text` and `files`, and `labels` are those of each turn. The page can neither read
-        nor change them. It sees the text of `steps`, by default that of the model calls outside of every step, and the
-        calls in `tools`. It may answer the approvals in `confirm`, which the workflow's `thread` must list too. With
-        `regenerate`, it may replace the latest turn. `on_behalf_of` names the person, as for a run.
+        nor change them. It sees the text of `steps`, by default that of the model calls that stream outside of every
+        step, and the calls in `tools`. It may answer the approvals in `confirm`, which the workflow's `thread` must
+        list too. With `regenerate`, it may replace the latest turn. `on_behalf_of` names the person, as for a run.
+
+        `unstreamed` also shows the answers that have not streamed, `sources` the sources that are no web pages, and
+        `reasoning` the reasoning of shown answers.
         """
-        body = self._launch.pass_request(input, labels, on_behalf_of, ttl, steps, tools, confirm, regenerate)
+        body = self._launch.pass_request(
+            input, labels, on_behalf_of, ttl, steps, tools, confirm, regenerate, unstreamed, sources, reasoning
+        )
         destination = await self._launch.destination_async()
         return await self._launch.chat_pass(destination, destination.asynchronous, body)
 
@@ -199,9 +207,14 @@ class Workflow(Generic[P, R]):
         confirm: Names | None = None,
         regenerate: bool = False,
         on_behalf_of: str | None = None,
+        unstreamed: bool = False,
+        sources: bool = False,
+        reasoning: bool = False,
     ) -> "crane.ChatPass":
         """Like `chat_pass`, for code without asyncio."""
-        body = self._launch.pass_request(input, labels, on_behalf_of, ttl, steps, tools, confirm, regenerate)
+        body = self._launch.pass_request(
+            input, labels, on_behalf_of, ttl, steps, tools, confirm, regenerate, unstreamed, sources, reasoning
+        )
         destination = self._launch.destination()
         return finish(self._launch.chat_pass(destination, destination.blocking, body))
 

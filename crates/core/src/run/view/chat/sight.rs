@@ -24,7 +24,7 @@ use crate::time::Timestamp;
 #[serde(default)]
 #[non_exhaustive]
 pub struct Sight {
-    /// The steps whose text is shown; `None` for the model calls outside of every step.
+    /// The steps whose text is shown; `None` for the model calls that stream outside of every step.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub steps: Option<Vec<String>>,
     /// The targets and labels of the calls that are shown.
