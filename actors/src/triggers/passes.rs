@@ -130,7 +130,12 @@ impl Pass {
         let mut fixed = Value::Object(self.sight.fixed.clone());
         fixed.sort_all_objects();
         let fixed = Json::from_value(&fixed).fingerprint();
-        Sent::new(message, &self.id, fixed, replaces)
+        let mut sent = Sent::new(message, &self.id, fixed, replaces);
+        sent.filtered_steps = match self.sight.unstreamed {
+            true => Some(Vec::new()),
+            false => self.sight.steps.clone(),
+        };
+        sent
     }
 
     /// The request for the turn of a message; `files` are values that name files.

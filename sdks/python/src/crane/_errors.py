@@ -12,6 +12,7 @@ _EMBEDDED_ADVICE = "the embedded node is started again, and attach/node.log in i
 _WITHOUT_THREADS = re.compile(
     r'unknown field (`thread`, expected one of `strict`|"(delay|at)" \(known are prompt)|there is no /api/v1/threads\b'
 )
+_WITHOUT_SHOWN = re.compile(r"unknown field `(unstreamed|sources|reasoning)`, expected one of `workflow`")
 _WITHOUT_EFFECTS = re.compile(
     r"unknown field (`(reconcile|approve|transaction)`, expected one of `(description|pure)`"
     r"|.on_behalf_of. \(known are prompt)"
@@ -129,6 +130,8 @@ class ApiError(Error):
             lines.append(f"  {advice}")
         if self.details.get("path") == "/api/v1/passes":
             lines.append("  this node is too old for chat passes; upgrade it")
+        if option := _WITHOUT_SHOWN.search(self.detail):
+            lines.append(f"  this node is too old for {option[1]} in a chat pass; upgrade it")
         return "\n".join([f"{self.detail} ({self.status} {self.error_type})", *lines])
 
 

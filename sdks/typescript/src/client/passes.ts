@@ -68,7 +68,10 @@ export async function sendPass(transport: Transport, data: object): Promise<Chat
   try {
     return jsonOf(await transport.request('POST', '/passes', { data, repeat: true })) as ChatPass
   } catch (error) {
-    if (error instanceof ApiError && error.details.path === '/api/v1/passes') {
+    if (!(error instanceof ApiError)) throw error
+    const option = SHOWN.find((name) => error.message.includes(`unknown field \`${name}\``))
+    if (option) error.message += `\n  this node is too old for ${option} in a chat pass; upgrade it`
+    if (error.details.path === '/api/v1/passes') {
       error.message += '\n  this node is too old for chat passes; upgrade it'
     }
     throw error

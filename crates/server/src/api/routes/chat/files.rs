@@ -3,7 +3,7 @@
 use axum::extract::{RawQuery, State};
 use axum::http::HeaderMap;
 use axum::response::Response;
-use crane_actors::chat::{CallState, Message, Part, Transcript};
+use crane_actors::chat::{CallState, Message, Part};
 use crane_actors::passes::{FileGrant, PATH, Pass};
 use crane_api_types::ErrorType;
 use crane_core::file::{FileId, files_in};
@@ -111,7 +111,8 @@ async fn is_shown(api: &Api, pass: &Pass, tenant: &Tenant, file: FileId) -> Resu
     // An id that is made up costs no search.
     store.record_for(file, tenant).await?;
     loop {
-        let (turns, next) = history::turns(api, pass, before, limits::CHAT_PAGE).await?;
+        let page = history::turns(api, pass, before, limits::CHAT_PAGE);
+        let (turns, next) = api.node.runtime().memory().reading(page).await?;
         let runs = Vec::from_iter(turns.into_iter().rev().map(|turn| turn.run));
         for run in runs {
             if store.is_named_by(file, run).await? && returns(api, run, file, Some(pass)).await? {
@@ -132,19 +133,20 @@ async fn returns(
     file: FileId,
     pass: Option<&Pass>,
 ) -> Result<bool, ApiError> {
-    let (runtime, Some(run)) = (api.node.runtime(), history::load(api, run).await?) else {
-        return Ok(false);
-    };
-    if let Some(pass) = pass {
-        let mut transcript = Transcript::new(runtime.clone(), pass.sight.clone());
-        let updated = Box::pin(transcript.update(&run)).await;
-        updated.map_err(refusal::of)?;
-        if !transcript.messages().iter().any(|it| has_output(it, file)) {
+    let runtime = api.node.runtime();
+    let read = async {
+        let Some(run) = history::load(api, run).await? else {
             return Ok(false);
+        };
+        if let Some(pass) = pass {
+            let messages = history::recorded(api, pass, &run).await?;
+            if !messages.iter().any(|message| has_output(message, file)) {
+                return Ok(false);
+            }
         }
-    }
-    let returned = Box::pin(runtime.has_returned(&run, file)).await;
-    returned.map_err(refusal::of)
+        runtime.has_returned(&run, file).await.map_err(refusal::of)
+    };
+    runtime.memory().reading(read).await
 }
 
 fn has_output(message: &Message, file: FileId) -> bool {
