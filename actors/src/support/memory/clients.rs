@@ -14,10 +14,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use crane_core::{Json, limits};
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, watch};
 
-use super::{COPIES, Charge, Memory, is_large};
+use super::{COPIES, Charge, Hold, Memory, is_large};
 
 tokio::task_local! {
     static READER: Option<Arc<Reader>>;
+    static BODY: Hold;
 }
 
 #[derive(Debug)]
@@ -123,7 +124,8 @@ pub async fn room(more: usize) -> bool {
         return false;
     };
     let bytes = reader.bytes.fetch_add(more, Ordering::Relaxed) + more;
-    if is_large(bytes) {
+    let reserved = BODY.try_with(Hold::bytes).unwrap_or(0);
+    if is_large(bytes) && COPIES * bytes > reserved {
         let wait = || reader.wait_for_turn(COPIES * bytes);
         Box::pin(reader.turn.get_or_init(wait)).await;
         let all = COPIES * reader.bytes.load(Ordering::Relaxed);
@@ -152,6 +154,12 @@ where
         Some(row) => Ok(row),
         None => read().await,
     }
+}
+
+/// Handles a request with a large body. What it reads takes the room of that body first. It would otherwise wait behind
+/// all later requests, with its body in memory.
+pub fn with_body<F: Future>(hold: Hold, handler: F) -> impl Future<Output = F::Output> {
+    BODY.scope(hold, handler)
 }
 
 /// Does work that others wait for, such as under a lock. It waits for no client, even if a reader has started it.

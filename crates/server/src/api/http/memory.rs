@@ -10,7 +10,7 @@ use axum::body::{Body, BodyDataStream, Bytes, HttpBody};
 use axum::extract::Request;
 use axum::response::{IntoResponse as _, Response};
 use crane_actors::Runtime;
-use crane_actors::memory::clients::Transfer;
+use crane_actors::memory::clients::{Transfer, with_body};
 use crane_actors::memory::{COPIES, Hold, Memory, is_large};
 use crane_api_types::ErrorType;
 use crane_core::limits;
@@ -73,6 +73,7 @@ where
         Body::from_stream(pieces.fuse())
     });
     let response = InTime::new(handler(request), limits::LONGEST_DURATION);
+    let response = with_body(hold.clone(), response);
     let refusal = async move {
         if timeout(allowed, has_begun).await.is_err() {
             return time_limit::too_late(allowed);
