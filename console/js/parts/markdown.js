@@ -1,136 +1,158 @@
 // The Markdown that models write, as elements: paragraphs, headings, lists, quotes, code and tables.
 //
-// The text is foreign. HTML in it stays text, and nothing is loaded because of it. A line is read once for each list or
-// quote around it, and their depth is bounded, so the time is linear.
+// The text is foreign. HTML in it stays text, and nothing is loaded because of it. As in CommonMark, each line first
+// continues the quotes and list items that are open, then opens new ones, and gives its rest to a leaf. The depth is
+// bounded, so the time is linear.
 
 import { h } from "../dom.js";
 import { inline } from "./markdown/inline.js";
+import { Line } from "./markdown/line.js";
+import { beginsTable, table } from "./markdown/table.js";
 
-/** @typedef {[element: Element, end: number]} Block An element, and the index of the first line after it. */
-/** @typedef {(lines: string[], at: number, depth: number) => Block | undefined} Reader */
+/** @typedef {{element: Element, continues: (line: Line) => unknown, sign?: string}} Container */
+/** @typedef {{draw: (lines: string[]) => Element, lines: string[], fence?: {marks: string, indent: number}}} Leaf */
 
-const MOST_DEPTH = 8;
-const FENCE = /^( *)(`{3,}(?=[^`]*$)|~{3,})/;
-const HEADING = /^ {0,3}(#{1,6}) +(\S.*)/s;
-const QUOTE = /^ {0,3}> ?/;
-const ITEM = /^( *)(?:[-+*]|(\d{1,9})[.)]) +(?=\S)/;
+const MOST_DEPTH = 16;
+const CODE_INDENT = 4;
+const FENCE = /^(`{3,}(?=[^`]*$)|~{3,})(.*)/s;
+const HEADING = /^(#{1,6})[ \t]+(\S.*)/s;
+const ITEM = /^(?:[-+*]|(\d{1,9})[.)])(?=[ \t]|$)/;
 
 /** @param {string} text */
 export function markdown(text) {
-  const lines = text.split(/\r?\n/).map((line) => line.replace(/^\t+/, (tabs) => "    ".repeat(tabs.length)));
-  return h(".markdown", {}, blocks(lines, 0));
+  const blocks = new Blocks();
+  for (const line of text.replace(/\r?\n$/, "").split(/\r?\n/)) blocks.read(new Line(line));
+  return blocks.close(1);
 }
 
-/** @type {(lines: string[], depth: number) => Element[]} */
-function blocks(lines, depth) {
-  const readers = depth < MOST_DEPTH ? [fenced, heading, rule, quote, list, table] : [];
-  const elements = [];
-  /** @type {string[]} */
-  const paragraph = [];
-  const endParagraph = () => paragraph.length && elements.push(h("p", {}, inline(paragraph.splice(0).join("\n"))));
-  for (let at = 0; at < lines.length;) {
-    let block;
-    for (const read of readers) block ??= read(lines, at, depth);
-    if (block || !lines[at].trim()) endParagraph();
-    else paragraph.push(lines[at]);
-    if (block) elements.push(block[0]);
-    at = block?.[1] ?? at + 1;
+class Blocks {
+  /** @type {Container[]} */
+  #open = [{ element: h(".markdown"), continues: () => true }];
+  /** @type {Leaf | undefined} */
+  #leaf;
+
+  /** @param {Line} line */
+  read(line) {
+    let depth = 0;
+    while (this.#open[depth]?.continues(line)) depth++;
+    if (this.#continuesLeaf(line, depth)) return;
+    while (depth < MOST_DEPTH && (this.#opensQuote(line, depth) || this.#opensItem(line, depth))) depth++;
+    this.#readRest(line, depth);
   }
-  endParagraph();
-  return elements;
+
+  /**
+   * Ends the leaf and all containers but the first `depth`, and returns the element of the innermost that is left.
+   * @param {number} depth
+   */
+  close(depth) {
+    if (this.#leaf?.lines.length) this.#open.at(-1)?.element.append(this.#leaf.draw(this.#leaf.lines));
+    this.#leaf = undefined;
+    this.#open.length = depth;
+    return this.#open[depth - 1].element;
+  }
+
+  /** @type {(depth: number, leaf: Leaf) => void} */
+  #begin(depth, leaf) {
+    this.close(depth);
+    this.#leaf = leaf;
+  }
+
+  /**
+   * The leaf, if the line has continued all containers around it.
+   * @param {number} depth
+   */
+  #leafAt(depth) {
+    return depth === this.#open.length ? this.#leaf : undefined;
+  }
+
+  /**
+   * Reads a line of code, or one that turns the text above it into a table or a heading.
+   * @type {(line: Line, depth: number) => boolean}
+   */
+  #continuesLeaf(line, depth) {
+    const { draw, fence, lines = [] } = this.#leafAt(depth) ?? {};
+    const marks = line.indent < CODE_INDENT ? line.text.trim() : "";
+    if (fence && /^(`+|~+)$/.test(marks) && marks.startsWith(fence.marks)) this.close(depth);
+    else if (fence) lines.push(line.outdent(fence.indent).text);
+    else if (draw === indented && !marks) lines.push(line.outdent(CODE_INDENT).text);
+    else if (draw === paragraph && beginsTable(lines[lines.length - 1], marks)) {
+      this.#begin(depth, { draw: table, lines: [...lines.splice(-1), marks] });
+    } else if (draw === paragraph && /^(-{2,}|={2,})$/.test(marks)) {
+      const element = heading(marks[0] === "=" ? 1 : 2, lines.splice(0).join("\n"));
+      this.close(depth).append(element);
+    } else return false;
+    return true;
+  }
+
+  /** @type {(line: Line, depth: number) => boolean} */
+  #opensQuote(line, depth) {
+    if (!unquoted(line)) return false;
+    this.#open.push({ element: this.close(depth).appendChild(h("blockquote")), continues: unquoted });
+    return true;
+  }
+
+  /**
+   * An item holds the lines that are indented as far as its text. It keeps its number, which other text may refer to.
+   * @type {(line: Line, depth: number) => boolean}
+   */
+  #opensItem(line, depth) {
+    const { indent, content } = line;
+    const [mark, value] = content.match(ITEM) ?? [];
+    if (!mark || indent >= CODE_INDENT || isRule(content)) return false;
+    const isEmpty = content.trim() === mark;
+    if (this.#leafAt(depth)?.draw === paragraph && (isEmpty || Number(value ?? 1) !== 1)) return false;
+
+    line.skip(indent + mark.length);
+    const gap = isEmpty || line.indent > CODE_INDENT ? 1 : line.indent;
+    line.outdent(gap);
+    const [width, sign, previous] = [indent + mark.length + gap, mark.at(-1), this.#open[depth]];
+    const parent = this.close(depth);
+    const list = previous?.sign === sign ? previous.element.parentNode : parent.appendChild(h(value ? "ol" : "ul"));
+    this.#open.push({
+      element: list.appendChild(h("li", { value })),
+      continues: (next) => (!next.content || next.indent >= width) && next.outdent(width),
+      sign,
+    });
+    return true;
+  }
+
+  /**
+   * A paragraph goes on also in a line that lacks the marks of its containers.
+   * @type {(line: Line, depth: number) => void}
+   */
+  #readRest(line, depth) {
+    const { indent, content } = line;
+    const start = indent < CODE_INDENT ? content : "";
+    const [[, marks, info], [, level, title]] = [start.match(FENCE) ?? [], start.match(HEADING) ?? []];
+    if (!content) this.close(depth);
+    else if (marks) this.#begin(depth, { draw: fenced, lines: [info.trim()], fence: { marks, indent } });
+    else if (level) this.close(depth).append(heading(level.length, title));
+    else if (isRule(start)) this.close(depth).append(h("hr"));
+    else if (this.#leaf?.draw === paragraph) this.#leaf.lines.push(line.text);
+    else if (!start) this.#begin(depth, { draw: indented, lines: [line.outdent(CODE_INDENT).text] });
+    else if (this.#leafAt(depth)?.draw === table) this.#leaf?.lines.push(content);
+    else this.#begin(depth, { draw: paragraph, lines: [content] });
+  }
 }
 
-/**
- * The index of the first line from `at` on that does not belong.
- * @type {(lines: string[], at: number, belongs: (line: string) => unknown) => number}
- */
-function endOf(lines, at, belongs) {
-  while (at < lines.length && belongs(lines[at])) at++;
-  return at;
-}
+/** @param {Line} line */
+const unquoted = (line) =>
+  line.indent < CODE_INDENT && line.content[0] === ">" && line.skip(line.indent + 1).outdent(1);
 
-/** @param {string} line */
-const indentOf = (line) => line.length - line.trimStart().length;
+/** @param {string} text */
+const isRule = (text) => /^(-{3,}|\*{3,}|_{3,})$/.test(text.replace(/[ \t]/g, ""));
 
-/** @type {(lines: string[], most: number) => string[]} */
-const outdented = (lines, most) => lines.map((line) => line.slice(Math.min(indentOf(line), most)));
+/** @param {string[]} lines */
+const paragraph = (lines) => h("p", {}, inline(lines.join("\n")));
 
-/**
- * Code that is still being written has no closing fence.
- * @type {Reader}
- */
-function fenced(lines, at) {
-  const [, indent, fence] = lines[at].match(FENCE) ?? [];
-  if (!fence) return undefined;
-  const end = endOf(lines, at + 1, (line) => !(/^(`+|~+)$/.test(line.trim()) && line.trim().startsWith(fence)));
-  return [h("pre", { tabindex: 0 }, outdented(lines.slice(at + 1, end), indent.length).join("\n")), end + 1];
-}
+/** @param {string[]} lines */
+const fenced = ([info, ...lines]) => h("pre", { tabindex: 0, title: info || null }, lines.join("\n"));
+
+/** @param {string[]} lines */
+const indented = (lines) => fenced(["", ...lines.slice(0, lines.findLastIndex((line) => line.trim()) + 1)]);
 
 /**
  * All headings of a text are below those of the page.
- * @type {Reader}
+ * @type {(level: number, text: string) => Element}
  */
-function heading(lines, at) {
-  const [, marks, text] = lines[at].match(HEADING) ?? [];
-  return marks ? [h("h3", { "data-level": marks.length }, inline(text)), at + 1] : undefined;
-}
-
-/** @type {Reader} */
-function rule(lines, at) {
-  return /^(-{3,}|\*{3,}|_{3,})$/.test(lines[at].replaceAll(" ", "")) ? [h("hr"), at + 1] : undefined;
-}
-
-/** @type {Reader} */
-function quote(lines, at, depth) {
-  const end = endOf(lines, at, (line) => QUOTE.test(line));
-  const inside = lines.slice(at, end).map((line) => line.replace(QUOTE, ""));
-  return end > at ? [h("blockquote", {}, blocks(inside, depth + 1)), end] : undefined;
-}
-
-/**
- * An item holds the lines that are indented further than its mark. It keeps its number, which other text may refer to.
- * @type {Reader}
- */
-function list(lines, at, depth) {
-  const first = lines[at].match(ITEM);
-  if (!first) return undefined;
-  const items = [];
-  for (let item; (item = lines[at]?.match(ITEM)) && !item[2] === !first[2] && !rule(lines, at, depth);) {
-    const [mark, indent, value] = item;
-    const end = endOf(lines, at + 1, (line) => !line.trim() || indentOf(line) > indent.length + 1);
-    const inside = [lines[at].slice(mark.length), ...outdented(lines.slice(at + 1, end), mark.length)];
-    items.push(h("li", { value }, blocks(inside, depth + 1)));
-    at = end;
-  }
-  return [h(first[2] ? "ol" : "ul", {}, items), at];
-}
-
-/** @param {string} line */
-const cellsOf = (line) =>
-  line
-    .trim()
-    .replace(/^\||(?<!\\)\|$/g, "")
-    .split(/(?<!\\)\|/)
-    .map((cell) => cell.trim().replaceAll("\\|", "|"));
-
-/**
- * Short rows are not filled up, since many of them below a wide head would take quadratic space.
- * @type {Reader}
- */
-function table(lines, at) {
-  if (!lines[at].includes("|") || !lines[at + 1]?.includes("|")) return undefined;
-  const rules = cellsOf(lines[at + 1]);
-  if (!rules.every((cell) => /^:?-+:?$/.test(cell))) return undefined;
-  const aligns = rules.map((cell) => (cell.endsWith(":") ? (cell.startsWith(":") ? "center" : "right") : null));
-  /** @type {(line: string, tag: string) => Element} */
-  const row = (line, tag) =>
-    h(
-      "tr",
-      {},
-      cellsOf(line).map((cell, index) => h(cell ? tag : "td", { "data-align": aligns[index] }, inline(cell))),
-    );
-  const end = endOf(lines, at + 2, (line) => line.includes("|"));
-  const rows = lines.slice(at + 2, end).map((line) => row(line, "td"));
-  const element = h("table", {}, h("thead", {}, row(lines[at], "th")), h("tbody", {}, rows));
-  return [h(".scrolls", { tabindex: 0 }, element), end];
-}
+const heading = (level, text) => h("h3", { "data-level": level }, inline(text));

@@ -8,6 +8,8 @@ import pytest
 from fixtures import Desk
 from kit import Model
 from kit.browser import Browser
+from markdown_texts import Writer, comparable, markdown_it
+from tiers import longer
 
 ANSWER = """## Your **refund**
 
@@ -36,9 +38,10 @@ CASES = {
     "snake_case_name, 2 * 3 * 4, ~5 and **open": "<p>snake_case_name, 2 * 3 * 4, ~5 and **open</p>",
     r"\*a\* C:\temp a[0] ]": r"<p>*a* C:\temp a[0] ]</p>",
     "`*a*` ``b`c`` `d": "<p><code>*a*</code> <code>b`c</code> `d</p>",
-    "# a\n#b\n---": '<h3 data-level="1">a</h3><p>#b</p><hr>',
+    "a\n---": '<h3 data-level="2">a</h3>',
+    "# a\n#b\n\n---": '<h3 data-level="1">a</h3><p>#b</p><hr>',
     "```\n# a\n\n  b": '<pre tabindex="0"># a\n\n  b</pre>',
-    "a\n- b\n  - c\n\n- d\ne": "<p>a</p><ul><li><p>b</p><ul><li><p>c</p></li></ul></li><li><p>d</p></li></ul><p>e</p>",
+    "a\n- b\n  - c\n\n- d\ne": "<p>a</p><ul><li><p>b</p><ul><li><p>c</p></li></ul></li><li><p>d\ne</p></li></ul>",
     "7. a\n   ```\n   b\n   ```": '<ol><li value="7"><p>a</p><pre tabindex="0">b</pre></li></ol>',
     "> a\n> > b": "<blockquote><p>a</p><blockquote><p>b</p></blockquote></blockquote>",
     "a | b\nc | d": "<p>a | b\nc | d</p>",
@@ -49,7 +52,16 @@ CASES = {
     "[](http://a)": '<p><a href="http://a/">http://a/</a></p>',
     "![a](http://b)": '<p><a href="http://b/">Image: a</a></p>',
     '[a](http://b/"onclick="c)': '<p><a href="http://b/%22onclick=%22c">a</a></p>',
+    "(http://a/Crane_(bird)).": '<p>(<a href="http://a/Crane_(bird)">http://a/Crane_(bird)</a>).</p>',
+    "[see http://a/] <http://b/!>": '<p>[see <a href="http://a/">http://a/</a>] <a href="http://b/!">http://b/!</a></p>',
+    "*[a*](http://b)": '<p>*<a href="http://b/">a*</a></p>',
+    "```make all\na:\n\tb\n```": '<pre tabindex="0" title="make all">a:\n\tb</pre>',
+    "*a " * 99 + "**b**": f"<p>{'*a ' * 99}<strong>b</strong></p>",
 }
+STARS = [
+    *("10*$5 = $50 and 3*$2 = $6", "price*(1+tax) and qty*(1-discount)", "a***@example.com or b***@example.com"),
+    *("f(*args) calls g(*args)", "2*3*4 < 2**5 < 2**6", "555-****-12 or 555-****-34", "3*🍎 and 4*🍐"),
+]
 HARMLESS = [
     "<script>alert(1)</script> <a href=x>a</a> &lt; <!-- a -->",
     *(
@@ -63,6 +75,12 @@ HARMLESS = [
 ]
 # A renderer that needs quadratic time for one of these does not end within the patience of the tests.
 FLOODS = dict.fromkeys(["[", "](", "]()", "*a ", "_", "> ", "- ", " ", "\t", "#", "-|", "http://.", "\\"], 200_000)
+FLOODS |= dict.fromkeys(["_a b* ", "<http://", "a|b\n", "\n"], 50_000)
+FLOODS |= {
+    "http://a/" + ")" * 200_000 + " ": 1,
+    " " * 200_000 + "a" + "\n" * 50_000: 1,
+    "*a " * 20_000 + "a* " * 20_000: 1,
+}
 # These become many elements. The last is a table with a wide head and many short rows.
 FLOODS |= {"`a``": 5000, "[a](": 5000, "- a\n ": 500, "a|" * 5000 + "\n" + "-|" * 5000 + "\n|" * 5000: 1}
 
@@ -90,6 +108,18 @@ def test_markdown_becomes_elements(browser: Browser, node: Desk) -> None:
 def test_html_and_links_that_are_not_to_the_web_stay_text(browser: Browser, node: Desk) -> None:
     read = "[element.textContent, element.querySelectorAll('*').length]"
     assert rendered(browser, node, json.dumps(HARMLESS), read) == [[text, 1] for text in HARMLESS]
+
+
+def test_stars_that_are_no_emphasis_stay(browser: Browser, node: Desk) -> None:
+    assert rendered(browser, node, json.dumps(STARS), "element.textContent") == STARS
+
+
+@pytest.mark.parametrize("count", [400, *longer(10_000)])
+def test_generated_answers_agree_with_markdown_it(browser: Browser, node: Desk, count: int) -> None:
+    texts = [Writer(seed).answer() for seed in range(count)]
+    ours = rendered(browser, node, json.dumps(texts), "element.innerHTML")
+    for text, got, expected in zip(texts, ours, markdown_it(texts), strict=True):
+        assert comparable(got) == comparable(expected), text
 
 
 def test_floods_of_marks_are_rendered(browser: Browser, node: Desk) -> None:

@@ -1,42 +1,51 @@
-// Code, emphasis and links within a paragraph of Markdown, in one pass. A mark without a partner stays text.
+// Code, links and emphasis within a paragraph of Markdown. A mark without a partner stays text.
 
 import { h } from "../../dom.js";
+import { delimiter, emphasized } from "./emphasis.js";
 
-/** @typedef {string | Element | unknown[]} Piece */
-
-const MOST_OPEN = 16;
 const TOKEN = new RegExp(
   [
     /\\[!-/:-@[-`{-~]|`+|\*+|_+|~+|!?\[/,
-    /\](?:\((?<target>(?:[^\s()]|\([^\s()]*\)){0,2000})(?: "[^"\n]{0,200}")?\))?/,
-    /\bhttps?:\/\/[^\s<>[\]`]*[^\s<>[\]`.,;:!?*_~)'"]/,
+    /\](?:\((?<target>(?:[^\s()]|\([^\s()]*\)){0,2000})(?: "(?<title>[^"\n]{0,200})")?\))?/,
+    /<https?:\/\/[^\s<>]+>|\bhttps?:\/\/[^\s<>[\]`"“”、。，（）]+/,
   ]
     .map((part) => part.source)
     .join("|"),
   "g",
 );
-/** @type {Record<string, string>} */
-const TAGS = { "*": "em", _: "em", "**": "strong", __: "strong", "~~": "del" };
 
 /** @param {string} text */
 export function inline(text) {
-  const [marks, tokens, closerOf] = [new Marks(), new RegExp(TOKEN), codeClosers(text)];
+  const [tokens, closerOf] = [new RegExp(TOKEN), codeClosers(text)];
+  /** @type {import("./emphasis.js").Piece[]} */
+  const pieces = [];
+  /** @type {number[]} The places of the open brackets among the pieces. */
+  const brackets = [];
   let at = 0;
-  for (let match; (match = tokens.exec(text)); at = tokens.lastIndex) {
-    const [token, end] = [match[0], tokens.lastIndex];
-    marks.add(text.slice(at, match.index));
-    if (token[0] === "\\") marks.add(token[1]);
+  for (let match; (match = tokens.exec(text)); tokens.lastIndex = at) {
+    const token = match[0][0] === "h" ? bareAddress(match[0]) : match[0];
+    pieces.push(text.slice(at, match.index));
+    at = match.index + token.length;
+    if (token[0] === "\\") pieces.push(token[1]);
     else if (token[0] === "`") {
-      const closer = closerOf(token, end);
-      marks.add(closer ? h("code", {}, text.slice(end, closer)) : token);
-      if (closer) tokens.lastIndex = closer + token.length;
-    } else if (token[0] === "h") marks.add((!marks.isInLink() && link(token, token)) || token);
-    else if (token[0] === "]") marks.endLink(token, match.groups?.target);
-    else if (token.endsWith("[")) marks.open(token);
-    else marks.emphasize(token, text[match.index - 1] ?? " ", text[end] ?? " ");
+      const closer = closerOf(token, at);
+      pieces.push(closer ? code(text.slice(at, closer)) : token);
+      if (closer) at = closer + token.length;
+    } else if (token[0] === "h" || token[0] === "<") {
+      const address = token.replace(/^<|>$/g, "");
+      pieces.push(isSafe(address) ? link(address, address) : token);
+    } else if (token[0] === "]") {
+      const [start, { target, title }] = [brackets.pop(), match.groups ?? {}];
+      if (start !== undefined && target && isSafe(target)) {
+        // An image becomes a link too, since loading it would tell its host who reads, and whatever its address holds.
+        const [mark, ...label] = pieces.splice(start);
+        pieces.push(link(target, emphasized([mark === "[" ? "" : "Image: ", ...label]), title));
+        brackets.length = 0;
+      } else pieces.push(token);
+    } else if (token.endsWith("[")) brackets.push(pieces.push(token) - 1);
+    else pieces.push(delimiter(text, match.index, at));
   }
-  marks.add(text.slice(at));
-  return marks.close(0);
+  return emphasized([...pieces, text.slice(at)]);
 }
 
 /**
@@ -57,84 +66,37 @@ function codeClosers(text) {
   };
 }
 
-/**
- * A link to the web or to a mail address, whose tooltip says where it leads. Any other target gives none.
- * @type {(target: string, label: Piece) => Element | undefined}
- */
-function link(target, label) {
-  if (!/^(https?:\/\/|mailto:)/i.test(target) || !URL.canParse(target)) return undefined;
-  const { href } = new URL(target);
-  const element = h("a", { href, title: href, target: "_blank", rel: "noopener noreferrer" }, label);
-  if (!element.textContent.trim()) element.append(href);
-  return element;
+/** @param {string} text */
+function code(text) {
+  const line = text.replaceAll("\n", " ");
+  return h("code", {}, line.trim() ? line.replace(/^ (.*) $/s, "$1") : line);
 }
 
-/** The marks that are open, each with what has followed it. The first stands for the paragraph. */
-class Marks {
-  /** @type {{mark: string, pieces: Piece[], hasLink?: boolean}[]} */
-  #open = [{ mark: "", pieces: [] }];
+/**
+ * An address without the punctuation of the sentence around it. It keeps the parentheses that it has opened.
+ * @param {string} text
+ */
+function bareAddress(text) {
+  let [end, unopened] = [text.length, text.split(")").length - text.split("(").length];
+  while (".,;:!?*_~'".includes(text[end - 1]) || (text[end - 1] === ")" && unopened-- > 0)) end--;
+  return text.slice(0, end);
+}
 
-  /** @param {Piece} piece */
-  add(piece) {
-    const { pieces } = this.#open[this.#open.length - 1];
-    if (typeof piece === "string" && typeof pieces.at(-1) === "string") pieces[pieces.length - 1] += piece;
-    else if (piece) pieces.push(piece);
-  }
+/** @param {string} target */
+const isSafe = (target) => /^(https?:\/\/|mailto:)/i.test(target) && URL.canParse(target);
 
-  /** @param {string} mark */
-  open(mark) {
-    if (this.#open.length < MOST_OPEN) this.#open.push({ mark, pieces: [] });
-    else this.add(mark);
-  }
-
-  /**
-   * Removes a mark, and returns what has followed it.
-   * @param {number} index
-   */
-  close(index) {
-    const [{ pieces }, ...unclosed] = this.#open.splice(index);
-    return [pieces, unclosed.map((one) => [one.mark, one.pieces])];
-  }
-
-  isInLink = () => this.#open.some(({ mark }) => mark.endsWith("["));
-
-  /**
-   * An image becomes a link too, since loading it would tell its host who reads, and whatever its address holds.
-   * @param {string} token
-   * @param {string | undefined} target
-   */
-  endLink(token, target) {
-    const index = this.#open.findLastIndex(({ mark }) => mark.endsWith("["));
-    if (index < 0) return this.add(token);
-    const { mark, hasLink } = this.#open[index];
-    const label = this.close(index);
-    const element = target && !hasLink && link(target, mark === "[" ? label : ["Image: ", label]);
-    if (element) for (const outer of this.#open) outer.hasLink = true;
-    this.add(element || [mark, label, token]);
-  }
-
-  /**
-   * A run of `*`, `_` or `~` closes after a word and opens before one. Within a word, `_` does neither.
-   * @param {string} run
-   * @param {string} before
-   * @param {string} after
-   */
-  emphasize(run, before, after) {
-    const isEdge = (/** @type {string} */ inner, /** @type {string} */ outer) =>
-      /\S/.test(inner) && !(run[0] === "_" && /[\p{L}\p{N}]/u.test(outer));
-    if (run.length > 3) return this.add(run);
-    while (run && isEdge(before, after)) {
-      const index = this.#open.findLastIndex(
-        ({ mark }) => mark === run || (mark && run.length > 2 && mark[0] === run[0]),
-      );
-      if (index < 0) break;
-      const { mark } = this.#open[index];
-      this.add(h(TAGS[mark], {}, this.close(index)));
-      run = run.slice(mark.length);
-    }
-    for (const mark of [run.slice(2), run.slice(0, 2)]) {
-      if (TAGS[mark] && isEdge(after, before)) this.open(mark);
-      else this.add(mark);
-    }
-  }
+/**
+ * A link whose tooltip says where it leads.
+ * @type {(target: string, label: unknown, title?: string) => Element}
+ */
+function link(target, label, title = "") {
+  const { href } = new URL(target);
+  const element = h(
+    "a",
+    { href, title: `${href} ${title}`.trim(), target: "_blank", rel: "noopener noreferrer" },
+    label,
+  );
+  for (const inner of element.querySelectorAll("a")) inner.replaceWith(inner.textContent);
+  if (!element.textContent.trim()) element.append(href);
+  return element;
 }
