@@ -15,6 +15,7 @@ use super::rows::{self, Head, Numbered, parse, row};
 use super::updates::Writing;
 use crate::mail::runs::Hint;
 use crate::support::error::ReadError;
+use crate::support::memory::clients;
 use crate::triggers::services::Services;
 
 type Rows = BTreeMap<String, Option<Json>>;
@@ -45,7 +46,7 @@ where
 {
     let mut conflicts = Conflicts::default();
     loop {
-        if let Some(done) = checked(&mut conflicts, attempt().await)? {
+        if let Some(done) = checked(&mut conflicts, clients::apart(attempt()).await)? {
             return Ok(done);
         }
     }
@@ -102,7 +103,12 @@ impl<'a> Line<'a> {
         if let Some(staged) = self.staged.get(key) {
             return Ok(staged.clone());
         }
-        let stored = self.services.store.row(&rows::table(), key).await?;
+        let table = rows::table();
+        let read = || self.services.store.row(&table, key);
+        let stored = match key.split('/').nth(2) {
+            Some("state" | "input" | "result") => Box::pin(clients::row(read)).await?,
+            _ => read().await?,
+        };
         Ok(stored.inspect(|value| self.services.memory.count(value)))
     }
 

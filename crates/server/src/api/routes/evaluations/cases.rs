@@ -29,13 +29,17 @@ pub(super) async fn get_comparison(
     State(api): State<Api>,
     Named(id): Named,
 ) -> Result<Response, ApiError> {
-    let replay = ended(&api, id).await?;
+    api.node.runtime().memory().reading(compare(&api, id)).await
+}
+
+async fn compare(api: &Api, id: RunId) -> Result<Response, ApiError> {
+    let replay = ended(api, id).await?;
     let Some(source) = replay.source else {
         return Err(conflict(format!(
             "run {id} is no replay; ask for the replay of a case, not for its source"
         )));
     };
-    let source = ended(&api, source).await?;
+    let source = ended(api, source).await?;
     let comparison = Comparison {
         outcome: Outcome::of(&source, &replay),
         first_difference: first_difference(&source, &replay),
@@ -62,13 +66,18 @@ pub(super) async fn get_case(
     State(api): State<Api>,
     Named(id): Named,
 ) -> Result<Response, ApiError> {
+    let memory = api.node.runtime().memory();
+    memory.reading(export(auditor, &api, id)).await
+}
+
+async fn export(auditor: Auditor, api: &Api, id: RunId) -> Result<Response, ApiError> {
     let runtime = api.node.runtime();
     let journal = match Box::pin(runtime.export_journal(id)).await {
         Ok(journal) => journal,
         Err(JournalError::Read(error)) => return Err(RouteError::from(error).into()),
         Err(error) => return Err(conflict(format!("run {id} cannot be exported: {error}"))),
     };
-    let (record, text) = (ended(&api, id).await?, journal.text());
+    let (record, text) = (ended(api, id).await?, journal.text());
     let tools = runtime.tools().into_iter().filter_map(|tool| {
         let name = tool.spec.name.as_str();
         // No built-in tool has a dot in its name, and every tool of an MCP server has.

@@ -81,11 +81,14 @@ pub(super) async fn get_messages(
     State(api): State<Api>,
     NamedInRun(run, step): NamedInRun,
 ) -> Result<Response, ApiError> {
-    let messages = api.node.router().conversation(run, step).await?.into_json();
-    Ok(answer::respond(
-        axum::http::StatusCode::OK,
-        bytes::Bytes::from(messages.to_string()),
-    ))
+    let read = async {
+        let messages = api.node.router().conversation(run, step).await?.into_json();
+        Ok(answer::respond(
+            axum::http::StatusCode::OK,
+            bytes::Bytes::from(messages.to_string()),
+        ))
+    };
+    api.node.runtime().memory().reading(read).await
 }
 
 async fn download(api: &Api, run: RunId, value: RunValue) -> Result<Response, ApiError> {
