@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 from urllib.error import HTTPError
 from urllib.request import ProxyHandler, Request, build_opener
 
@@ -16,6 +17,7 @@ import pytest
 from test_administration import serving
 
 import crane
+from crane._client import passes
 from crane.testing import Server
 
 worker = crane.Worker()
@@ -148,6 +150,16 @@ def test_names_older_node():
     refusal = {"error_type": "not_found", "detail": "there is no /api/v1/passes", "details": details}
     with serving((404, refusal)) as (url, _), pytest.raises(crane.ApiError, match="too old for chat passes"):
         crane.sync.Client(url, proxy="").chat_pass("desk")
+
+
+@pytest.mark.parametrize("way", ["async", "sync", "async client"])
+def test_sends_new_options_only_if_set(server: Server, way: str, monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setattr(passes, "send", send := Mock(wraps=passes.send))
+    options = {"unstreamed", "sources", "reasoning"}
+    for option in options:
+        assert make(way, server, input={"chat": "c"}, **{option: True}).token
+        body = json.loads(send.call_args.args[1])
+        assert {name: body[name] for name in options if name in body} == {option: True}
 
 
 SCRIPT = """

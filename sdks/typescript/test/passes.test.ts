@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { json } from 'node:stream/consumers'
 import { after, it } from 'node:test'
 import { type ChatPass, type ChatPassOptions, Client, step, Worker } from 'crane-runtime'
 import { server } from 'crane-runtime/testing'
@@ -122,4 +123,21 @@ it('names an older node', async (t) => {
   t.after(() => older.close())
   const url = `http://127.0.0.1:${(older.address() as AddressInfo).port}`
   await assert.rejects(new Client({ server: url, proxy: '' }).chatPass('desk'), /too old for chat passes; upgrade it/)
+})
+
+it('sends a new option only if it is set, and names a node that lacks it', async (t) => {
+  const none = { unstreamed: false, sources: false, reasoning: false }
+  const older = createServer(async (request, response) => {
+    const unknown = Object.keys((await json(request)) as object).find((name) => name in none)
+    const refusal = { error_type: 'invalid', detail: `unknown field \`${unknown}\`, expected one of \`workflow\`` }
+    response.writeHead(unknown ? 422 : 200, { connection: 'close' }).end(JSON.stringify(unknown ? refusal : {}))
+  })
+  await once(older.listen(0, '127.0.0.1'), 'listening')
+  t.after(() => older.close())
+  const old = new Client({ server: `http://127.0.0.1:${(older.address() as AddressInfo).port}`, proxy: '' })
+  await old.chatPass('desk', none)
+  for (const option of Object.keys(none)) {
+    await assert.rejects(old.chatPass('desk', { ...none, [option]: true }), new RegExp(`too old for ${option}`))
+    assert.ok((await desk.chatPass({ input: { chat: 'c' }, [option]: true })).token)
+  }
 })

@@ -13,6 +13,9 @@ def pay(option: str) -> None:
 def settle(option: str) -> None:
     pay.options(**{option: {"reconcile": "ask", "approve": crane.Approve(), "retry": 1}[option]})(option)
 
+@crane.workflow(thread={"key": "all"})
+def chat(text: str) -> None: ...
+
 crane.serve()
 """
 AGENT = {"id": "clerk", "tool": "agent", "input": {"prompt": "Pay", "tools": [{"name": "echo", "approve": {}}]}}
@@ -21,6 +24,7 @@ REQUESTS = [
     ("PUT", "/tools/reconciled", {"reconcile": "ask"}),
     ("POST", "/runs", {"plan": {"steps": [AGENT]}}),
     ("POST", "/runs/bulk", {"action": "retry", "filter": "plan=none", "expect": 0, "refuse_unknown_outcomes": True}),
+    *(("POST", "/passes", {"workflow": "chat", option: True}) for option in ["unstreamed", "sources", "reasoning"]),
 ]
 
 
