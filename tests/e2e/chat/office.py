@@ -60,7 +60,8 @@ def bundle(sheet: crane.File) -> Bundle:
 
 @crane.step
 def by_id(text: str) -> dict[str, Any]:
-    return {"$file": {"id": text, "url": "HIDDEN-own-url"}}
+    """Stands for a catalog too, in which the name of a file is its id backward."""
+    return {"$file": {"id": text[:0:-1] if text.startswith("#") else text, "url": "HIDDEN-own-url"}}
 
 
 @crane.step(idempotent=False)

@@ -127,7 +127,11 @@ def test_a_file_whose_id_was_only_typed_is_not_served(office, model, client, sha
         chat = chat_of(office, workflow, "export", "repeat", "by_id", **same)
         typed = settled(chat.page(client).send(text)).outcomes()[0]["$file"]
         assert (typed["id"], downloads(chat, typed)) == (file["id"], {404})
-    assert downloads(owner, file) == {ORDERS}
+
+    # A tool may hand out a file of its tenant that it has looked up itself.
+    control = chat_of(office, "counter", "by_id", **same).page(client).send(f"#{file['id'][::-1]}")
+    found = settled(control).outcomes()[0]["$file"]
+    assert downloads(control.chat, found) == {ORDERS if shared == "labels" else 404}
 
 
 def test_a_link_opens_one_file_until_its_turn_or_its_thread_is_erased(office, model):

@@ -10,7 +10,7 @@
 //!
 //! A request that is refused leaves no run, no file and no rejected approval.
 
-use crane_actors::chat::{Transcript, of_kept};
+use crane_actors::chat::of_kept;
 use crane_actors::passes::Pass;
 use crane_actors::runtime::{Irreplaceable, SentTurn, ThreadRefusal};
 use crane_api_types::ErrorType;
@@ -25,7 +25,7 @@ use serde_json::json;
 use super::access::{check_valid, covered, holder_of};
 use super::attachments::Attachments;
 use super::posted::{Posted, PostedMessage, Target};
-use super::{decide, refusal};
+use super::{decide, history, refusal};
 use crate::api::http::error::ApiError;
 use crate::api::state::Api;
 
@@ -122,9 +122,11 @@ impl<'a> Sending<'a> {
         for _ in 0..limits::POSTED_TRIES {
             // The holder first: if the message answers it meanwhile, one of the later reads shows that.
             let holder = holder_of(api, pass).await?;
-            let known = Box::pin(api.node.runtime().sent_turn(&pass.thread, &self.id)).await;
-            let run = match known.map_err(refusal::of)? {
-                Some(turn) => Box::pin(self.again(&turn, holder, regenerate)).await?,
+            let known = api.node.runtime().memory().reading(self.known()).await?;
+            let run = match known {
+                Some((turn, is_equal)) => {
+                    Box::pin(self.again(&turn, is_equal, holder, regenerate)).await?
+                }
                 None => Box::pin(self.first(holder)).await?,
             };
             if let Some(run) = run {
@@ -137,24 +139,36 @@ impl<'a> Sending<'a> {
         Err(taken())
     }
 
-    /// The thread has had a message with this id.
-    async fn again(
-        &mut self,
-        turn: &SentTurn,
-        holder: Option<RunId>,
-        regenerate: bool,
-    ) -> Result<Option<RunId>, ApiError> {
+    /// The turn with a message of this id, without its values, and whether that message is the same.
+    async fn known(&mut self) -> Result<Option<(SentTurn, bool)>, ApiError> {
         let (api, pass) = (self.api, self.pass);
+        let known = api.node.runtime().sent_turn(&pass.thread, &self.id).await;
+        let Some(mut turn) = known.map_err(refusal::of)? else {
+            return Ok(None);
+        };
         if turn.workflow.as_ref().map(ToolName::as_str) != Some(&*pass.workflow) {
             return Err(taken());
         }
-        let is_equal = match self.earlier(turn).await? {
+        let is_equal = match self.earlier(&turn).await? {
             Some(earlier) => {
                 let store = api.node.runtime().files();
                 self.files.recognize(&store, &earlier.files).await? && earlier.text == self.text
             }
             None => true,
         };
+        (turn.input, turn.result) = (None, None);
+        Ok(Some((turn, is_equal)))
+    }
+
+    /// The thread has had a message with this id.
+    async fn again(
+        &mut self,
+        turn: &SentTurn,
+        is_equal: bool,
+        holder: Option<RunId>,
+        regenerate: bool,
+    ) -> Result<Option<RunId>, ApiError> {
+        let (api, pass) = (self.api, self.pass);
         if !is_equal && !regenerate && !self.is_edit {
             let is_own = turn.message_id.as_deref() == Some(&self.id);
             if !is_own || turn.run == pass.thread.run_of_message(&self.id, None) {
@@ -195,12 +209,7 @@ impl<'a> Sending<'a> {
         let Some(run) = covered(self.api, self.pass, Some(turn.run)).await? else {
             return Ok(None);
         };
-        let mut transcript =
-            Transcript::new(self.api.node.runtime().clone(), self.pass.sight.clone());
-        Box::pin(transcript.update(&run))
-            .await
-            .map_err(refusal::of)?;
-        Ok(own(transcript.messages()))
+        Ok(own(&history::recorded(self.api, self.pass, &run).await?))
     }
 
     /// Ends the turn that is to be replaced. Its line repeats these checks, but only when the turn has been stopped.
@@ -219,7 +228,7 @@ impl<'a> Sending<'a> {
         }
         let latest = Box::pin(api.node.runtime().sent_turns(&pass.thread, None, 1)).await;
         let (latest, _) = latest.map_err(refusal::of)?;
-        if latest.iter().any(|latest| latest.run != run.id) {
+        if latest.into_iter().any(|latest| latest.run != run.id) {
             return refuse(Irreplaceable::NotLatest);
         }
         if holder.is_some_and(|holder| holder != run.id) {
