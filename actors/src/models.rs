@@ -16,6 +16,7 @@ pub(crate) mod ledger;
 mod outage;
 pub(crate) mod planning;
 pub(crate) mod proxy;
+mod reasoning;
 pub(crate) mod services;
 
 pub use crate::ports::model::{
@@ -24,3 +25,4 @@ pub use crate::ports::model::{
 };
 pub(crate) use call::{Calling, ModelCalled, call};
 pub(crate) use forward::forward;
+pub(crate) use reasoning::ReasoningWriter;

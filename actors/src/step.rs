@@ -247,6 +247,7 @@ pub(crate) async fn self_test(services: Arc<Services>, deadline: Duration) -> bo
     let work = Box::new(Work {
         lenders: Vec::new(),
         is_charged: true,
+        is_turn: false,
         term: None,
         tool: None,
         run: RunId::from_bytes([0; 16]),

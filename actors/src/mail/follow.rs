@@ -100,7 +100,10 @@ impl Follower {
             }
             match self.tail.next().await? {
                 TailItem::Events(piece) => self.piece = Some((piece, 0)),
-                TailItem::Text(deltas) => deltas.into_iter().for_each(&mut on_text),
+                TailItem::Text(deltas) => {
+                    let texts = deltas.into_iter().filter(|it| it.reasoning_of().is_none());
+                    texts.for_each(&mut on_text);
+                }
                 // The next look finds the gap and reads the store.
                 TailItem::Lagged => {}
                 TailItem::Ended => return Ok(None),

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::ledger::LabelReservation;
 use super::outage;
+use super::reasoning::ReasoningWriter;
 use crate::admission::Request;
 use crate::admission::caps::Lender;
 use crate::models::files;
@@ -43,6 +44,8 @@ pub(crate) struct Calling<'a> {
     pub(crate) wait_limit: WaitLimit,
     /// Records a long wait in the run; `None` outside of a step.
     pub(crate) recorder: Option<WaitRecorder<'a>>,
+    /// Set if a chat may show the grounds of the answer.
+    pub(crate) reasoning: Option<&'a ReasoningWriter>,
 }
 
 /// How a call of a model ended.
@@ -232,7 +235,12 @@ async fn send(
         .timeout
         .unwrap_or(Duration::MAX)
         .min(entry.model.timeout());
-    let answer = entry.model.complete(&call.request, context, &mut on_piece);
+    let (model, request) = (&entry.model, &call.request);
+    let mut on_reasoning = (how.reasoning).map(|writer| move |piece: &str| writer.push(piece));
+    let answer = match &mut on_reasoning {
+        Some(tell) => model.complete_with_grounds(request, context, &mut on_piece, tell),
+        None => model.complete(request, context, &mut on_piece),
+    };
     let mut result = tokio::time::timeout(timeout, answer)
         .await
         .unwrap_or_else(|_| {

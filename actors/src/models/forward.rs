@@ -71,11 +71,19 @@ async fn admit_and_relay(
         on_text(piece);
     };
     let context = credentials.context(how.trace, services.clock.now());
-    let (head, mut result) =
-        match relay(services, &*entry.model, work, context, &mut on_piece).await {
-            Ok(Relayed { head, result }) => (Some(head), result),
-            Err(failure) => (None, Err(failure)),
-        };
+    let (head, mut result) = match relay(
+        services,
+        &*entry.model,
+        work,
+        context,
+        &mut on_piece,
+        how.reasoning,
+    )
+    .await
+    {
+        Ok(Relayed { head, result }) => (Some(head), result),
+        Err(failure) => (None, Err(failure)),
+    };
     match &mut result {
         Ok(completion) => {
             first_token();

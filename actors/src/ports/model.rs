@@ -53,6 +53,18 @@ pub trait Model: fmt::Debug + Send + Sync + 'static {
         on_text: OnText<'a>,
     ) -> BoxFuture<'a, Result<Completion, ModelFailure>>;
 
+    /// The same for a chat. The reasoning before the text goes to `on_reasoning` as it arrives, and the reply
+    /// [carries](crane_core::model::Reply::carry) its grounds. The default has none.
+    fn complete_with_grounds<'a>(
+        &'a self,
+        request: &'a ModelRequest,
+        context: ModelContext<'a>,
+        on_text: OnText<'a>,
+        _on_reasoning: OnText<'a>,
+    ) -> BoxFuture<'a, Result<Completion, ModelFailure>> {
+        self.complete(request, context, on_text)
+    }
+
     /// Sends a request of the model proxy, with the limit of each answer lowered to `max_output`. It returns at the
     /// head of the response, whatever its status, and fails only if none has come. The future may be dropped at any
     /// await.

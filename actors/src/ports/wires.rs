@@ -53,6 +53,11 @@ pub trait Wires: fmt::Debug + Send + Sync + 'static {
         };
         Some(reply)
     }
+
+    /// The same reply, which [carries](Reply::carry) its reasoning and its sources. The default has none.
+    fn reply_with_grounds(&self, route: &str, answer: &StoredAnswer) -> Option<Reply> {
+        self.reply(route, answer)
+    }
 }
 
 /// A request, and the prefix with which the next one of its conversation will probably begin.
@@ -123,6 +128,11 @@ pub trait ProxyResponse: Send {
     /// # Errors
     /// The connection broke before the answer was complete, the provider is silent, or the body is too large.
     fn next(&mut self) -> BoxFuture<'_, Result<Option<Piece>, ModelFailure>>;
+
+    /// What the reasoning before the text has gained since the last call. None is read before the first call.
+    fn new_reasoning(&mut self) -> &str {
+        Default::default()
+    }
 
     /// What the body has meant, after its last piece. Embeddings have an empty reply.
     ///

@@ -138,6 +138,7 @@ impl RunState {
             needs_durable_permit: self.run.needs_durable_permit(step),
             started_at: self.run.step(step).and_then(|state| state.started_at),
             accepted: self.run.accepted.clone(),
+            is_turn: self.run.thread().is_some(),
             is_charged: self.run.traits().is_charged,
             lenders: self.services.admission.lenders_of(&self.run, step),
             followers: Followers::behind(&self.readers.audience, self.run.seq),

@@ -133,6 +133,7 @@ impl Runtime {
             has_fallback: false,
         };
         let how = Calling {
+            reasoning: None,
             lenders: &[],
             is_charged: true,
             origin: None,

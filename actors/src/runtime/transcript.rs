@@ -24,6 +24,13 @@ impl Transcript {
         Self { runtime, view }
     }
 
+    /// Leaves the user's messages empty, for a reader that needs only their ids.
+    #[must_use]
+    pub fn without_words(mut self) -> Self {
+        self.view = self.view.without_words();
+        self
+    }
+
     /// Follows the run. Each reference in it must name a payload of the store. Dropping the future loses nothing.
     ///
     /// # Errors
@@ -66,8 +73,8 @@ pub fn of_kept(turn: &SentTurn) -> Vec<Message> {
 
 /// The answer in a provider's response, with the text that its followers have got.
 fn proxied_reply(runtime: &Runtime, route: &str, answer: &StoredAnswer) -> Option<Reply> {
-    let reply = runtime.wires()?.reply(route, answer)?;
+    let mut reply = runtime.wires()?.reply_with_grounds(route, answer)?;
     // The record hides a secret within each block, and the live text also one that spans two.
-    let text = runtime.services.secrets.mask_text(reply.text);
-    Some(Reply { text, ..reply })
+    runtime.services.secrets.mask_reply(&mut reply);
+    Some(reply)
 }

@@ -13,7 +13,7 @@ use crane_core::{Json, RunId, Timestamp, limits};
 use super::AttemptId;
 use crate::admission::caps::Lender;
 use crate::models::proxy::calls::ProxyWork;
-use crate::models::{self, Calling};
+use crate::models::{self, Calling, ReasoningWriter};
 use crate::ports::tool::{self, Followers, Origin};
 use crate::step::services::Services;
 use crate::support::term::ShardTerm;
@@ -51,6 +51,8 @@ pub(crate) struct Work {
     pub(crate) lenders: Vec<Lender>,
     /// Whether daily budgets pay for it.
     pub(crate) is_charged: bool,
+    /// Whether its run is a turn of a thread, which a chat may show.
+    pub(crate) is_turn: bool,
     pub(crate) followers: Followers,
     pub(crate) scheduled: tokio::time::Instant,
 }
@@ -146,7 +148,10 @@ impl Work {
         recorder: Option<WaitRecorder<'_>>,
     ) -> Report {
         let (origin, no_labels) = (self.origin(), Labels::new());
+        let reasoning =
+            (self.is_turn).then(|| ReasoningWriter::new(&self.followers, self.origin()));
         let how = Calling {
+            reasoning: reasoning.as_deref(),
             origin: Some(&origin),
             is_charged: self.is_charged,
             lenders: &self.lenders,
@@ -178,7 +183,14 @@ impl Work {
                 return Report::not_called(Outcome::Interrupted);
             }
             None => {
-                let called = models::call(services, term, call, how, on_text).await;
+                let mut called = models::call(services, term, call, how, on_text).await;
+                // A node of an earlier release could not load a run that records grounds.
+                if let Ok(completion) = &mut called.result
+                    && completion.reply.grounds().is_some()
+                    && !services.store.keeps_additions().await.unwrap_or(false)
+                {
+                    completion.reply.drop_grounds();
+                }
                 let outcome = match (called.result, called.put_off) {
                     (Ok(completion), _) => Outcome::Answered(Arc::new(completion)),
                     (Err(failure), Some(put_off)) => put_off.outcome(failure.error),

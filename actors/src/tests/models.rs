@@ -182,6 +182,7 @@ impl Rig {
             .map(|&(key, value)| (key.into(), value.into()))
             .collect();
         let how = Calling {
+            reasoning: None,
             lenders: &[],
             is_charged: true,
             origin: None,

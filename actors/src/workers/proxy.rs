@@ -335,7 +335,7 @@ async fn pass_on(
         response: LiveResponse::default(),
     };
     let context = credentials.context(None, services.clock.now());
-    if let Err(failure) = relay(services, &*entry.model, &work, context, &mut |_| {}).await {
+    if let Err(failure) = relay(services, &*entry.model, &work, context, &mut |_| {}, None).await {
         return Err(Refusal::new(
             RefusalKind::Provider,
             &*secrets.mask_error(failure.error).message,

@@ -9,6 +9,7 @@ pub(crate) mod conversation;
 mod fixed;
 mod format;
 pub(crate) mod grant;
+mod grounds;
 pub(crate) mod media;
 pub(crate) mod part;
 mod specs;
@@ -27,6 +28,7 @@ use crate::tool::ToolError;
 pub use attachment::{Attachment, ContentPart, FileContent};
 pub use conversation::{Conversation, History};
 pub use fixed::FixedArguments;
+pub use grounds::{Grounds, Source};
 pub use specs::tool_specs;
 pub use task::EarlierStep;
 

@@ -23,6 +23,7 @@ use crate::differences::{Form, Lesson, Lessons};
 use crate::failure::{self, billed, broken, free};
 use crate::provider::{Provider, Wire};
 use crate::wire::files;
+use crate::wire::grounds::GroundsReader;
 
 /// How long a request to a model may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -287,26 +288,46 @@ impl Model for HttpModel {
         context: ModelContext<'a>,
         on_text: OnText<'a>,
     ) -> BoxFuture<'a, Result<Completion, ModelFailure>> {
-        Box::pin(async move {
-            let form = self.learned().form(request);
-            let sent = self.request(request, &form, context)?.send();
-            let mut response = self.receive(sent, false).await?;
-            if !response.status().is_success() {
-                return Err(self.refusal(response, request, &form, context).await);
+        Box::pin(self.ask(request, context, Decoder::new(&self.provider, on_text)))
+    }
+
+    fn complete_with_grounds<'a>(
+        &'a self,
+        request: &'a ModelRequest,
+        context: ModelContext<'a>,
+        on_text: OnText<'a>,
+        on_reasoning: OnText<'a>,
+    ) -> BoxFuture<'a, Result<Completion, ModelFailure>> {
+        let mut decoder = Decoder::new(&self.provider, on_text);
+        decoder.grounds = Some((GroundsReader::default(), on_reasoning));
+        Box::pin(self.ask(request, context, decoder))
+    }
+}
+
+impl HttpModel {
+    async fn ask<'a>(
+        &'a self,
+        request: &'a ModelRequest,
+        context: ModelContext<'a>,
+        mut decoder: Decoder<'a>,
+    ) -> Result<Completion, ModelFailure> {
+        let form = self.learned().form(request);
+        let sent = self.request(request, &form, context)?.send();
+        let mut response = self.receive(sent, false).await?;
+        if !response.status().is_success() {
+            return Err(self.refusal(response, request, &form, context).await);
+        }
+        while !decoder.draft.is_over {
+            let is_whole = decoder.draft.stop.is_some();
+            match self.receive(response.chunk(), is_whole).await {
+                Ok(Some(bytes)) => decoder.feed(&bytes)?,
+                Err(failure) if !is_whole => return Err(failure),
+                // A whole answer is paid for, so it counts also if the connection breaks behind it.
+                Ok(None) | Err(_) => return decoder.finish(),
             }
-            let mut decoder = Decoder::new(&self.provider, on_text);
-            while !decoder.draft.is_over {
-                let is_whole = decoder.draft.stop.is_some();
-                match self.receive(response.chunk(), is_whole).await {
-                    Ok(Some(bytes)) => decoder.feed(&bytes)?,
-                    Err(failure) if !is_whole => return Err(failure),
-                    // A whole answer is paid for, so it counts also if the connection breaks behind it.
-                    Ok(None) | Err(_) => return decoder.finish(),
-                }
-            }
-            drop(timeout(limits::MODEL_LINGER, response.chunk()).await);
-            decoder.finish()
-        })
+        }
+        drop(timeout(limits::MODEL_LINGER, response.chunk()).await);
+        decoder.finish()
     }
 }
 

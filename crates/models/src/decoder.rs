@@ -11,12 +11,15 @@ use crate::frames::{Content, Frames};
 use crate::parts::join;
 use crate::provider::{Provider, Wire};
 use crate::wire::draft::Draft;
+use crate::wire::grounds::GroundsReader;
 
 /// Reads one response.
 pub(crate) struct Decoder<'a> {
     provider: &'a Provider,
     on_text: OnText<'a>,
     pub(crate) draft: Draft,
+    /// Set if the grounds are wanted, with the receiver of the reasoning.
+    pub(crate) grounds: Option<(GroundsReader, OnText<'a>)>,
     frames: Frames,
     has_events: bool,
     received: usize,
@@ -28,6 +31,7 @@ impl<'a> Decoder<'a> {
             provider,
             on_text,
             draft: Draft::default(),
+            grounds: None,
             frames: Frames::default(),
             has_events: false,
             received: 0,
@@ -73,6 +77,10 @@ impl<'a> Decoder<'a> {
         let shown = self.draft.text.len();
         (self.provider.wire.format().read)(&mut self.draft, event)?;
         self.draft.check_size()?;
+        if let Some((grounds, on_reasoning)) = &mut self.grounds {
+            grounds.read(self.provider.wire, &self.draft, event);
+            on_reasoning(grounds.news());
+        }
         if self.draft.text.len() > shown {
             (self.on_text)(&self.draft.text[shown..]);
         }
@@ -91,7 +99,7 @@ impl<'a> Decoder<'a> {
             true => broken("the stream ended before the answer was complete"),
             false => broken("the response contains no answer; check its wire and url"),
         })?;
-        let reply = join(
+        let mut reply = join(
             (self.provider.wire.format().parts)(&self.draft),
             self.provider.source(),
         );
@@ -101,6 +109,9 @@ impl<'a> Decoder<'a> {
             .filter(|rest| !rest.is_empty())
         {
             (self.on_text)(rest);
+        }
+        if let Some((grounds, _)) = self.grounds {
+            grounds.add_to(&mut reply);
         }
         // Servers that do not count report zeros, and a budget must not take such a call for free.
         let usage = self.draft.usage.filter(|usage| usage.total() > 0);

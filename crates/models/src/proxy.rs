@@ -62,7 +62,11 @@ impl Wires for ProviderWires {
     }
 
     fn reply(&self, route: &str, answer: &StoredAnswer) -> Option<Reply> {
-        conversation::reply(&Route::of(route.split('?').next()?)?, answer)
+        conversation::reply(&Route::of(route.split('?').next()?)?, answer, false)
+    }
+
+    fn reply_with_grounds(&self, route: &str, answer: &StoredAnswer) -> Option<Reply> {
+        conversation::reply(&Route::of(route.split('?').next()?)?, answer, true)
     }
 }
 

@@ -5,6 +5,7 @@ mod anthropic;
 pub(crate) mod draft;
 pub(crate) mod files;
 pub(crate) mod gemini;
+pub(crate) mod grounds;
 mod openai;
 mod responses;
 pub(crate) mod settings;

@@ -165,7 +165,14 @@ fn write(run: RunId, piece: &Piece, records: &[Record]) -> Result<Bytes, serde_j
 
 /// Text of running steps as frames of an event stream. Like all that is not stored, they have no id.
 pub(crate) fn deltas(deltas: &[StepDelta]) -> Bytes {
-    let frame = |delta| format!("event: {}\ndata: {}\n\n", StepDelta::NAME, json!(delta));
+    let frame = |delta: &StepDelta| {
+        let (mut name, mut data) = (StepDelta::NAME, json!(delta));
+        if let Some(step) = delta.reasoning_of() {
+            name = StepDelta::REASONING;
+            data["step"] = step.into();
+        }
+        format!("event: {name}\ndata: {data}\n\n")
+    };
     deltas.iter().map(frame).collect::<String>().into()
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crane_core::delta::StepDelta;
+use crane_core::delta::{StepDelta, reasoning_index};
 use crane_core::{Event, Record, RunId, Seq, StepIndex, limits};
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,7 @@ use crate::ports::texts::Texts;
 use crate::support::hub::Subscription;
 
 /// How much a reader has of the text of each running attempt, by the number of its `step_started`. Other nodes send it
-/// with each poll, so that a lost response leaves no gap.
+/// with each poll, so that a lost response leaves no gap. Reasoning is counted under the complement of that number.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TextCursor(BTreeMap<u64, TextOffset>);
 
@@ -69,6 +69,7 @@ impl TextReader {
         };
         if let Some(started) = ended {
             self.cursor.0.remove(&started.0);
+            self.cursor.0.remove(&!started.0);
         }
     }
 
@@ -86,7 +87,9 @@ impl TextReader {
     /// The rest of the text of the attempt that the reader's `next` event ends.
     pub(super) fn before(&mut self, texts: &Texts, next: &Record, seen: Seq) -> Option<StepDelta> {
         self.first_end(texts, std::slice::from_ref(next))?;
-        self.take(texts, ended_step(next)?, seen)
+        let step = ended_step(next)?;
+        let reasoning = self.take(texts, step, true, seen);
+        reasoning.or_else(|| self.take(texts, step, false, seen))
     }
 
     /// Waits for text of the attempts that run after event `seen`. Dropping the future loses nothing.
@@ -109,9 +112,12 @@ impl TextReader {
             return deltas;
         }
         for step in self.running.keys().copied().collect::<Vec<_>>() {
-            if bytes < limits::STREAM_PIECE_BYTES
-                && let Some(delta) = self.take(texts, step, seen)
-            {
+            if bytes >= limits::STREAM_PIECE_BYTES {
+                break;
+            }
+            // The text is taken first and sent last, so that a reader with some of it has all the reasoning before it.
+            let text = self.take(texts, step, false, seen);
+            for delta in self.take(texts, step, true, seen).into_iter().chain(text) {
                 bytes += delta.text.len();
                 deltas.push(delta);
             }
@@ -119,10 +125,20 @@ impl TextReader {
         deltas
     }
 
-    fn take(&mut self, texts: &Texts, step: StepIndex, seen: Seq) -> Option<StepDelta> {
+    fn take(
+        &mut self,
+        texts: &Texts,
+        step: StepIndex,
+        is_reasoning: bool,
+        seen: Seq,
+    ) -> Option<StepDelta> {
         let started = *self.running.get(&step)?;
+        let (step, key) = match is_reasoning {
+            true => (reasoning_index(step), !started.0),
+            false => (step, started.0),
+        };
         let source = texts.find(self.run, step, started..=seen)?;
-        let offset = self.cursor.0.entry(started.0).or_default();
+        let offset = self.cursor.0.entry(key).or_default();
         if std::mem::replace(&mut offset.first, source.first) != source.first {
             offset.bytes = 0;
         }

@@ -198,6 +198,7 @@ impl Dialog<'_> {
         .await?;
         let start = self.services.clock.now();
         let how = Calling {
+            reasoning: None,
             lenders: &[],
             is_charged: true,
             origin: None,

@@ -9,10 +9,11 @@ use super::caller::own_secrets;
 use super::calls::ProxyWork;
 use super::hiding::PieceFilter;
 use super::live::ResponseHead;
+use crate::models::reasoning::ReasoningWriter;
 use crate::models::services::Services;
 use crate::ports::model::{Model, ModelContext, OnText};
 use crate::ports::secrets::Secrets;
-use crate::ports::wires::Piece;
+use crate::ports::wires::{Piece, ProxyResponse};
 
 /// A response that has arrived completely.
 #[derive(Debug)]
@@ -33,11 +34,20 @@ pub(crate) async fn relay(
     work: &ProxyWork,
     context: ModelContext<'_>,
     on_text: OnText<'_>,
+    reasoning: Option<&ReasoningWriter>,
 ) -> Result<Relayed, ModelFailure> {
     let _counted = services.proxy.relays.clone();
     let own = own_secrets(model, &work.request.parsed.request);
     let Some(secrets) = services.secrets.including(own) else {
-        let copied = copy(services, &services.secrets, model, work, context, on_text);
+        let copied = copy(
+            services,
+            &services.secrets,
+            model,
+            work,
+            context,
+            on_text,
+            reasoning,
+        );
         return within(model.timeout(), copied).await;
     };
     let mut filter = secrets.text_filter();
@@ -45,7 +55,15 @@ pub(crate) async fn relay(
         text if text.is_empty() => {}
         text => on_text(&text),
     };
-    let copied = copy(services, &secrets, model, work, context, &mut on_piece);
+    let copied = copy(
+        services,
+        &secrets,
+        model,
+        work,
+        context,
+        &mut on_piece,
+        reasoning,
+    );
     let mut relayed = Box::pin(within(model.timeout(), copied)).await;
     match relayed.as_mut().map(|relayed| &mut relayed.result) {
         Ok(Ok(completion)) => {
@@ -77,6 +95,7 @@ async fn copy(
     work: &ProxyWork,
     context: ModelContext<'_>,
     on_text: OnText<'_>,
+    reasoning: Option<&ReasoningWriter>,
 ) -> Result<Relayed, ModelFailure> {
     let mut response = model
         .forward(&work.request.parsed, work.limit, context)
@@ -96,7 +115,15 @@ async fn copy(
         }
     };
     let mut filter = PieceFilter::new(secrets);
+    let mut reasoning = reasoning.map(|writer| (writer, secrets.text_filter()));
+    let mut tell_reasoning = |response: &mut dyn ProxyResponse| {
+        if let Some((writer, filter)) = &mut reasoning {
+            writer.push(&filter.push(response.new_reasoning()));
+        }
+    };
+    tell_reasoning(&mut *response);
     while let Some(mut piece) = response.next().await? {
+        tell_reasoning(&mut *response);
         let text = std::mem::take(&mut piece.text);
         show(filter.push(piece));
         if !text.is_empty() {

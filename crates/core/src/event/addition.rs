@@ -15,6 +15,7 @@ use super::rewind::Rewound;
 use super::{Event, Fact};
 use crate::approvers::People;
 use crate::json::Json;
+use crate::model::Grounds;
 use crate::tool::{ApprovalTerms, ToolError};
 
 /// How the id of such a value begins. The type follows.
@@ -86,6 +87,8 @@ pub enum Addition {
         /// The text, in which secrets are hidden.
         text: Arc<str>,
     },
+    /// The answer of a model in a turn has this reasoning and these sources, which a chat may show.
+    GroundsNoted(Arc<Grounds>),
 }
 
 impl Addition {

@@ -65,6 +65,12 @@ pub const REGENERATED_RUNS: usize = 256;
 pub const ERASE_MARK: std::time::Duration = std::time::Duration::from_secs(25 * 3600);
 /// Limit: the arguments or the output of a call that a chat shows. A page cannot approve a call with larger arguments.
 pub const CHAT_VALUE_BYTES: usize = 256 << 10;
+/// Most sources of one answer of a model that a chat shows.
+pub const ANSWER_SOURCES: usize = 100;
+/// The longest URL or title of such a source.
+pub const SOURCE_NAME_BYTES: usize = 2 << 10;
+/// A turn records the reasoning and the sources of Crane's own model calls until it has so many bytes of them.
+pub const TURN_GROUNDS_BYTES: usize = 2 << 20;
 /// Turns of a page of a chat's messages, unless it asks for another number.
 pub const CHAT_PAGE: usize = 50;
 /// Most turns of such a page, and of a snapshot.

@@ -19,6 +19,7 @@ mod doubt;
 mod durability;
 mod ending;
 pub(super) mod fold;
+mod grounds;
 pub(super) mod hold;
 pub(super) mod messages;
 mod overdue;

@@ -151,7 +151,13 @@ impl ProxyResponse for Success<'_> {
         })
     }
 
-    fn finish(self: Box<Self>) -> Result<Completion, ModelFailure> {
+    fn new_reasoning(&mut self) -> &str {
+        self.answer.grounds.get_or_insert_default().news()
+    }
+
+    fn finish(mut self: Box<Self>) -> Result<Completion, ModelFailure> {
+        // The stored response has them.
+        self.answer.grounds = None;
         self.answer.finish()
     }
 }

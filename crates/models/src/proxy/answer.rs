@@ -15,6 +15,7 @@ use crate::frames::{Content, Frames};
 use crate::parts::join;
 use crate::provider::Wire;
 use crate::wire::draft::{Draft, count, list, string};
+use crate::wire::grounds::GroundsReader;
 
 /// The answer to one request while it arrives.
 #[derive(Debug)]
@@ -23,6 +24,8 @@ pub(crate) struct Answer {
     kind: Kind,
     /// Whether only Crane has asked for the usage.
     pub(crate) hides_usage: bool,
+    /// Set if the reply is to carry its grounds.
+    pub(crate) grounds: Option<GroundsReader>,
     frames: Frames,
     draft: Draft,
     has_events: bool,
@@ -48,6 +51,7 @@ impl Answer {
             wire: route.wire,
             kind: route.kind,
             hides_usage: false,
+            grounds: None,
             frames: match route.kind {
                 Kind::Answer => Frames::default(),
                 Kind::Embeddings | Kind::TokenCount => Frames::whole(),
@@ -141,6 +145,9 @@ impl Answer {
             (Err(_), Wire::Anthropic | Wire::Gemini) => self.draft.stop = Some(StopReason::End),
             (result, _) => result?,
         }
+        if let Some(grounds) = &mut self.grounds {
+            grounds.read(self.wire, &self.draft, event);
+        }
         self.draft.check_size()
     }
 
@@ -203,6 +210,9 @@ impl Answer {
         let parts = (self.wire.format().parts)(&self.draft);
         let mut reply = join(parts, String::new());
         reply.opaque = None;
+        if let Some(grounds) = self.grounds {
+            grounds.add_to(&mut reply);
+        }
         let ids = (self.draft.items.values()).filter_map(|item| call_id(self.wire, item));
         for (call, id) in reply.calls.iter_mut().zip(ids) {
             id.clone_into(&mut call.id);
@@ -255,6 +265,9 @@ fn fragment(wire: Wire, event: &Value) -> Option<Fragment> {
                 "/choices/0/delta/reasoning_content",
                 "/choices/0/delta/reasoning",
                 "/choices/0/delta/refusal",
+                "/choices/0/delta/reasoning_details/0/text",
+                "/choices/0/delta/reasoning_details/0/summary",
+                "/choices/0/delta/content/0/thinking/0/text",
             ],
             count(&choice["index"]),
             count(&choice["delta"]["tool_calls"][0]["index"]),

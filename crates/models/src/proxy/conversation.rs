@@ -10,6 +10,7 @@ use super::packing;
 use super::route::{Kind, Route};
 use super::spelling::member;
 use crate::provider::Wire;
+use crate::wire::grounds::GroundsReader;
 
 /// The conversation of calls of which each continues the one before it.
 pub(super) fn of(exchanges: &[Exchange]) -> Conversation {
@@ -32,7 +33,7 @@ pub(super) fn of(exchanges: &[Exchange]) -> Conversation {
         }
         let answer = exchange.answer.as_ref();
         transcript.conversation.has_ended = answer.is_some();
-        if let Some(reply) = answer.and_then(|answer| reply(&route, answer)) {
+        if let Some(reply) = answer.and_then(|answer| reply(&route, answer, false)) {
             transcript.text_of_model(&reply.text);
             reply
                 .calls
@@ -43,11 +44,12 @@ pub(super) fn of(exchanges: &[Exchange]) -> Conversation {
     transcript.conversation
 }
 
-pub(super) fn reply(route: &Route<'_>, stored: &StoredAnswer) -> Option<Reply> {
+pub(super) fn reply(route: &Route<'_>, stored: &StoredAnswer, has_grounds: bool) -> Option<Reply> {
     if route.kind != Kind::Answer || !(200..300).contains(&stored.status) {
         return None;
     }
     let mut answer = Answer::new(route);
+    answer.grounds = has_grounds.then(GroundsReader::default);
     answer.push(&packing::unpack(stored)?);
     answer.rest();
     Some(answer.finish().ok()?.reply)

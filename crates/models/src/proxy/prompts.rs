@@ -80,7 +80,7 @@ impl Prompts for ProviderWires {
     }
 
     fn said(&self, route: &str, answer: &StoredAnswer) -> Option<Reply> {
-        reply(&stored_route(route)?, answer)
+        reply(&stored_route(route)?, answer, false)
     }
 
     fn given_ids(&self, route: &str, answer: &StoredAnswer) -> Vec<String> {

@@ -75,6 +75,22 @@ impl ThinkBlock {
         self.push(&rest, text);
     }
 
+    /// What is known to stand between the tags.
+    pub(crate) fn thought(&self) -> &str {
+        let inside = self
+            .held
+            .trim_start()
+            .strip_prefix(OPEN)
+            .unwrap_or_default();
+        let mut starts = (0..CLOSE.len()).rev().map(|bytes| &CLOSE[..bytes]);
+        let thought = match self.place {
+            Place::Before(_) => None,
+            Place::Inside => starts.find_map(|start| inside.strip_suffix(start)),
+            Place::Behind | Place::Text => inside.trim_end().strip_suffix(CLOSE),
+        };
+        thought.unwrap_or_default()
+    }
+
     /// What is held at the end of the answer, as reasoning and as text. A block without its end is text, so that
     /// nothing is lost, unless the answer `is_interrupted` by its limit or by calls.
     pub(crate) fn held(&self, is_interrupted: bool) -> (&str, &str) {

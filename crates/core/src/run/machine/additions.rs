@@ -13,9 +13,9 @@ impl Run {
             | Addition::ChildReconciles {}
             | Addition::ChildInDoubt {} => status.is_some(),
             Addition::ApprovalAsked(_) => status == Some(StepStatus::Waiting),
-            Addition::CallInDoubt { .. } | Addition::TextStopped { .. } => {
-                status == Some(StepStatus::Running)
-            }
+            Addition::CallInDoubt { .. }
+            | Addition::TextStopped { .. }
+            | Addition::GroundsNoted(_) => status == Some(StepStatus::Running),
             Addition::LookUpRequested {}
             | Addition::LookUpStarted { .. }
             | Addition::LookUpEnded { .. }
@@ -44,6 +44,7 @@ impl Run {
                 self.begin_rewind(rewound, at);
             }
             Addition::RewindCleared {} => self.end_rewind(at),
+            Addition::GroundsNoted(grounds) => self.keep_grounds(step, grounds),
             Addition::TextStopped { text } => self.change_turn(|turn| {
                 turn.stopped.insert(step, text);
             }),

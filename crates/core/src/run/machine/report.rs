@@ -52,7 +52,7 @@ impl Run {
             _ if self.executor(step).stores_a_request() => {
                 self.settle_proxied(step, outcome, duration_us, decision)
             }
-            _ => self.settle_model(step, outcome, duration_us, now, decision),
+            _ => self.settle_with_grounds(step, outcome, duration_us, now, decision),
         };
         let Some(outcome) = outcome else { return };
         if self.phase == Phase::Cancelling {

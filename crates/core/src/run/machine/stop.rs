@@ -7,10 +7,12 @@ use std::sync::Arc;
 use serde_json::json;
 
 use super::messages::{Decision, Input, Rejected};
+use crate::delta::reasoning_index;
 use crate::event::Addition;
 use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
 use crate::limits::{Limits, STOPPED_TEXT_BYTES};
+use crate::model::Grounds;
 use crate::run::{Phase, Run, Signal, SignalKind, SignalTo, StepStatus};
 use crate::time::Timestamp;
 
@@ -20,7 +22,7 @@ const STOPS: Option<u128> = Some(2);
 const NAME: &str = ":stop";
 
 /// The data of that signal.
-type Streamed = Vec<(StepIndex, Attempt, Arc<str>)>;
+type Streamed = Vec<(StepIndex, Attempt, Addition)>;
 
 impl Signal {
     /// The signal with which a page stops a turn. It is accepted and refused as a cancel is.
@@ -42,7 +44,7 @@ impl Signal {
 }
 
 impl Run {
-    /// Gives a stop the texts of the running attempts, as far as there is room.
+    /// Gives a stop the texts and the reasoning of the running attempts, as far as there is room.
     pub fn add_streamed(
         &self,
         stop: &mut Signal,
@@ -50,10 +52,20 @@ impl Run {
     ) {
         let (mut streamed, mut room) = (Streamed::new(), STOPPED_TEXT_BYTES);
         for (step, state) in self.steps_that_are(StepStatus::Running) {
-            let text = text_of(step, state.attempt);
-            if let Some(text) = text.filter(|text| text.len() <= room) {
+            for index in [step, reasoning_index(step)] {
+                let text = text_of(index, state.attempt);
+                let Some(text) = text.filter(|text| text.len() <= room) else {
+                    continue;
+                };
                 room -= text.len();
-                streamed.push((step, state.attempt, text.into()));
+                let addition = match index == step {
+                    true => Addition::TextStopped { text: text.into() },
+                    false => Addition::GroundsNoted(Arc::new(Grounds {
+                        reasoning: text,
+                        ..Grounds::default()
+                    })),
+                };
+                streamed.push((step, state.attempt, addition));
             }
         }
         stop.data = Json::from_value(&json!(streamed));
@@ -69,10 +81,10 @@ impl Run {
     ) -> Result<(), Rejected> {
         self.decide_into(Input::Cancel, now, limits, decision)?;
         let streamed: Streamed = serde_json::from_str(stop.data.as_str()).unwrap_or_default();
-        for (step, attempt, text) in streamed {
+        for (step, attempt, addition) in streamed {
             let is_running = self.status_of(step) == Some(StepStatus::Running);
             if self.phase == Phase::Running && is_running && self.last_attempt(step) == attempt {
-                decision.note(self.added(step, Addition::TextStopped { text }));
+                decision.note(self.added(step, addition));
             }
         }
         for fact in &mut decision.events {

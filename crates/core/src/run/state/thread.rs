@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::concurrency::thread::{Handover, Sent, SentAnswer, Thread};
-use crate::ids::{RunId, StepIndex};
+use crate::ids::{Attempt, RunId, StepIndex};
 use crate::json::Json;
+use crate::model::Grounds;
 use crate::run::{Phase, Run, StepStatus};
 use crate::time::Timestamp;
 
@@ -27,6 +28,8 @@ pub(in crate::run) struct TurnFacts {
     pub(in crate::run) sent_answers: Vec<SentAnswer>,
     /// What its steps had streamed when a page stopped it. A retry forgets that.
     pub(in crate::run) stopped: BTreeMap<StepIndex, Arc<str>>,
+    /// The recorded grounds of its steps, each with its attempt and the start of that.
+    grounds: BTreeMap<StepIndex, (Attempt, Timestamp, Arc<Grounds>)>,
 }
 
 impl Run {
@@ -80,6 +83,30 @@ impl Run {
     pub fn stopped_text(&self, step: StepIndex) -> Option<&str> {
         let text = self.turn_facts()?.stopped.get(&step)?;
         (self.status_of(step) != Some(StepStatus::Running)).then_some(&**text)
+    }
+
+    /// The recorded grounds of a step's last attempt, if no other is to follow.
+    pub(in crate::run) fn grounds(&self, step: StepIndex) -> Option<&Grounds> {
+        let (attempt, began, grounds) = self.turn_facts()?.grounds.get(&step)?;
+        let state = self.step(step)?;
+        let is_over = !matches!(state.status, StepStatus::Pending | StepStatus::Running);
+        (is_over && (state.attempt, state.attempted_at) == (*attempt, *began)).then_some(&**grounds)
+    }
+
+    /// The size of all recorded grounds.
+    pub(in crate::run) fn grounds_bytes(&self) -> usize {
+        let all = self
+            .turn_facts()
+            .into_iter()
+            .flat_map(|turn| turn.grounds.values());
+        all.map(|(_, _, grounds)| grounds.size()).sum()
+    }
+
+    /// The fold of `grounds_noted`.
+    pub(in crate::run) fn keep_grounds(&mut self, step: StepIndex, grounds: Arc<Grounds>) {
+        let state = self.step(step);
+        let entry = state.map(|it| (step, (it.attempt, it.attempted_at, grounds)));
+        self.change_turn(|turn| turn.grounds.extend(entry));
     }
 
     /// Whether it has the message of a page with this id, as its own or as an answer.
@@ -142,6 +169,7 @@ impl Run {
             sent: None,
             sent_answers: Vec::new(),
             stopped: BTreeMap::new(),
+            grounds: BTreeMap::new(),
         }));
         self.facts.queuing.needs_turn = self.thread().is_some();
     }

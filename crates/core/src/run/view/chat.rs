@@ -14,6 +14,7 @@
 
 mod calls;
 mod files;
+mod grounds;
 mod ids;
 mod manner;
 mod message;

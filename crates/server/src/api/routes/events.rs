@@ -51,7 +51,8 @@ pub(super) const LAST_EVENT_ID: &str = "Last-Event-ID";
 ///
 /// `event: step_delta`, without an id, has the text of a model as it comes: `{step, attempt, from, text}`, where `from`
 /// counts the Unicode characters before this piece. Each connection gets the text of a running attempt from 0, and a new
-/// attempt replaces it. Deltas are not stored; `step_completed` has the whole text.
+/// attempt replaces it. Deltas are not stored; `step_completed` has the whole text. In a turn of a thread,
+/// `event: step_reasoning` has the reasoning before that text in the same form.
 #[utoipa::path(
     get, path = "/runs/{id}/events", tag = "runs", operation_id = "follow_run",
     params(

@@ -4,7 +4,7 @@
 use std::str::Split;
 
 use crane_actors::Runtime;
-use crane_core::delta::StepDelta;
+use crane_core::delta::{StepDelta, reasoning_address};
 use crane_core::payload::{Payload, is_left_out};
 use crane_core::run::read::record_of;
 use crane_core::{Record, Run, Seq, limits};
@@ -55,6 +55,10 @@ impl Followed {
                 self.apply(Seq(seq), data).await?;
             } else if field("event: ") == Some(StepDelta::NAME) {
                 return serde_json::from_str(data).map_err(RouteError::internal);
+            } else if field("event: ") == Some(StepDelta::REASONING) {
+                let piece: StepDelta = serde_json::from_str(data).map_err(RouteError::internal)?;
+                let step = reasoning_address(&piece.step);
+                return Ok(Some(StepDelta { step, ..piece }));
             }
         }
         Ok(None)

@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use crate::file::FileRef;
 use crate::json::Json;
+use crate::model::Source;
 use crate::time::Timestamp;
 
 /// A message of a chat.
@@ -83,6 +84,10 @@ pub struct Text {
     pub begins_step: bool,
     /// Within one transcript, it changes whenever `text` does not begin with its earlier value.
     pub version: u32,
+    /// Whether it is the reasoning of a model, and not its answer.
+    pub is_reasoning: bool,
+    /// What it cites, once it is done.
+    pub sources: Vec<Source>,
 }
 
 /// A call that a pass shows.
@@ -138,6 +143,8 @@ impl Text {
             is_done,
             begins_step: false,
             version: 0,
+            is_reasoning: false,
+            sources: Vec::new(),
         }
     }
 }

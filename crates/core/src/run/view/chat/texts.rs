@@ -1,10 +1,12 @@
 //! The text of a step: what it has streamed while it runs, and then what is recorded.
 
+use super::grounds::ShownGrounds;
 use super::manner::Manner;
 use super::sight::{Sight, takes_words};
 use super::values::{ProxiedReply, Values, Wanted, conversation_of};
 use crate::delta::StepDelta;
 use crate::ids::{Address, Attempt, StepIndex};
+use crate::model::Reply;
 use crate::run::view::StepNames;
 use crate::run::{Run, StepStatus};
 
@@ -31,6 +33,7 @@ pub(super) struct ShownText {
     /// The attempt that has streamed `text`, and how many characters that has; `None` for a recorded text.
     streamed: Option<(Attempt, usize)>,
     pub(super) version: u32,
+    pub(super) grounds: ShownGrounds,
 }
 
 impl ShownText {
@@ -61,6 +64,7 @@ impl ShownText {
             text: String::new(),
             streamed: None,
             version: 0,
+            grounds: ShownGrounds::new(sight),
         })
     }
 
@@ -127,11 +131,20 @@ impl ShownText {
         let is_streaming = |(attempt, _): (Attempt, usize)| {
             state.status == StepStatus::Running && state.attempt == attempt
         };
+        let is_shown = self.is_shown(run, step);
+        let output = run.output(step).filter(|_| is_shown || self.is_withheld());
+        if !self.grounds.streamed.is_some_and(is_streaming) {
+            let grounds = match (self.source, output) {
+                (Source::Proxied, Some(_)) => {
+                    values.reply(run, step, proxied)?.and_then(Reply::grounds)
+                }
+                _ => run.grounds(step).filter(|_| is_shown).cloned(),
+            };
+            self.grounds.replace(grounds.unwrap_or_default());
+        }
         if self.streamed.is_some_and(is_streaming) {
             return Ok(());
         }
-        let is_shown = self.is_shown(run, step);
-        let output = run.output(step).filter(|_| is_shown || self.is_withheld());
         let text = match (self.source, output) {
             (Source::Question, _) => state.question.as_deref().unwrap_or_default().to_owned(),
             (_, None) if is_shown => run.stopped_text(step).unwrap_or_default().to_owned(),

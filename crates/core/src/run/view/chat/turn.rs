@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::calls::ShownCall;
+use super::grounds::reasoning_id;
 use super::ids;
 use super::message::{Answer, Call, Message, Part, Status, Text, UserMessage};
 use super::progress::{self, has_asked, is_at_work, is_replaced, precedes};
@@ -26,6 +27,8 @@ pub struct TurnMessages {
     /// How many of them are current at this event.
     updated: (Seq, usize),
     values: Values,
+    /// Whether the user's messages have their content.
+    has_words: bool,
     /// The message that has started the turn, if a pass has sent it.
     sent: Option<UserMessage>,
     /// Those that have answered its questions.
@@ -62,12 +65,20 @@ impl TurnMessages {
             scanned: 0,
             updated: (Seq(0), 0),
             values: Values::default(),
+            has_words: true,
             sent: None,
             answers: Vec::new(),
             result: String::new(),
             messages: Vec::new(),
             shown: None,
         }
+    }
+
+    /// Leaves the user's messages empty, for a reader that needs only their ids.
+    #[must_use]
+    pub fn without_words(mut self) -> Self {
+        self.has_words = false;
+        self
     }
 
     /// The messages as of the last update, with the text that was added since.
@@ -85,7 +96,8 @@ impl TurnMessages {
         }
         if let (None, Some(sent), Some(accepted)) = (&self.sent, run.sent(), &run.accepted) {
             let input = self.values.whole(&accepted.input)?;
-            self.sent = Some(UserMessage::of_input(&sent.id, input));
+            let words = if self.has_words { input } else { "{}" };
+            self.sent = Some(UserMessage::of_input(&sent.id, words));
             Arc::make_mut(&mut self.sight).hide_inputs_of(input);
         }
         self.scan(run);
@@ -114,7 +126,8 @@ impl TurnMessages {
             let state = run.step(*step);
             state.is_some_and(|it| it.status == StepStatus::Running && it.attempt == piece.attempt)
         };
-        let Some(step) = run.find(piece.step.as_str()).filter(is_running) else {
+        let address = piece.reasoning_of().unwrap_or(piece.step.as_str());
+        let Some(step) = run.find(address).filter(is_running) else {
             return;
         };
         self.scan(run);
@@ -128,6 +141,21 @@ impl TurnMessages {
         else {
             return;
         };
+        if piece.reasoning_of().is_some() {
+            if text.grounds.add(piece) && self.shown == Some(run.seq) {
+                let all = text.grounds.reasoning();
+                match find_text(&mut self.messages, &reasoning_id(id)) {
+                    Some(part) => {
+                        let new = all.get(part.text.len()..);
+                        part.text.push_str(new.unwrap_or_default());
+                    }
+                    None if all.len() <= piece.text.len() => self.arrange(run),
+                    // It is hidden, or held back.
+                    None => {}
+                }
+            }
+            return;
+        }
         let (was_empty, is_appended) = (text.text.is_empty(), text.add(piece));
         if self.shown != Some(run.seq) {
             return;
@@ -163,7 +191,8 @@ impl TurnMessages {
     /// Reads what pages have answered, and the result.
     fn read_words(&mut self, run: &Run) -> Result<(), Wanted> {
         for answer in run.sent_answers().iter().skip(self.answers.len()) {
-            let text = self.values.string(&answer.data)?;
+            let text = self.has_words.then(|| self.values.string(&answer.data));
+            let text = text.transpose()?.unwrap_or_default();
             self.answers.push(UserMessage::of_text(&answer.id, text));
         }
         let result = run
@@ -252,9 +281,8 @@ impl TurnMessages {
                     } else if state.question.is_some() {
                         draft.add_withheld(run, &mut recent, Some(*step));
                     }
-                    if !text.text.is_empty() {
-                        draft.add_text(id, text, state.attempted_at);
-                    } else if is_coming {
+                    draft.add_text(id, text, state.attempted_at);
+                    if text.text.is_empty() && is_coming {
                         // A stream cannot put a part in front of one that it has sent.
                         break;
                     }
@@ -320,11 +348,12 @@ impl Draft {
     fn add_text(&mut self, id: &str, text: &ShownText, began: Timestamp) {
         let begins_step =
             self.ends_with_call() && self.calls_ended.is_some_and(|ended| ended <= began);
-        self.parts.push(Part::Text(Text {
+        let parts = text.grounds.around(Text {
             begins_step,
             version: text.version,
             ..Text::new(id.to_owned(), text.text.clone(), text.is_done())
-        }));
+        });
+        self.parts.extend(parts.into_iter().map(Part::Text));
     }
 
     /// Adds the last of the `recent` texts if it was withheld, before a question or at the end of the turn. It stands
@@ -369,13 +398,7 @@ impl Answer {
 }
 
 fn result_text(run: RunId, text: String) -> Text {
-    Text {
-        id: ids::of_result(run),
-        text,
-        is_done: true,
-        begins_step: false,
-        version: 0,
-    }
+    Text::new(ids::of_result(run), text, true)
 }
 
 /// Whether the result is one of the texts, or the end of all of them together. White space does not count.
@@ -386,7 +409,7 @@ fn is_said(result: &str, drafts: &[Draft]) -> bool {
     let texts = || {
         let parts = drafts.iter().flat_map(|draft| &draft.parts);
         parts.filter_map(|part| match part {
-            Part::Text(text) => Some(text.text.as_str()),
+            Part::Text(text) => (!text.is_reasoning).then_some(text.text.as_str()),
             Part::Call(_) => None,
         })
     };

@@ -69,7 +69,8 @@ async fn post_run(
     if plan.turns.is_empty() {
         plan = Box::pin(plan::resume(&api, &pass, Reach::Snapshots(turns))).await?;
     }
-    let encoder = Box::new(EventEncoder::new(input.ids, turns, input.order));
+    let mut encoder = Box::new(EventEncoder::new(input.ids, turns, input.order));
+    encoder.has_reasoning = input.has_reasoning;
     Ok(stream::respond(api, pass, plan, encoder))
 }
 

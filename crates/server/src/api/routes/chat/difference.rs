@@ -14,7 +14,7 @@ pub(super) enum Change<'a> {
     TextBegins(&'a Text),
     /// The text continues with these words.
     TextGrows(&'a Text, &'a str),
-    /// The text is complete.
+    /// The text is complete, and has its sources.
     TextEnds(&'a Text),
     /// There is a new call, which the page takes as running.
     CallBegins(&'a Call),
@@ -53,6 +53,7 @@ enum Had {
         id: Option<String>,
         /// `None` if the page knows that it is incomplete.
         content: Option<u64>,
+        lacks_sources: bool,
     },
     Text {
         id: String,
@@ -103,7 +104,18 @@ impl Baseline {
     /// Adds a text that the page has posted; `None` stands for one that was cut off.
     pub(super) fn push_text(&mut self, id: Option<String>, text: Option<&str>) {
         let content = text.map(digest);
-        self.parts.push(Had::Posted { id, content });
+        self.parts.push(Had::Posted {
+            id,
+            content,
+            lacks_sources: false,
+        });
+    }
+
+    /// Notes that the page has no sources with the text that was added last.
+    pub(super) fn lack_sources(&mut self) {
+        if let Some(Had::Posted { lacks_sources, .. }) = self.parts.last_mut() {
+            *lacks_sources = true;
+        }
     }
 
     /// Adds a call that the page has posted, with its arguments if it keeps them as they were written.
@@ -174,10 +186,14 @@ impl Had {
         tell: &mut dyn FnMut(Change<'a>),
     ) -> Result<(), Diverged> {
         match self {
-            Self::Posted { id, content }
-                if text.is_done
-                    && id.as_ref().is_none_or(|id| *id == text.id)
-                    && *content == Some(digest(&text.text)) =>
+            Self::Posted {
+                id,
+                content,
+                lacks_sources,
+            } if text.is_done
+                && (text.sources.is_empty() || !*lacks_sources)
+                && id.as_ref().is_none_or(|id| *id == text.id)
+                && *content == Some(digest(&text.text)) =>
             {
                 *self = Self::text(text, text.text.len(), true);
             }

@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use crane_core::model::Source;
 use crane_core::run::view::chat::{Answer, CallState};
 use serde_json::Value;
 
@@ -13,6 +14,12 @@ pub(super) fn error_text(state: &CallState) -> &'static str {
         CallState::Unanswered => "The call has ended without a result, and may have taken effect.",
         _ => "The call has failed.",
     }
+}
+
+/// A source with those of the members `url` and `title` that it has.
+pub(super) fn source(source: &Source) -> Value {
+    let members = [("url", &source.url), ("title", &source.title)].into_iter();
+    Value::from_iter(members.filter_map(|(name, text)| Some((name, text.clone()?))))
 }
 
 /// How much one response can tell its client.

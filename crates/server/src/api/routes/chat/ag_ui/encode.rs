@@ -2,11 +2,11 @@
 
 use std::collections::HashSet;
 
-use crane_core::run::view::chat::{Answer, Call, CallState, Part, Status, UserMessage};
+use crane_core::run::view::chat::{Answer, Call, CallState, Part, Status, Text, UserMessage};
 use serde_json::{Value, json};
 
 use crate::api::routes::chat::difference::{Change, digest};
-use crate::api::routes::chat::encoder::{Cut, Encoder, Reach, error_text, write};
+use crate::api::routes::chat::encoder::{Cut, Encoder, Reach, error_text, source, write};
 
 const DENIED: &str = "The call was denied.";
 
@@ -19,8 +19,10 @@ pub(in crate::api::routes::chat) struct EventEncoder {
     turns: usize,
     /// The digests of the ids of the client's messages in its order, without those of results.
     order: Vec<u64>,
-    /// The texts that have begun and not ended.
-    open: Vec<String>,
+    /// The texts that have begun and not ended, and whether each is reasoning.
+    open: Vec<(String, bool)>,
+    /// Whether the client has a message with reasoning.
+    pub(in crate::api::routes::chat) has_reasoning: bool,
     /// The status and the open approvals of the last answer that has come to rest.
     last: Option<(Status, Vec<Value>)>,
 }
@@ -40,20 +42,32 @@ impl EventEncoder {
     }
 
     /// Begins a text unless it is open. One that has come in a snapshot keeps its content.
-    fn open_text(&mut self, id: &str, out: &mut String) {
-        if !self.open.iter().any(|open| open == id) {
-            self.open.push(id.to_owned());
-            let start =
-                json!({ "type": "TEXT_MESSAGE_START", "messageId": id, "role": "assistant" });
-            write(&start, out);
+    fn open_text(&mut self, text: &Text, out: &mut String) {
+        let id = &text.id;
+        if self.open.iter().any(|(open, _)| open == id) {
+            return;
         }
+        self.open.push((id.clone(), text.is_reasoning));
+        let mut kind = "TEXT_MESSAGE_START";
+        if text.is_reasoning {
+            (self.has_reasoning, kind) = (true, "REASONING_MESSAGE_START");
+            write(&json!({ "type": "REASONING_START", "messageId": id }), out);
+        }
+        let start = json!({ "type": kind, "messageId": id, "role": role(text) });
+        write(&start, out);
     }
 
-    /// Ends the open text with this id, or all of them.
-    fn end_texts(&mut self, only: Option<&str>, out: &mut String) {
-        let is_meant = |id: &mut String| only.is_none_or(|only| only == id.as_str());
-        for id in self.open.extract_if(.., is_meant) {
-            write(&json!({ "type": "TEXT_MESSAGE_END", "messageId": id }), out);
+    /// Ends this text if it is open, or all that are.
+    fn end_texts(&mut self, only: Option<&Text>, out: &mut String) {
+        let is_meant = |(id, _): &mut (String, bool)| only.is_none_or(|only| only.id == *id);
+        for (id, is_reasoning) in self.open.extract_if(.., is_meant) {
+            let end = |kind: &str| json!({ "type": kind, "messageId": id });
+            if is_reasoning {
+                write(&end("REASONING_MESSAGE_END"), out);
+                write(&end("REASONING_END"), out);
+            } else {
+                write(&with_sources(end("TEXT_MESSAGE_END"), only), out);
+            }
         }
     }
 }
@@ -73,13 +87,22 @@ impl Encoder for EventEncoder {
         let event = match change {
             Change::TextBegins(text) => {
                 self.order.push(digest(&text.id));
-                return self.open_text(&text.id, out);
+                return self.open_text(text, out);
             }
             Change::TextGrows(text, delta) => {
-                self.open_text(&text.id, out);
-                json!({ "type": "TEXT_MESSAGE_CONTENT", "messageId": text.id, "delta": delta })
+                self.open_text(text, out);
+                let kind = match text.is_reasoning {
+                    true => "REASONING_MESSAGE_CONTENT",
+                    false => "TEXT_MESSAGE_CONTENT",
+                };
+                json!({ "type": kind, "messageId": text.id, "delta": delta })
             }
-            Change::TextEnds(text) => return self.end_texts(Some(&text.id), out),
+            Change::TextEnds(text) => {
+                if !text.sources.is_empty() {
+                    self.open_text(text, out);
+                }
+                return self.end_texts(Some(text), out);
+            }
             Change::CallBegins(call) => {
                 let (id, arguments) = (&call.id, call.input.as_str());
                 self.order.push(digest(id));
@@ -115,7 +138,16 @@ impl Encoder for EventEncoder {
         let all: HashSet<&u64> = order.iter().collect();
         let kept = self.order.iter().filter(|id| all.contains(id));
         let mut event = json!({ "type": "MESSAGES_SNAPSHOT", "messages": [] });
-        if kept.zip(&order).any(|(kept, wanted)| kept != wanted) {
+        let is_misplaced = kept.zip(&order).any(|(kept, wanted)| kept != wanted);
+        let has_reasoning = messages.iter().any(|it| it["role"] == "reasoning");
+        let had_reasoning = std::mem::replace(&mut self.has_reasoning, has_reasoning);
+        if had_reasoning && (is_misplaced || !has_reasoning) {
+            // It drops its reasoning only for a snapshot that has some. That message is then made one that it can drop.
+            for role in ["reasoning", "assistant"] {
+                event["messages"] = json!([{ "id": "crane.reset", "role": role, "content": "" }]);
+                write(&event, out);
+            }
+        } else if is_misplaced {
             write(&event, out);
         }
         event["messages"] = messages.into();
@@ -145,6 +177,22 @@ impl Encoder for EventEncoder {
             json!({ "type": "RUN_FINISHED", "threadId": thread, "runId": run, "outcome": outcome });
         write(&end, out);
     }
+}
+
+fn role(text: &Text) -> &'static str {
+    if text.is_reasoning {
+        "reasoning"
+    } else {
+        "assistant"
+    }
+}
+
+/// A message, or the event that ends it, with the sources of its text.
+fn with_sources(mut value: Value, text: Option<&Text>) -> Value {
+    if let Some(text) = text.filter(|text| !text.sources.is_empty()) {
+        value["metadata"]["sources"] = text.sources.iter().map(source).collect();
+    }
+    value
 }
 
 /// The id and the content of the result of a call that has ended.
@@ -197,7 +245,8 @@ pub(in crate::api::routes::chat) fn answer(answer: &Answer) -> Vec<Value> {
     for part in &answer.parts {
         match part {
             Part::Text(text) => {
-                messages.push(json!({ "id": text.id, "role": "assistant", "content": text.text }));
+                let message = json!({ "id": text.id, "role": role(text), "content": text.text });
+                messages.push(with_sources(message, Some(text)));
             }
             Part::Call(call) => {
                 let function = json!({ "name": call.name, "arguments": call.input.as_str() });

@@ -1,6 +1,7 @@
 //! Reads AG-UI's `RunAgentInput`: the user's last message, what the client has behind it, and the answers to interrupts.
 
 use crane_core::limits;
+use crane_core::run::view::chat::run_of_id;
 
 use crate::api::http::error::ApiError;
 use crate::api::routes::chat::difference::{Baseline, Stage, digest};
@@ -19,6 +20,8 @@ pub(in crate::api::routes::chat) struct Input {
     pub(in crate::api::routes::chat) turns: usize,
     /// The digests of the ids of its latest messages, without those of results.
     pub(in crate::api::routes::chat) order: Vec<u64>,
+    /// Whether it has reasoning from a turn.
+    pub(in crate::api::routes::chat) has_reasoning: bool,
 }
 
 pub(in crate::api::routes::chat) fn parse(bytes: &[u8]) -> Result<Input, ApiError> {
@@ -57,6 +60,7 @@ fn read_messages(messages: &List<'_>, input: &mut Input) -> Result<(), ApiError>
     for (position, message) in messages.objects().enumerate() {
         let message = message?;
         let (id, role) = (message.string("id")?, message.string("role")?);
+        input.has_reasoning |= role == "reasoning" && run_of_id(&id).is_some();
         if role != "tool" {
             input.order.push(digest(&id));
         }
@@ -79,12 +83,18 @@ fn read_messages(messages: &List<'_>, input: &mut Input) -> Result<(), ApiError>
 
 fn add_to_baseline(message: &Object<'_>, baseline: &mut Baseline) -> Result<(), ApiError> {
     match message.string("role")?.as_str() {
-        "assistant" => {
+        // That is the client's own.
+        "reasoning" if run_of_id(&message.string("id")?).is_none() => {}
+        "assistant" | "reasoning" => {
             if let Some(text) = message
                 .optional_string("content")?
                 .filter(|it| !it.is_empty())
             {
                 baseline.push_text(Some(message.string("id")?), Some(&text));
+                let metadata = message.get("metadata").and_then(|it| it.object().ok());
+                if metadata.is_none_or(|it| it.get("sources").is_none()) {
+                    baseline.lack_sources();
+                }
             }
             for call in message.optional_list("toolCalls")?.objects() {
                 let call = call?;

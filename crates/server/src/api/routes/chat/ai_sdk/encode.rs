@@ -1,10 +1,10 @@
 //! The AI SDK's form of a chat: UI messages, and the parts of a UI message stream that versions 6 and 7 both know.
 
-use crane_core::run::view::chat::{Answer, Call, CallState, Part, Status, UserMessage};
+use crane_core::run::view::chat::{Answer, Call, CallState, Part, Status, Text, UserMessage};
 use serde_json::{Value, json};
 
 use crate::api::routes::chat::difference::{Change, Stage};
-use crate::api::routes::chat::encoder::{Cut, Encoder, Reach, error_text, write};
+use crate::api::routes::chat::encoder::{Cut, Encoder, Reach, error_text, source, write};
 
 /// Writes a UI message stream. The client of a POST builds one message, and that of a resume one for each `start`.
 pub(in crate::api::routes::chat) struct PartEncoder {
@@ -42,12 +42,16 @@ impl Encoder for PartEncoder {
                 if text.begins_step {
                     write(&json!({ "type": "start-step" }), out);
                 }
-                json!({ "type": "text-start", "id": text.id })
+                json!({ "type": format!("{}-start", kind(text)), "id": text.id })
             }
             Change::TextGrows(text, delta) => {
-                json!({ "type": "text-delta", "id": text.id, "delta": delta })
+                json!({ "type": format!("{}-delta", kind(text)), "id": text.id, "delta": delta })
             }
-            Change::TextEnds(text) => json!({ "type": "text-end", "id": text.id }),
+            Change::TextEnds(text) => {
+                // They come first, so that a page whose text is done has all of them.
+                sources(text).for_each(|part| write(&part, out));
+                json!({ "type": format!("{}-end", kind(text)), "id": text.id })
+            }
             Change::CallBegins(call) => input_part(call),
             Change::CallMoves(call, from) => {
                 // A denied part is valid only with an approval.
@@ -89,6 +93,29 @@ impl Encoder for PartEncoder {
 
 fn metadata(status: Status) -> Value {
     json!({ "status": status.as_str() })
+}
+
+fn kind(text: &Text) -> &'static str {
+    if text.is_reasoning {
+        "reasoning"
+    } else {
+        "text"
+    }
+}
+
+/// The sources of a text, which have the same form in a stream and in a message.
+fn sources(text: &Text) -> impl Iterator<Item = Value> {
+    text.sources.iter().enumerate().map(move |(place, cited)| {
+        let mut part = source(cited);
+        part["sourceId"] = format!("{}:{place}", text.id).into();
+        if cited.url.is_some() {
+            part["type"] = "source-url".into();
+        } else {
+            part["type"] = "source-document".into();
+            part["mediaType"] = "application/octet-stream".into();
+        }
+        part
+    })
 }
 
 fn input_part(call: &Call) -> Value {
@@ -133,7 +160,12 @@ pub(in crate::api::routes::chat) fn answer(answer: &Answer) -> Value {
             Part::Text(text) => {
                 parts.extend(text.begins_step.then(|| json!({ "type": "step-start" })));
                 let state = if text.is_done { "done" } else { "streaming" };
-                parts.push(json!({ "type": "text", "text": text.text, "state": state }));
+                let mut part = json!({ "type": kind(text), "text": text.text, "state": state });
+                if text.is_reasoning {
+                    part["id"] = text.id.as_str().into();
+                }
+                parts.push(part);
+                parts.extend(sources(text));
             }
             Part::Call(call) => parts.push(whole_call(call)),
             _ => {}

@@ -95,7 +95,7 @@ fn read_answer(message: &Object<'_>, decisions: &mut Vec<Decision>) -> Result<Ba
     for part in message.require("parts")?.list()?.objects() {
         let part = part?;
         let (kind, state) = (part.string("type")?, part.optional_string("state")?);
-        if kind == "text" {
+        if kind == "text" || kind == "reasoning" {
             let text = part.string("text")?;
             let is_whole = state.as_deref() != Some("streaming");
             baseline.push_text(None, is_whole.then_some(text.as_str()));

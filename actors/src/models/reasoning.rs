@@ -1,0 +1,28 @@
+//! The live reasoning of a model call. Only turns of threads have it, since only chats show it.
+
+use std::sync::{Mutex, PoisonError};
+
+use crane_core::delta::{reasoning_address, reasoning_index};
+
+use crate::ports::texts::TextWriter;
+use crate::ports::tool::{Followers, Origin};
+
+/// Streams the reasoning of one attempt as a second text. Drop it before the attempt ends.
+#[derive(Debug)]
+pub(crate) struct ReasoningWriter(Mutex<TextWriter>);
+
+impl ReasoningWriter {
+    pub(crate) fn new(followers: &Followers, mut origin: Origin) -> Box<Self> {
+        origin.index = reasoning_index(origin.index);
+        origin.step = reasoning_address(&origin.step);
+        Box::new(Self(Mutex::new(followers.text(&origin))))
+    }
+
+    /// As [`TextWriter::push`].
+    pub(crate) fn push(&self, piece: &str) {
+        if !piece.is_empty() {
+            let mut writer = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            writer.push(piece);
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! Records the reasoning and the sources of Crane's own model calls in a turn, which their outputs lack.
+
+use std::sync::Arc;
+
+use crate::event::Addition;
+use crate::ids::StepIndex;
+use crate::limits::TURN_GROUNDS_BYTES;
+use crate::run::{Decision, Outcome, Phase, Run};
+use crate::time::Timestamp;
+
+impl Run {
+    /// As [`Run::settle_model`], for an answer that may carry grounds. They count only if the answer does.
+    pub(super) fn settle_with_grounds(
+        &self,
+        step: StepIndex,
+        mut outcome: Outcome,
+        duration_us: u64,
+        now: Timestamp,
+        decision: &mut Decision,
+    ) -> Option<Outcome> {
+        let mut grounds = None;
+        if let Outcome::Answered(completion) = &mut outcome
+            && let Some(carried) = completion.reply.grounds()
+        {
+            Arc::make_mut(completion).reply.drop_grounds();
+            grounds = Some(Arc::new(carried));
+        }
+        let outcome = self.settle_model(step, outcome, duration_us, now, decision)?;
+        if let Some(grounds) = grounds
+            && matches!(outcome, Outcome::Completed(_))
+            && self.phase != Phase::Cancelling
+            && self.grounds_bytes() < TURN_GROUNDS_BYTES
+        {
+            decision.note(self.added(step, Addition::GroundsNoted(grounds)));
+        }
+        Some(outcome)
+    }
+}

@@ -1,0 +1,89 @@
+//! The reasoning and the sources that a sight shows with the text of a model call.
+
+use super::message::Text;
+use super::sight::Sight;
+use crate::delta::StepDelta;
+use crate::ids::Attempt;
+use crate::model::Grounds;
+
+/// Those of one step.
+#[derive(Debug, Default)]
+pub(super) struct ShownGrounds {
+    shows_reasoning: bool,
+    shows_all_sources: bool,
+    grounds: Grounds,
+    /// The attempt that has streamed the reasoning, and how many characters that has; `None` for recorded grounds.
+    pub(super) streamed: Option<(Attempt, usize)>,
+    version: u32,
+}
+
+/// The id of the reasoning before the text with this id.
+pub(super) fn reasoning_id(text: &str) -> String {
+    format!("{text}:reasoning")
+}
+
+impl ShownGrounds {
+    pub(super) fn new(sight: &Sight) -> Self {
+        Self {
+            shows_reasoning: sight.reasoning,
+            shows_all_sources: sight.sources,
+            ..Self::default()
+        }
+    }
+
+    /// The reasoning before the text.
+    pub(super) fn reasoning(&self) -> &str {
+        self.grounds.reasoning.trim()
+    }
+
+    /// Takes what is recorded, as far as it is shown.
+    pub(super) fn replace(&mut self, mut new: Grounds) {
+        new.sources.retain(|it| it.web || self.shows_all_sources);
+        if !self.shows_reasoning {
+            (new.reasoning, new.later) = (String::new(), String::new());
+        }
+        self.version += u32::from(!new.reasoning.trim().starts_with(self.reasoning()));
+        (self.grounds, self.streamed) = (new, None);
+    }
+
+    /// Takes a piece of the running attempt's reasoning. Returns whether the page has to hear of it.
+    pub(super) fn add(&mut self, piece: &StepDelta) -> bool {
+        let own = self.streamed.filter(|(of, _)| *of == piece.attempt);
+        let known = own.map_or(0, |(_, chars)| chars);
+        if !self.shows_reasoning || piece.from > known {
+            return false;
+        }
+        if own.is_none() {
+            self.replace(Grounds::default());
+        }
+        // A reader that connects again gets it from its start.
+        let new = piece.text.chars().skip(known - piece.from);
+        self.streamed = Some((piece.attempt, known + new.clone().count()));
+        self.grounds.reasoning.extend(new);
+        true
+    }
+
+    /// The text with its sources, between the reasoning before and after its first word. Empty ones are left out.
+    pub(super) fn around(&self, mut text: Text) -> Vec<Text> {
+        let part = |id, words: &str, is_done| Text {
+            is_reasoning: true,
+            version: self.version,
+            ..Text::new(id, words.to_owned(), is_done)
+        };
+        let is_done = self.streamed.is_none() || !text.text.is_empty();
+        let before = part(reasoning_id(&text.id), self.reasoning(), is_done);
+        let later = part(
+            format!("{}:later", text.id),
+            self.grounds.later.trim(),
+            true,
+        );
+        text.sources.clone_from(&self.grounds.sources);
+        let mut begins_step = text.begins_step;
+        let mut parts = vec![before, text, later];
+        parts.retain(|part| !part.text.is_empty());
+        for part in &mut parts {
+            part.begins_step = std::mem::take(&mut begins_step);
+        }
+        parts
+    }
+}
