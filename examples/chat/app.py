@@ -25,9 +25,15 @@ def refund(customer: agents.RunContextWrapper[str], order: str) -> str:
     return shop.refund(customer.context, order)
 
 
+@agents.function_tool(description_override="Reminds the customer of something after some seconds.")
+async def remind(customer: agents.RunContextWrapper[str], about: str, seconds: int) -> str:
+    await chat.options(delay=seconds).start_async(customer.context, f"This reminder is due: {about}")
+    return "The reminder is set."
+
+
 @crane.workflow(thread={"key": "${input.customer}", "confirm": ["refund"]}, budget={"usd": 0.50})
 async def chat(ctx: crane.Flow, customer: str, text: str) -> str:
-    desk = agents.Agent[str](name="desk", instructions="Help with orders.", model=model, tools=[orders, refund])
+    desk = agents.Agent[str]("desk", instructions="Help with orders.", model=model, tools=[orders, refund, remind])
     # A turn that has failed or was stopped has left nothing in the state, although it may have refunded.
     notes = [f"Unanswered: {one.input['text']} Done: {one.steps} Unsure: {one.unknown}" for one in ctx.interrupted]
     said: list[agents.TResponseInputItem] = [{"role": "user", "content": one} for one in [*notes, text]]

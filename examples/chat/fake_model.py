@@ -12,11 +12,15 @@ PORT = 8092
 SECONDS_A_WORD = 0.05
 
 
-def reply(messages: list[dict[str, Any]]) -> str | tuple[str, dict[str, str]]:
+def reply(messages: list[dict[str, Any]]) -> str | tuple[str, dict[str, str | int]]:
     """Returns a text, or a tool with its arguments."""
     said = [message["content"] for message in messages if message["role"] == "user"]
     if messages[-1]["role"] == "tool":
         return report(messages[-1]["content"])
+    if due := re.match("This reminder is due: (.*)", said[-1]):
+        return f"Here is your reminder: {due[1]}."
+    if wish := re.search(r"remind me (?:of|to) (.+) in (\d+) second", said[-1], re.IGNORECASE):
+        return "remind", {"about": wish[1], "seconds": int(wish[2])}
     if order := re.search(r"\b[A-Z]-\d+", said[-1].upper()):
         return "refund", {"order": order[0]}
     if re.search("order|refund", said[-1], re.IGNORECASE):
@@ -33,7 +37,7 @@ def report(result: str) -> str:
         return f"You have ordered {' and '.join(items)}. For a refund, tell me the number of the order."
     if result == "[]":
         return "You have no orders."
-    if re.search("on their way|no order", result):
+    if re.search("on their way|no order|reminder is set", result):
         return result.strip('"')
     return "All right, I have refunded nothing."
 

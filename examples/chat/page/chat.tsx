@@ -1,5 +1,6 @@
 import { Chat, useChat } from '@ai-sdk/react'
 import { DefaultChatTransport, lastAssistantMessageIsCompleteWithApprovalResponses as sendAutomaticallyWhen } from 'ai'
+import { followUpdates } from './updates'
 import { type Message, mount, View } from './view'
 
 async function crane(path: RequestInfo | URL, request?: RequestInit) {
@@ -27,4 +28,5 @@ const transport = new DefaultChatTransport<Message>({
 const chat = new Chat({ transport, sendAutomaticallyWhen, onError: retry })
 const stop = () => crane('/chat/stop', { method: 'POST', body: JSON.stringify({ turn: chat.lastMessage?.id }) })
 mount(() => <View {...useChat({ chat })} stop={stop} />)
-catchUp().catch(retry)
+await catchUp().catch(retry)
+followUpdates(chat, crane)

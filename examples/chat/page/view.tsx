@@ -129,6 +129,7 @@ function Said({ message, decide }: { message: Message; decide: Decide }) {
     <article className={message.role} aria-label={message.role === 'user' ? 'You' : 'Assistant'}>
       {message.parts.map((part, at) => {
         if (part.type === 'text') return <p key={at}>{part.text}</p>
+        if (part.type === 'source-url') return <Link key={at} url={part.url} name={part.title} />
         return isToolUIPart(part) && <ToolCall key={at} call={part} decide={decide} />
       })}
       {remark && <p className="remark">{remark}</p>}
@@ -138,12 +139,14 @@ function Said({ message, decide }: { message: Message; decide: Decide }) {
 
 function ToolCall({ call, decide }: { call: Call; decide: Decide }) {
   const values = Object.entries(call.input ?? {}).map(([name, value]) => `${name}: ${JSON.stringify(value)}`)
+  const file = (call.output as { $file?: { url?: string; name?: string } } | null | undefined)?.$file
   return (
     <div className={`call ${call.state}`}>
       <code>
         {getToolName(call)}({values.join(', ')})
       </code>
       <span>{STATES[call.state] ?? 'running…'}</span>
+      {file?.url && <Link url={file.url} name={file.name} />}
       {call.state === 'approval-requested' && (
         <div>
           <button className="primary" disabled={!decide} onClick={() => decide?.(call.approval.id, true)}>
@@ -155,6 +158,15 @@ function ToolCall({ call, decide }: { call: Call; decide: Decide }) {
         </div>
       )}
     </div>
+  )
+}
+
+/** A source of an answer, or the file that a tool has returned. */
+function Link({ url, name }: { url: string; name?: string }) {
+  return (
+    <a href={url} target="_blank" rel="noreferrer">
+      {name || url}
+    </a>
   )
 }
 

@@ -17,12 +17,13 @@ TOKEN = "a-token-that-only-the-tests-have"
 
 
 def build_pages(folder: Path) -> None:
-    """Bundles the example's script and the plain one with AI SDK 7 and 6, and a control that ignores errors."""
+    """Bundles the example's script and the plain one with AI SDK 7 and 6, and two that ignore errors or updates."""
     script, plain = (PAGE / "chat.tsx").read_text(), (HERE / "chat_plain.tsx").read_text()
     seven, six = npm.installed(PAGE), npm.installed(HERE)
     careless = script.replace(", onError: retry", "")
-    assert careless != script
-    pages = {"7": (script, seven), "6": (script, six), "careless": (careless, seven)}
+    deaf = script.replace("followUpdates(chat, crane)", "")
+    assert script not in (careless, deaf)
+    pages = {"7": (script, seven), "6": (script, six), "careless": (careless, seven), "deaf": (deaf, seven)}
     pages |= {"plain-7": (plain, seven), "plain-6": (plain, six)}
     for name, (source, packages) in pages.items():
         page = folder / name
@@ -31,7 +32,7 @@ def build_pages(folder: Path) -> None:
         (page / "chat.tsx").write_text(source)
         shutil.copy(HERE / "chat_view.tsx", page / "view.tsx")
         shutil.copy(PAGE / "view.tsx", page / "example_view.tsx")
-        for file in ["index.html", "chat.css"]:
+        for file in ["index.html", "chat.css", "updates.ts"]:
             shutil.copy(PAGE / file, page)
         options = ["--bundle", "--minify", "--format=esm", "--jsx=automatic", "--outfile=chat.js", "--log-level=error"]
         subprocess.run([seven / "node_modules/.bin/esbuild", "chat.tsx", *options], cwd=page, check=True)
@@ -42,20 +43,28 @@ class Site:
 
     def __init__(self, folder: Path, model: str) -> None:
         self.folder, self.url, self.key, self.ttl = folder, "", "", ""
+        self.inputs: dict[str, str] = {}
+        self.options: dict[str, object] = {}
         build_pages(folder)
         settings = f'api.tokens = ["{TOKEN}"]\nmodels.m = {{ wire = "openai", url = "{model}/v1", model = "m" }}\n'
         self.node = Node(folder, settings, token=TOKEN).ready()
-        self.worker = start_worker(self.node, HERE / "chat_worker.py")
+        self.worker = start_worker(self.node, HERE / "chat_worker.py", model)
         wait_for_tool(self.node, "desk", self.worker)
 
     def new_chat(self) -> None:
-        self.key, self.ttl = uuid.uuid4().hex, "15m"
+        self.key, self.ttl, self.inputs, self.options = uuid.uuid4().hex, "15m", {}, {}
 
     def new_pass(self) -> dict[str, str]:
-        rights = {"confirm": ["refund", "approval"], "regenerate": True}
+        rights = {"confirm": ["refund", "approval"], "tools": ["export"], "regenerate": True, **self.options}
         return self.node.api(
-            "POST", "/passes", {"workflow": "desk", "input": {"chat": self.key}, "ttl": self.ttl, **rights}
+            "POST",
+            "/passes",
+            {"workflow": "desk", "input": {"chat": self.key, **self.inputs}, "ttl": self.ttl, **rights},
         )
+
+    def start_turn(self, text: str) -> None:
+        """Sends a message as the application does, without a pass."""
+        self.node.api("POST", "/runs", {"workflow": "desk", "input": {"chat": self.key, "text": text}})
 
     def stored(self) -> list[dict[str, Any]]:
         response = self.node.send("GET", "/chat/messages", headers=bearer(self.new_pass()["token"]))
@@ -97,6 +106,10 @@ class Page:
         self.browser.until(
             "chat.messages.length || performance.getEntriesByType('resource').some(({ name }) => /stream$/.test(name))"
         )
+
+    def listens(self) -> None:
+        """Waits until the page has dealt with the event that begins its updates."""
+        self.browser.until("performance.getEntries().filter(({ name }) => /messages$/.test(name)).length > 1")
 
     def messages(self) -> list[dict[str, Any]]:
         return json.loads(self.browser.run("return JSON.stringify(chat.messages)"))

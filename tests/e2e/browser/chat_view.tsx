@@ -4,6 +4,7 @@ import { type Props, View as Example } from './example_view'
 export { type Message, mount } from './example_view'
 
 const errors = new Set<Error>()
+const drawn = new Set<string>()
 const posted: unknown[] = []
 const send = window.fetch
 window.fetch = (url, request) => {
@@ -13,7 +14,8 @@ window.fetch = (url, request) => {
 
 export function View(chat: Props) {
   if (chat.error) errors.add(chat.error)
-  Object.assign(window, { chat, errors, posted })
+  drawn.add(JSON.stringify(chat.messages))
+  Object.assign(window, { chat, drawn, errors, posted })
   const files = chat.messages.flatMap(({ parts }) => parts.filter((part) => part.type === 'file'))
   return (
     <>

@@ -1,7 +1,11 @@
 """The workflow of test_chat_page.py. Some messages choose a case, and an agent answers all others."""
 
-import crane
+import sys
 
+import crane
+import httpx
+
+crane.instrument()
 worker = crane.Worker()
 
 
@@ -11,10 +15,23 @@ def refund(chat: str, order: str) -> str:
     return "9 EUR are on their way back to you."
 
 
+@worker.tool
+def export(topic: str, rating: str) -> crane.File:
+    return crane.File.from_bytes(b"order,cents", f"{topic}.csv")
+
+
 @worker.workflow(thread={"key": "${input.chat}", "confirm": ["refund", "approval"]})
-async def desk(ctx: crane.Flow, chat: str, text: str, files: list[crane.File] | None = None) -> str:
+async def desk(ctx: crane.Flow, chat: str, text: str, files: list[crane.File] | None = None, rating: str = "") -> str:
     if files:
         return f"{files[0].name} has {files[0].bytes} bytes."
+    if text == "Export":
+        await ctx.call(export, topic="orders", rating=rating)
+        return "Here it is."
+    if text == "Check":
+        async with httpx.AsyncClient(timeout=None) as client:
+            request = {"model": "m", "messages": [{"role": "user", "content": "Is this fraud?"}]}
+            (await client.post(f"{sys.argv[1]}/v1/chat/completions", json=request)).raise_for_status()
+        return "I cannot help with that."
     if text == "Ask":
         return f"See you on {await ctx.ask('Which day?', str)}."
     if text == "Fail":

@@ -1,13 +1,15 @@
-"""The real `useChat`, with the script of examples/chat, meets each case of docs/chat.md.
+"""The real `useChat`, with the script of examples/chat, meets each case of docs/chat-reference.md.
 
-The versions "7" and "6" are that script, which loads the messages again after an error. The plain ones have only the
-stream to go by.
+The versions "7" and "6" are that script, which docs/chat.md quotes. It loads the messages again after an error or an
+update. The plain ones have only the stream to go by.
 """
 
 import base64
+import io
 import json
 import signal
 from collections.abc import Iterator
+from typing import Any
 
 import pytest
 from chat_site import Page, Site
@@ -25,9 +27,32 @@ PAID = f"{REFUND} done 1. 9 EUR are on their way back to you."
 DECLINED = f"{REFUND} declined 1. All right, I have refunded nothing."
 
 
+class Model(Pausing):
+    """Gives a verdict to a request that does not stream, and cites a page if it is told to search."""
+
+    def do_POST(self) -> None:
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        self.cites = b"Search" in body
+        if json.loads(body).get("stream"):
+            with self.rfile:
+                self.rfile = io.BytesIO(body)
+                return super().do_POST()
+        self.send_response(200)
+        self.send_header("Content-Type", "application/json")
+        self.end_headers()
+        choice = {"index": 0, "message": {"role": "assistant", "content": "Likely fraud."}, "finish_reason": "stop"}
+        self.wfile.write(json.dumps({"choices": [choice]}).encode())
+
+    def send_chunk(self, choice: dict[str, Any], usage: dict[str, int] | None = None) -> None:
+        if usage and self.cites:
+            source = {"url": "https://shop.example/terms", "title": "<b>Terms</b>"}
+            choice["delta"]["annotations"] = [{"type": "url_citation", "url_citation": source}]
+        super().send_chunk(choice, usage)
+
+
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    with serving(Pausing) as model:
+    with serving(Model) as model:
         site = Site(tmp_path_factory.mktemp("site"), model)
         try:
             with serving(site.shop()) as site.url:
@@ -152,7 +177,7 @@ def test_a_decision_continues_the_answer(page: Page, version: str, button: str) 
 
 
 def test_a_decision_that_another_tab_has_overtaken_is_refused(page: Page) -> None:
-    begin_refund(page)
+    begin_refund(page, "deaf")
     with page.browser.another_tab():
         page.open()
         page.ends_with("Refund A-17", ASKING)
@@ -220,7 +245,9 @@ def test_stop_cancels_the_turn_and_regenerate_replaces_it(page: Page) -> None:
     begin_text(page)
     run = page.messages()[-1]["id"]
     press(page, "Stop")
-    page.ends_with("Hi", "Stopped.")
+    page.ends_with("Hi", f"1. {BEGUN} Stopped.")
+    page.open()
+    page.ends_with("Hi", f"1. {BEGUN} Stopped.")
     assert page.site.node.api("GET", f"/runs/{run}")["status"] == "cancelled"
     Pausing.go_on.set()
     for number in (2, 3):
@@ -309,3 +336,91 @@ def test_markup_stays_text(page: Page) -> None:
         page.ends_with(text, f"1. Your first message was “{text}”.")
         assert page.browser.run("return document.querySelectorAll('img, b').length") == 0
         page.open()
+
+
+@pytest.mark.parametrize("version", ["7", *longer("6")])
+def test_an_internal_answer_needs_a_pass_that_asks_for_it(page: Page, site: Site, version: str) -> None:
+    page.open(version)
+    say(page.browser, "Check")
+    page.ends_with("Check", "I cannot help with that.")
+    assert "fraud" not in page.browser.run("return [...drawn].join()")
+    site.options = {"unstreamed": True}
+    page.open(version)
+    page.ends_with("Check", "Likely fraud. I cannot help with that.")
+
+
+def test_the_file_of_a_tool_is_downloaded(page: Page, site: Site) -> None:
+    page.open()
+    say(page.browser, "Export")
+    page.browser.click(".call a", "orders.csv")
+    assert page.browser.downloaded("orders.csv") == b"order,cents"
+
+
+def test_the_input_of_an_earlier_pass_stays_hidden(page: Page, site: Site) -> None:
+    site.inputs = {"rating": "suspected"}
+    page.open()
+    say(page.browser, "Export")
+    page.browser.see(".assistant", "Here it is.")
+    site.inputs = {"rating": "fine"}
+    page.open()
+    page.browser.see(".assistant", "Here it is.")
+    drawn = page.browser.run("return [...drawn].join()")
+    assert '"topic":"orders"' in drawn and "suspected" not in drawn
+
+
+def test_a_source_is_a_link(page: Page) -> None:
+    page.open()
+    say(page.browser, "Search")
+    page.ends_with("Search", f"1. {HELLO} <b>Terms</b>")
+    page.browser.see("a[href='https://shop.example/terms']")
+
+
+@pytest.mark.parametrize("version", ["6", *longer("7")])
+def test_a_reminder_and_a_late_approval_appear_without_a_reload(page: Page, site: Site, version: str) -> None:
+    page.open(version)
+    page.listens()
+    Pausing.go_on.clear()
+    site.start_turn("This reminder is due: tea")
+    page.shows("1. Here is your")
+    Pausing.go_on.set()
+    page.ends_with(reminder := "1. Here is your reminder: tea.")
+
+    site.start_turn("Refund A-17")
+    page.ends_with(reminder, ASKING)
+    press(page, "Approve")
+    page.ends_with(reminder, PAID.replace("1. ", "2. "))
+    assert (page.errors(), site.refunds()) == ([], 1)
+    assert max(one.count("Here is") for one in page.browser.run("return [...drawn]")) == 1
+
+
+def test_an_approval_that_is_given_elsewhere_continues_the_answer(page: Page, site: Site) -> None:
+    begin_refund(page)
+    [wait] = [wait for wait in site.node.api("GET", "/waits") if wait["run_id"] == page.messages()[-1]["id"]]
+    site.node.api("POST", f"/runs/{wait['run_id']}/steps/{wait['step']}/approve", {})
+    page.ends_with("Refund A-17", PAID)
+
+
+@pytest.mark.parametrize("version", ["7", *longer("6")])
+def test_a_reminder_waits_for_the_answer_that_the_page_is_reading(page: Page, site: Site, version: str) -> None:
+    begin_text(page, version)
+    site.start_turn("This reminder is due: tea")
+    Pausing.go_on.set()
+    page.ends_with("Hi", f"1. {HELLO}", "2. Here is your reminder: tea.")
+    assert max(one.count("Hello!") for one in page.browser.run("return [...drawn]")) == 1
+
+
+@pytest.mark.long
+def test_updates_go_on_after_a_kill_and_in_a_tab_that_was_hidden(page: Page, site: Site) -> None:
+    page.open()
+    page.listens()
+    site.node.kill()
+    site.node.start()
+    site.node.ready()
+    site.start_turn("Hi")
+    page.ends_with(f"1. {HELLO}")
+    with page.browser.another_tab():
+        page.open()
+        page.ends_with(f"1. {HELLO}")
+        say(page.browser, "Hi")
+        page.ends_with(f"1. {HELLO}", "Hi", f"2. {HELLO}")
+    page.ends_with(f"1. {HELLO}", "Hi", f"2. {HELLO}")

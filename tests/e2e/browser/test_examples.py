@@ -34,7 +34,12 @@ def example(name: str, folder: Path) -> Iterator[Process]:
 
 @pytest.mark.parametrize(
     "files, most",
-    [(["chat/app.py"], 40), (["chat/page/chat.tsx"], 30), (["invoices/app.py", "invoices/invoice.yaml"], 45)],
+    [
+        (["chat/app.py"], 40),
+        (["chat/page/chat.tsx"], 30),
+        (["chat/page/updates.ts"], 30),
+        (["invoices/app.py", "invoices/invoice.yaml"], 45),
+    ],
 )
 def test_application_is_short(files: list[str], most: int) -> None:
     lines = [line for name in files for line in (ROOT / "examples" / name).read_text().splitlines()]
@@ -42,11 +47,11 @@ def test_application_is_short(files: list[str], most: int) -> None:
     assert max(len(line) for line in (ROOT / "examples" / files[0]).read_text().splitlines()) <= 120
 
 
-def test_only_the_counted_script_of_the_chat_makes_requests() -> None:
+def test_only_the_counted_scripts_of_the_chat_make_requests() -> None:
     page = ROOT / "examples/chat/page"
     requests = re.compile(r"\b(fetch|EventSource|XMLHttpRequest|WebSocket)\b|/chat/|https?:")
     sources = [file for file in page.iterdir() if file.is_file() and file.suffix != ".json"]
-    assert [file.name for file in sources if requests.search(file.read_text())] == ["chat.tsx"]
+    assert {file.name for file in sources if requests.search(file.read_text())} == {"chat.tsx", "updates.ts"}
 
 
 def test_chat_says_what_it_lacks(tmp_path: Path) -> None:
@@ -101,6 +106,9 @@ def test_chat_streams_remembers_and_refunds_once_after_a_yes(
 
         say(browser, "What did I say first?")
         browser.see(".assistant", "Your first message was “What did I <b>order</b>?”")
+        say(browser, "Remind me of the tea in 1 second")
+        browser.see(".assistant", "Here is your reminder: the tea.")
+        assert (browser.text().count("Here is"), "is due" in browser.text()) == (1, False)
         keeps_customers_apart(browser)
         assert [line for line in chat.log.splitlines() if "refunded" in line] == ["refunded 42 EUR to ada for A-17"]
         assert chat.log.count("Installing the packages") == 1
