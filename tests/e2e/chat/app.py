@@ -172,9 +172,12 @@ async def impatient(ctx: crane.Flow, chat: str, customer: str, text: str) -> str
 
 
 @crane.workflow(**OPTIONS)
-async def any_wire(chat: str, customer: str, text: str) -> None:
+async def any_wire(chat: str, customer: str, text: str) -> str | None:
+    request = json.loads(text)
+    result = request.pop("result", None)
     async with httpx.AsyncClient() as client:
-        (await client.post(**json.loads(text))).raise_for_status()
+        (await client.post(**request)).raise_for_status()
+    return result
 
 
 @crane.step

@@ -20,6 +20,22 @@ BODIES = {
 REQUESTS = [(path, {**body, "stream": stream}) for path, body in BODIES.items() for stream in (True, False)] + [
     (f"gemini/v1beta/models/any:{route}", CONTENTS) for route in ("streamGenerateContent?alt=sse", "generateContent")
 ]
+SCHEMA = {"type": "json_schema", "schema": {"type": "object"}}
+FORMATS = {
+    "completions": [{"response_format": {"type": kind}} for kind in ("text", "json_object", "json_schema")],
+    "responses": [{"text": {"format": {"type": "text"}}}, {"text": {"format": SCHEMA}}],
+    "messages": [
+        {"output_config": {"effort": "low"}},
+        {"output_config": {"format": SCHEMA}},
+        {"output_format": SCHEMA},
+    ],
+    "any": [
+        {"generationConfig": {"responseMimeType": "text/plain"}},
+        {"generationConfig": {"responseMimeType": "application/json"}},
+        {"generation_config": {"response_mime_type": "text/x.enum"}},
+    ],
+}
+"""For each route, settings that ask for words, and then those that ask for data."""
 
 
 @pytest.fixture(scope="module")
@@ -46,3 +62,16 @@ def test_a_page_gets_the_text_of_any_wire_once(place, path, body):
     _, (_, text) = page.settle()
     assert re.fullmatch(r"ANSWER<tea> wording-\w{12}", text)
     assert (page.look()["status"], page.look()["errors"]) == ("completed", [])
+
+
+@pytest.mark.parametrize(("path", "body"), REQUESTS)
+def test_a_page_gets_only_words_that_stream(place, path, body):
+    shop, provider = place
+    streams = body.get("stream", "stream" in path)
+    for number, settings in enumerate(FORMATS[path.partition(":")[0].rpartition("/")[2]]):
+        for result in (None, "Done."):
+            chat = shop.chat("any_wire")
+            request = json.dumps({"url": f"{provider.url}/{path}", "json": body | settings, "result": result})
+            for seen in (chat.say(request).text, str(chat.messages())):
+                assert ("ANSWER" in seen) == (number == 0 and (streams or not result)), request
+            assert "ANSWER" in str(chat.with_pass(unstreamed=True).messages())
