@@ -69,7 +69,7 @@ def events() -> Rows:
     added = members(declaration("Addition", CORE / "event/addition.rs"))
     for head, variant, rest in [*members(declaration("Event", CORE / "event.rs")), *added]:
         if rest.startswith("("):
-            structs = [*CORE.glob("event/*.rs"), CORE / "approvers.rs", CORE / "replay.rs"]
+            structs = [*CORE.glob("event/*.rs"), CORE / "approvers.rs", CORE / "replay.rs", CORE / "model/grounds.rs"]
             structs += [CORE / "concurrency/thread.rs", CORE / "tool/approval.rs", CORE / "approvers/people.rs"]
             body = declaration(find(r"(\w+)>?\)", rest), *structs)
         else:
