@@ -157,7 +157,13 @@ pub(super) async fn recorded(api: &Api, pass: &Pass, run: &Run) -> Result<Vec<Me
 /// About how many bytes a message has.
 pub(super) fn size(message: &Message) -> usize {
     let of_part = |part: &Part| match part {
-        Part::Text(text) => text.id.len() + text.text.len(),
+        Part::Text(text) => {
+            let sources = text
+                .sources
+                .iter()
+                .flat_map(|it| it.url.iter().chain(&it.title));
+            text.id.len() + text.text.len() + sources.map(String::len).sum::<usize>()
+        }
         Part::Call(call) => match &call.state {
             CallState::Done(output) => call.id.len() + call.input.size() + output.size(),
             _ => call.id.len() + call.input.size(),

@@ -7,6 +7,8 @@ use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::Response;
 use crane_actors::files::{FileRecord, Files};
+use crane_actors::memory::clients;
+use crane_store::files::CHUNK_BYTES;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -48,6 +50,8 @@ pub(super) async fn of(
         .header(header::CACHE_CONTROL, "private, no-store")
         .header(header::ACCEPT_RANGES, "bytes");
     let file = record.id;
+    // A download has one chunk in memory at a time.
+    clients::room((range.end - range.start).min(CHUNK_BYTES as u64) as usize).await;
     let mut parts = Box::pin(files.stream(record, range));
     // Only before the head can a failure be told; later it breaks the connection.
     let first = parts.next().await.transpose()?;
