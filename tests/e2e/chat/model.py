@@ -6,8 +6,8 @@ import secrets
 from dataclasses import dataclass
 
 import kit
-from kit import PATIENCE
-from kit.model import refusal
+from kit import PATIENCE, wires
+from kit.model import EVENT_STREAM, refusal
 from kit.stops import Stops
 
 # The answer of a provider that refuses a request has this in its text.
@@ -35,16 +35,21 @@ class Script(Stops):
     The points are "reply R, word W" before each word, "reply R, end" after the last one, and "TOOL begins" and
     "TOOL ends" around a tool's effect. All count from 0. A point that is reached again gets " 2", " 3" and so on.
     `paid` has "reply R" for each request, and `effects` the name of each tool that has had its effect.
+
+    If it `is_grounded`, each reply reasons first, with the point "reply R, thought" halfway, and cites a web page.
     """
 
-    def __init__(self, replies, stop_at):
+    def __init__(self, replies, stop_at, is_grounded):
         super().__init__(stop_at)
+        self.is_grounded = is_grounded
         self.ticket, self.replies = f"ticket-{secrets.token_hex(6)}", replies
         self.requests, self.paid, self.effects = [], [], []
         self.breaks_at = None
         """The point in a reply at which the provider hangs up, once."""
         self.texts = {}
         """The whole text of each reply's latest attempt."""
+        self.thoughts, self.links = {}, {}
+        """Its reasoning, and its source."""
 
     def words(self, reply, count):
         """The beginning of a reply's text."""
@@ -58,6 +63,16 @@ class Script(Stops):
                 raise ConnectionAbortedError
             yield word
         self.reach(f"reply {reply}, end")
+
+    def ground(self, reply, wording, events):
+        """Adds reasoning and a source to the stream of a reply."""
+        self.thoughts[reply], self.links[reply] = f"{wording}-hmm {wording}-so", f"https://example.test/{wording}"
+        cited = {"type": "url_citation", "url_citation": {"url": self.links[reply], "title": "Teapots"}}
+        yield (first := next(events))
+        yield first | wires.chat_chunk({"reasoning_content": f"{wording}-hmm "})
+        self.reach(f"reply {reply}, thought")
+        yield first | wires.chat_chunk({"reasoning_content": f"{wording}-so", "annotations": [cited]})
+        yield from events
 
     def held(self):
         assert self.has_stopped.wait(PATIENCE), f"{self.stop_at} was not reached, only {list(self.points)}"
@@ -76,8 +91,8 @@ class ScriptedModel(kit.Model):
         self.settings = self.config(price=(1, 1), more="max_output = 1000")
         self.scripts = {}
 
-    def script(self, replies=ANSWER, hold=""):
-        script = Script(replies, hold)
+    def script(self, replies=ANSWER, hold="", is_grounded=False):
+        script = Script(replies, hold, is_grounded)
         self.scripts[script.ticket] = script
         return script
 
@@ -113,4 +128,8 @@ class ScriptedModel(kit.Model):
         script.texts[number] = "".join(words)
         script.paid.append(f"reply {number}")
         calls = [kit.Call(tool, {"order": script.ticket}) for tool in reply.calls]
-        return kit.Reply(script.speak(number, words), calls, kit.Usage(1000, 1000))
+        answer = kit.Reply(script.speak(number, words), calls, kit.Usage(1000, 1000))
+        if not script.is_grounded:
+            return answer
+        events = script.ground(number, wording, wires.chat_events(request.json, answer))
+        return kit.Response(200, map(wires.frame, events), EVENT_STREAM)

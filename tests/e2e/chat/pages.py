@@ -147,8 +147,8 @@ class Page:
         """Waits until the condition holds for `look()`, and returns that."""
         return eventually(self.look, self.describe, holds=condition)
 
-    def wait_for_text(self, text):
-        self.wait(lambda seen: ("text", text) in outline(seen["messages"]))
+    def wait_for_text(self, text, kind="text"):
+        self.wait(lambda seen: (kind, text) in outline(seen["messages"]))
 
     def rest(self):
         """Waits until the page has nothing more to do."""
@@ -183,18 +183,27 @@ def comparable(messages):
 
 
 def outline(messages):
-    """Messages of either protocol as a list of ("user", text), ("text", text) and ("call", name)."""
+    """Messages of either protocol as a list of ("user", text), ("text", text) and ("call", name).
+
+    Reasoning is ("reasoning", text), and a source ("source", its URL or else its title).
+    """
     found = []
     for message in messages:
         parts = message.get("parts", message.get("content") or [])
         parts = [{"type": "text", "text": parts}] if isinstance(parts, str) else parts
         if message["role"] == "user":
             found.append(("user", "".join(part.get("text", "") for part in parts)))
+        elif message["role"] == "reasoning":
+            found.append(("reasoning", message["content"]))
         elif message["role"] == "assistant":
             for part in parts:
-                if part["type"] == "text":
-                    found.append(("text", part["text"]))
+                if part["type"] in ("text", "reasoning"):
+                    found.append((part["type"], part["text"]))
+                elif part["type"].startswith("source-"):
+                    found.append(("source", part.get("url") or part["title"]))
                 elif part["type"].startswith("tool-"):
                     found.append(("call", part["type"].removeprefix("tool-")))
+            sources = message.get("metadata", {}).get("sources", [])
+            found += [("source", source.get("url") or source["title"]) for source in sources]
             found += [("call", call["function"]["name"]) for call in message.get("toolCalls", [])]
     return found

@@ -11,7 +11,7 @@ from kit import eventually
 from model import REFUND
 from pages import CLIENTS
 from shop import Shop, tokens
-from tiers import IS_FULL
+from tiers import IS_FULL, longer
 from visits import Visit, cases, each, survive, told
 
 
@@ -81,10 +81,11 @@ def test_a_node_that_has_time_to_stop_repeats_nothing(stack, own_shop):
     survive(visits, fault)
 
 
-def test_the_connection_is_cut_after_each_event(shop, model, client, agent):
+@pytest.mark.parametrize("is_grounded", [True, *longer(False)])
+def test_the_connection_is_cut_after_each_event(shop, model, client, agent, is_grounded):
     def talk(events=None):
-        script = model.script(REFUND)
-        page = shop.chat(agent).page(client, recipe="resume")
+        script = model.script(REFUND, is_grounded=is_grounded)
+        page = shop.chat(agent, reasoning=is_grounded).page(client, recipe="resume")
         if events is not None:
             page.cut_after(events)
         page.send(script.ticket).settle()
@@ -134,3 +135,15 @@ def test_a_doubled_text_and_a_repeated_call_fail_the_check(stack, shop):
     visit.page.set(messages=[*earlier, {**last, "content": script.words(2, 1) + last["content"]}])
     with pytest.raises(AssertionError):
         check()
+
+
+@pytest.mark.parametrize("kind", ["reasoning", "source-url"])
+def test_doubled_grounds_fail_the_check(stack, shop, kind):
+    visit = Visit(stack, shop, "in the last reasoning", "ai7", "native")
+    survive([visit], lambda: None)
+    messages = visit.page.look()["messages"]
+    parts = messages[1]["parts"]
+    parts.append(next(part for part in parts if part["type"] == kind))
+    visit.page.set(messages=messages)
+    with pytest.raises(AssertionError):
+        visit.page.settle()

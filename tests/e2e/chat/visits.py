@@ -3,6 +3,7 @@
 import json
 import re
 import traceback
+import zlib
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
@@ -37,7 +38,9 @@ class Visit:
     def __init__(self, stack, shop, point, client, agent, urls=(), **options):
         self.shop, self.point, self.client = shop, point, client
         story, *arguments = POINTS[point]
-        self.chat = shop.chat("interview" if story is interview else agent)
+        self.is_grounded = "reasoning" in point or zlib.crc32(f"{point}{client}{agent}".encode()) % 3 > 0
+        """Two chats in three have reasoning and sources."""
+        self.chat = shop.chat("interview" if story is interview else agent, reasoning=self.is_grounded)
         self.relay = stack.enter_context(Relay(*urls or [shop.server.url]))
         # Only a message that was lost, or sent by another tab, needs /chat/messages. The stream must bring all else.
         needs_list = story is behind or ("request" in arguments and story is not after_approval)
@@ -66,7 +69,7 @@ class Visit:
         assert list(self.story) == []
 
     def script(self, replies, hold=""):
-        self.scripts.append(self.shop.model.script(replies, hold))
+        self.scripts.append(self.shop.model.script(replies, hold, self.is_grounded))
         return self.scripts[-1]
 
     def hold(self, script, is_shown=True):
@@ -74,8 +77,12 @@ class Visit:
         script.held()
         reply, _, place = script.stop_at.partition(", ")
         self.held = script, reply if place else reply.split()[0]
-        if place and place != "word 0" and is_shown:
-            number = int(reply.split()[1])
+        if not place or not is_shown:
+            return
+        number = int(reply.split()[1])
+        if place == "thought":
+            self.page.wait_for_text(script.thoughts[number].split()[0], "reasoning")
+        elif place != "word 0":
             self.page.wait_for_text(script.texts[number] if place == "end" else script.words(number, int(place[5:])))
 
     def lose(self, direction, action):
@@ -143,7 +150,10 @@ def told(script):
     """The outline of a turn."""
     parts = [("user", script.ticket)]
     for number, reply in enumerate(script.replies):
-        parts += [("text", script.texts.get(number)), *(("call", tool) for tool in reply.calls)]
+        said = [("text", script.texts.get(number))]
+        if script.is_grounded:
+            said = [("reasoning", script.thoughts.get(number)), *said, ("source", script.links.get(number))]
+        parts += [*said, *(("call", tool) for tool in reply.calls)]
     return parts
 
 
@@ -214,7 +224,8 @@ def behind(visit):
     eventually(lambda: len(visit.chat.runs()) == 2 and visit.page.traffic()[0]["status"] == 200)
     yield
     # A tab learns of the other's turn only when it reconnects.
-    for page, own in ((other, slice(2)), (visit.page, slice(2, None))):
+    length = 3 if visit.is_grounded and visit.client == "ag-ui" else 2
+    for page, own in ((other, slice(length)), (visit.page, slice(length, None))):
         messages = page.rest()["messages"]
         eventually(lambda: visit.chat.statuses() == ["completed"] * 2, visit.chat.runs)
         recorded = comparable(visit.chat.messages(page.format))
@@ -276,6 +287,8 @@ POINTS = {
     "the answer to a question is on its way": (interview, "", "request"),
     "the response to that answer is lost": (interview, "reply 0, word 1", "response"),
     "in the text after that answer": (interview, "reply 0, word 1"),
+    "in the first reasoning": (before_approval, "reply 0, thought"),
+    "in the last reasoning": (after_approval, "reply 2, thought"),
 }
 
 
