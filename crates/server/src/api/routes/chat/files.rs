@@ -95,7 +95,10 @@ async fn get_chat_file(
             (None, None) => false,
         };
         match is_open {
-            true => files::respond(&api, file, Some(&tenant), &headers).await,
+            true => {
+                let download = files::respond(&api, file, Some(&tenant), &headers);
+                api.node.runtime().memory().reading(download).await
+            }
             false => Err(unknown()),
         }
     };
