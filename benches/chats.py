@@ -2,10 +2,10 @@
 """What the chat protocols cost, with a fake provider, the Python SDK of this repository and a node's own store.
 
     cargo build --profile dist
-    python3 benches/chats.py target/dist/crane [--chats N] [--dir DIR] [first] [cluster] [memory] [pages]
+    python3 benches/chats.py target/dist/crane [--chats N] [--dir DIR] [first] [cluster] [memory] [pages] [updates] [idle]
 
 The provider and the clients are in this process, so they have one clock. Each answer is compared with what the provider
-has written. It needs pydantic and Linux. One line of JSON a figure. Nothing else should run meanwhile.
+has written. It needs pydantic, PostgreSQL and Linux. One line of JSON a figure. Nothing else should run meanwhile.
 
 A node and a worker with their default settings serve 1,000 chats. For more, the figure `memory` adds what `needs` in
 its line names: workers, entries of models, and settings. With `--chats 10000`, `ulimit -Hn` must be above 30,000.
@@ -35,6 +35,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "sdks/python/src
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests"))
 import crane
 from kit import Node, Process, Reply, Usage, clusters, eventually
+from kit.postgres import Postgres
 from kit.wires import chat_chunk, chat_stream, frame
 
 WAYS, PROTOCOLS = ("proxy", "own_agent"), ("ai-sdk", "ag-ui")
@@ -55,6 +56,11 @@ async def proxy(key: str, model: str, text: str) -> str:
 @worker.workflow(thread={"key": KEY["key"]})
 async def own_agent(ctx: crane.Flow, key: str, model: str, text: str) -> str:
     return await ctx.agent("reply", model=model, prompt=text)
+
+
+@worker.workflow(thread={"key": KEY["key"]})
+async def reminder(key: str, model: str, text: str) -> str:
+    return text
 
 
 def header(head: str, name: str) -> str:
@@ -85,7 +91,7 @@ async def document(url: str, body: object = None, token: str = "") -> tuple[str,
         return head, json.loads(await reader.read())
 
 
-async def events(url: str, body: object, token: str = "") -> AsyncIterator[Any]:
+async def events(url: str, body: object, token: str = "") -> AsyncGenerator[Any]:
     async with request(url, body, token) as (_, reader):
         rest = b""
         while size := int(await reader.readline(), 16):
@@ -320,8 +326,55 @@ async def pages(_: Any) -> None:
         show(figure="pages", turns=lengths[key], page=which, **spread(own))
 
 
+async def reminders(sender: Node, reader: Node, count: int) -> dict[str, float]:
+    """The time from the request that starts a turn until a page that follows the updates has its answer."""
+    times: list[float] = []
+    for key in map(str, range(count)):
+        token = await make_pass(reader, "reminder", key)
+        stream = events(f"{reader.url}/chat/updates", None, token)
+        await anext(stream)
+        # The turns begin at all points of the nodes' rounds.
+        await asyncio.sleep(0.2 + 0.2 * len(times) / count)
+        began = time.perf_counter()
+        sender.api("POST", "/runs", {"workflow": "reminder", "input": {"key": key, "model": "", "text": "Wake up"}})
+        messages = None
+        while "Wake up" not in str(messages):
+            await asyncio.wait_for(anext(stream), PATIENCE_SECONDS)
+            _, messages = await document(f"{reader.url}/chat/messages", token=token)
+        times.append(1000 * (time.perf_counter() - began))
+        await stream.aclose()
+    return spread(times)
+
+
+async def updates(_: Any) -> None:
+    with Postgres(durable=True) as database:
+        for store, settings in {"replicated": "", "postgres": database.config}.items():
+            async with started(3, settings=settings) as (nodes, _):
+                clusters.wait_for_owners(nodes, evenly=True)
+                show(figure="updates", store=store, **await reminders(nodes[0], nodes[1], math.ceil(100 * SHARE)))
+
+
+async def idle(_: Any) -> None:
+    """Each page has a thread and a connection of its own, and the node has its default settings."""
+    _, allowed = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, allowed))
+    async with started() as ((node,), _):
+        before, streams, seconds = resident(node, "VmRSS"), list[AsyncGenerator[Any]](), 30 * SHARE
+        for number in range(math.ceil(5_000 * SHARE)):
+            streams.append(events(f"{node.url}/chat/updates", None, await make_pass(node, "reminder", f"idle{number}")))
+            await anext(streams[-1])
+        used = node.processor_seconds()
+        await asyncio.sleep(seconds)
+        cores = round((node.processor_seconds() - used) / seconds, 3)
+        times = await reminders(node, node, math.ceil(50 * SHARE))
+        assert node.metric("crane_event_stream_subscribers") >= len(streams)
+        show(figure="idle", pages=len(streams), before_mb=before, peak_mb=resident(node, "VmHWM"), cores=cores, **times)
+        for stream in streams:
+            await stream.aclose()
+
+
 def main() -> None:
-    figures = {figure.__name__: figure for figure in (first, cluster, memory, pages)}
+    figures = {figure.__name__: figure for figure in (first, cluster, memory, pages, updates, idle)}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program")
     parser.add_argument("figures", nargs="*", metavar="|".join(figures))

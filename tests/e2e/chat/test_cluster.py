@@ -1,6 +1,7 @@
 """Any node of three serves a chat, whichever has made its pass and whichever owns its run."""
 
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
+from http.client import IncompleteRead
 from itertools import product
 
 import kit
@@ -11,6 +12,7 @@ from pages import CLIENTS
 from shop import AGENTS, TENANTS, Shop, tokens
 from tiers import IS_FULL
 from visits import Visit, cases, each, told
+from watching import Updates, asking_at
 
 
 @pytest.fixture(scope="module")
@@ -58,6 +60,19 @@ def test_each_node_takes_the_pass_and_has_the_same_stream(cluster, model, client
     assert [read(url, chat.token[:-8]).status_code for url in urls] == [401] * 3
 
 
+def test_pages_at_all_nodes_get_updates(cluster):
+    shop, nodes = cluster
+    chat = shop.chat("parrot")
+    with ExitStack() as stack:
+        streams = [stack.enter_context(Updates(chat, node)) for node in nodes.values()]
+        chat.submit("Hello")
+        for updates in streams:
+            updates.show("completed")
+        chat.erase("thread")
+        for updates in streams:
+            updates.end()
+
+
 def test_a_node_is_killed_with_its_runs_and_its_pages(cluster):
     """This test is the last one, because the node stays away."""
     shop, nodes = cluster
@@ -85,6 +100,13 @@ def test_a_node_is_killed_with_its_runs_and_its_pages(cluster):
             visit.has_lost_node = bool(visit.held) and visit.first_run()["node"] == "c"
 
         each(visits, note)
+        watched, _ = asking_at(shop, "c")
+        cut = stack.enter_context(Updates(watched, nodes["c"]))
         nodes["c"].kill()
         each(visits, Visit.release)
         each(visits, Visit.finish)
+        with suppress(ConnectionError, IncompleteRead):
+            cut.end()
+        with Updates(watched, nodes["b"]) as updates:
+            watched.approve()
+            updates.show("completed")
