@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crane_core::concurrency::thread::Sent;
 use crane_core::file::{FileId, files_in};
+use crane_core::run::view::chat::state_names;
 use crane_core::{RunId, limits};
 use crane_store::Error;
 use crane_store::tables::FILE_PREFIX;
@@ -145,26 +146,31 @@ impl Line<'_> {
         Ok(turn.map(|turn| (number, turn)))
     }
 
-    /// Whether the state names a file, or a row that is not dead.
+    /// Whether the state names a file, or a message or a result that is not dead. The steps of a turn may be hidden.
     async fn keeps_file(&self, file: FileId) -> Result<bool, Error> {
         let (prefix, mut after) = (
             format!("{FILE_PREFIX}{file}/{}", self.key("")),
             String::new(),
         );
+        let (work, mut is_in_state) = (Numbered::Work.prefix(self.id), false);
         let is_live = |key: &str| {
             let number = key.rsplit('/').next().and_then(|last| last.parse().ok());
-            number.is_none_or(|number: u64| number > self.head.cleared)
+            number.is_some_and(|number: u64| number > self.head.cleared) && !key.contains(&work)
         };
         loop {
             let mut page = self.page(&prefix, &after, limits::THREAD_PAGE).await?;
             if page.iter().any(|(key, _)| is_live(key)) {
                 return Ok(true);
             }
+            is_in_state |= page.iter().any(|(key, _)| key.ends_with("/state"));
             match page.pop() {
                 Some((last, _)) => after = last,
+                None if is_in_state => break,
                 None => return Ok(false),
             }
         }
+        let state = self.text(&self.key("state")).await?;
+        Ok(state.is_some_and(|state| state_names(&state, file)))
     }
 
     fn sent_key(&self, id: &str) -> String {
