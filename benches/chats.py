@@ -2,7 +2,7 @@
 """What the chat protocols cost, with a fake provider, the Python SDK of this repository and a node's own store.
 
     cargo build --profile dist
-    python3 benches/chats.py target/dist/crane [--chats N] [--dir DIR] [first] [cluster] [memory] [pages] [updates] [idle]
+    python3 benches/chats.py target/dist/crane [--chats N] [--dir DIR] [FIGURE ...]
 
 The provider and the clients are in this process, so they have one clock. Each answer is compared with what the provider
 has written. It needs pydantic, PostgreSQL and Linux. One line of JSON a figure. Nothing else should run meanwhile.

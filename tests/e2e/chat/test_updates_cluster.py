@@ -1,14 +1,14 @@
 """`GET /chat/updates` on PostgreSQL, whose log shows each read, and while nodes fail or are upgraded."""
 
+import os
 import re
 import signal
-import subprocess
 from contextlib import ExitStack
 
 import pytest
 from kit import clusters, eventually, wait_for_owners
 from kit.postgres import Postgres
-from kit.programs import ROOT, program
+from kit.programs import program
 from shop import TENANTS, Shop, tokens
 from tiers import IS_FULL, longer
 from watching import COMMENT, Updates, asking_at
@@ -26,7 +26,9 @@ def start(stack, model, clients):
 
     def start(names, database, older=None):
         settings = f"{database.config if database else ''}{model.settings}{TENANTS}{tokens()}"
-        nodes = stack.enter_context(clusters.members(None, settings + 'cluster.lease = "20s"', token="root", names=names))
+        nodes = stack.enter_context(
+            clusters.members(None, settings + 'cluster.lease = "20s"', token="root", names=names)
+        )
         nodes[-1].command[0] = older or program()
         for node in reversed(nodes):
             node.start()
@@ -86,7 +88,7 @@ def test_a_node_dies_before_it_has_told_a_change(stack, start, store):
 @pytest.mark.long
 @pytest.mark.parametrize("store", ["replicated", "postgres"])
 def test_a_rolling_upgrade(stack, start, store):
-    older = subprocess.check_output([ROOT / ".ci/older", "168b84c5"], text=True).strip()
+    older = os.environ["CRANE_168B84C5_BIN"]
     shop, (own, _, old) = start("abc", store == "postgres" and stack.enter_context(Postgres()), older)
     chat, run = asking_at(shop, "c")
     assert old.send("GET", "/chat/updates").status == 404
