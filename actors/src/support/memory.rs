@@ -186,6 +186,8 @@ struct Holder {
 #[derive(Default)]
 struct Account {
     bytes: usize,
+    /// The most that it has had.
+    most: usize,
     /// Whether it has gone beyond the limit.
     is_beyond: bool,
     waited: Duration,
@@ -199,6 +201,7 @@ impl Holder {
 
     fn resize(&self, state: &mut State, account: &mut Account, bytes: usize) {
         let before = std::mem::replace(&mut account.bytes, bytes);
+        account.most = account.most.max(bytes);
         state.held = state.held - before + bytes;
         match bytes {
             0 => state.holders.remove(&self.ticket),

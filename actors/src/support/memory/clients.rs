@@ -124,10 +124,12 @@ pub async fn room(more: usize) -> bool {
         return false;
     };
     let bytes = reader.bytes.fetch_add(more, Ordering::Relaxed) + more;
-    let reserved = BODY.try_with(Hold::bytes).unwrap_or(0);
-    if is_large(bytes) && COPIES * bytes > reserved {
-        let wait = || reader.wait_for_turn(COPIES * bytes);
-        Box::pin(reader.turn.get_or_init(wait)).await;
+    if is_large(bytes) {
+        let granted = BODY.try_with(|hold| hold.0.account().most).unwrap_or(0);
+        if COPIES * bytes > granted {
+            let wait = || reader.wait_for_turn(COPIES * bytes);
+            Box::pin(reader.turn.get_or_init(wait)).await;
+        }
         let all = COPIES * reader.bytes.load(Ordering::Relaxed);
         let mut copies = reader.copies.lock().unwrap_or_else(PoisonError::into_inner);
         *copies = Some(reader.memory.charge(all));
@@ -156,8 +158,8 @@ where
     }
 }
 
-/// Handles a request with a large body. What it reads takes the room of that body first. It would otherwise wait behind
-/// all later requests, with its body in memory.
+/// Handles a request with a large body. It may read as much as that body was granted, since it would otherwise wait
+/// behind all later requests, with its body in memory.
 pub fn with_body<F: Future>(hold: Hold, handler: F) -> impl Future<Output = F::Output> {
     BODY.scope(hold, handler)
 }
