@@ -57,6 +57,15 @@ def test_no_route_has_a_blocked_answer_a_verdict_or_notes(shop: Shop, client: st
     assert ["unstreamed=True" in message for message in warnings_of(chat)] == [True] * (end == "object")
 
 
+def test_a_retried_turn_hides_the_answers_of_both_rounds(shop: Shop) -> None:
+    chat = shop.chat("blocked")
+    chat.say("raise")
+    path = f"/runs/{chat.runs()[0]['run_id']}"
+    shop.api("POST", f"{path}/retry", json={}).raise_for_status()
+    assert shop.api("GET", f"{path}?wait=60s").json()["status"] == "failed"
+    check_reloads(chat, [("user", "raise")])
+
+
 def test_unstreamed_shows_them_all_and_needs_no_warning(shop: Shop, client: str) -> None:
     chat = shop.chat("blocked", unstreamed=True)
     chat.may_leak = True

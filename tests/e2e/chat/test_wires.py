@@ -1,13 +1,15 @@
 """The text of a model call is the same live and in the record, for each protocol that the model proxy speaks."""
 
 import json
+import os
 import re
 import secrets
 from contextlib import ExitStack
 
 import pytest
-from kit import Model, Reply, Usage
-from shop import Shop
+from kit import Model, Node, Reply, Usage, program
+from shop import TENANTS, Shop
+from tiers import longer
 
 PROMPT = "ABOUT<tea>"
 MESSAGES = {"model": "any", "max_tokens": 500, "messages": [{"role": "user", "content": PROMPT}]}
@@ -64,7 +66,7 @@ def test_a_page_gets_the_text_of_any_wire_once(place, path, body):
     assert (page.look()["status"], page.look()["errors"]) == ("completed", [])
 
 
-@pytest.mark.parametrize(("path", "body"), REQUESTS)
+@pytest.mark.parametrize(("path", "body"), [*REQUESTS[::2], *longer(*REQUESTS[1::2])])
 def test_a_page_gets_only_words_that_stream(place, path, body):
     shop, provider = place
     streams = body.get("stream", "stream" in path)
@@ -75,3 +77,21 @@ def test_a_page_gets_only_words_that_stream(place, path, body):
             for seen in (chat.say(request).text, str(chat.messages())):
                 assert ("ANSWER" in seen) == (number == 0 and (streams or not result)), request
             assert "ANSWER" in str(chat.with_pass(unstreamed=True).messages())
+
+
+@pytest.mark.long
+def test_that_holds_for_the_passes_and_turns_of_an_earlier_release(clients):
+    older = os.environ["CRANE_168B84C5_BIN"]
+    with ExitStack() as stack:
+        model = stack.enter_context(Model(lambda _: "ANSWER"))
+        node = stack.enter_context(Node(settings=model.config("any") + TENANTS, command=[older]))
+        shop = Shop(stack, model, clients, server=node)
+        request = json.dumps({"url": f"{model.url}/v1/chat/completions", "json": MESSAGES, "result": "Done."})
+        chats = [shop.chat("any_wire"), shop.chat("any_wire", steps=["model"])]
+        # The last round shows that an older node reads what a newer one has recorded about the pass.
+        for turns, (command, leaks) in enumerate([(older, True), (str(program()), False), (older, True)], 1):
+            node.command[0] = command
+            node.restart()
+            for chat in chats:
+                assert ("ANSWER" in chat.say(request).text) == leaks
+                assert str(chat.messages()).count("ANSWER") == turns * leaks
