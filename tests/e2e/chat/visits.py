@@ -262,6 +262,26 @@ def interview(visit, hold=None, loses=None):
     visit.check(lambda: [*told(first), ("text", QUESTION), *told(second)], turns=1)
 
 
+def stopped(visit, is_lost=False):
+    """Another tab has stopped the answer. If its end is lost, the page has not heard of that."""
+    script = visit.script(ANSWER, "reply 0, word 2")
+    act(visit, lambda: visit.page.send(script.ticket), script, None)
+
+    def stop():
+        turn = visit.page.look()["messages"][0]["id"]
+        assert visit.chat.ask("POST", "/stop", json={"turn": turn}).json() == {"stopped": True}
+
+    if is_lost:
+        visit.lose("response", stop)
+    else:
+        stop()
+    yield
+    thoughts = [("reasoning", thought) for thought in script.thoughts.values()]
+    assert visit.page.settle()[1:] == [*thoughts, ("text", script.words(0, 2))], visit.page.describe()
+    assert (visit.page.look()["status"], script.paid) == ("stopped", ["reply 0"]), visit.page.describe()
+    visit.go_on()
+
+
 POINTS = {
     "the message is on its way": (before_approval, "", "request"),
     "the response to the message is lost": (before_approval, "reply 0, word 1", "response"),
@@ -289,6 +309,8 @@ POINTS = {
     "in the text after that answer": (interview, "reply 0, word 1"),
     "in the first reasoning": (before_approval, "reply 0, thought"),
     "in the last reasoning": (after_approval, "reply 2, thought"),
+    "the answer is stopped": (stopped,),
+    "the end of a stopped answer is lost": (stopped, True),
 }
 
 

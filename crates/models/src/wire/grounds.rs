@@ -19,6 +19,8 @@ pub(crate) struct GroundsReader {
     told: usize,
     /// The bytes that were read between `<think>` and `</think>`.
     thought: usize,
+    /// In which of its forms a server of the wire `openai` has sent its first reasoning.
+    form: Option<usize>,
     /// Whether the text has begun.
     is_later: bool,
     /// Whether the next reasoning begins a paragraph.
@@ -68,7 +70,7 @@ impl GroundsReader {
         let details = list(&delta["reasoning_details"]).iter();
         let details = details.flat_map(|detail| [&detail["text"], &detail["summary"]]);
         let parts = list(&delta["content"]).iter();
-        // Servers send the same words in several of these forms.
+        // Servers send the same words in several of these forms. The proxy hides a secret that spans events in the first.
         let forms: [String; 5] = [
             string(&delta["reasoning_content"]).to_owned(),
             string(&delta["reasoning"]).to_owned(),
@@ -76,8 +78,10 @@ impl GroundsReader {
             parts.map(|part| text_of(&part["thinking"])).collect(),
             thought.to_owned(),
         ];
-        if let Some(piece) = forms.iter().find(|form| !form.is_empty()) {
-            self.think(piece);
+        let first = forms.iter().position(|form| !form.is_empty());
+        self.form = self.form.or(first);
+        if let Some(form) = self.form {
+            self.think(&forms[form]);
         }
         for annotation in list(&delta["annotations"]) {
             self.annotate(annotation);
