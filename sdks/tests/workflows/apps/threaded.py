@@ -118,6 +118,30 @@ async def chat_agent(ctx: crane.Flow, chat: str, text: str, looks: bool = False)
     return await ctx.agent("reply", prompt=text, tools=[look] * looks, steer=True, continue_=ctx.thread)
 
 
+@crane.step
+async def count_interrupted() -> int:
+    return len(crane.current().interrupted)
+
+
+@worker.workflow(thread=KEY)
+async def chat_desk(ctx: crane.Flow, chat: str, text: str, do: list[str]) -> None:
+    """Has further words, with which agents get the text in capitals."""
+    for word in do:
+        match word:
+            case "reply" | "look":
+                await ctx.agent(word, prompt=text.upper(), tools=[look] * (word == "look"), continue_=ctx.thread)
+            case "book":
+                await ctx.agent(word, prompt=text.upper(), tools=[look], continue_=ctx.thread, undo=take_back)
+            case "aside":
+                await ctx.agent(word, prompt="internal", tools=[look])
+            case "read":
+                await count_interrupted()
+            case "reset":
+                ctx.set_state([])
+            case _:
+                await act(ctx, word)
+
+
 async def once(chat: str) -> str:
     return await refund(1)
 

@@ -92,6 +92,25 @@ worker.workflow('chat_agent', {
     ctx.agent('reply', { prompt: text, tools: looks ? [look] : [], steer: true, continue: ctx.thread }),
 })
 
+const countInterrupted = step('count_interrupted', () => current().interrupted.length)
+
+worker.workflow('chat_desk', {
+  input,
+  thread,
+  async run({ text, do: words }, ctx) {
+    const asked = { prompt: text.toUpperCase(), continue: ctx.thread }
+    for (const word of words) {
+      if (word === 'reply') await ctx.agent(word, asked)
+      else if (word === 'look') await ctx.agent(word, { ...asked, tools: [look] })
+      else if (word === 'book') await ctx.agent(word, { ...asked, tools: [look], undo: takeBack })
+      else if (word === 'aside') await ctx.agent(word, { prompt: 'internal', tools: [look] })
+      else if (word === 'read') await countInterrupted()
+      else if (word === 'reset') ctx.setState([])
+      else await act(ctx, word)
+    }
+  },
+})
+
 worker.workflow('chat_once', { input: named, thread, run: () => refund({ cents: 1 }) })
 worker.workflow('chat_none', { input: named, run: () => refund({ cents: 1 }) })
 
