@@ -81,7 +81,7 @@ def test_several_turns_stay_in_their_order(shop):
     assert remembered(chat) == [*looked_up(first), second.ticket, note(), *looked_up(speechless)]
 
 
-def test_calls_without_an_answer_are_unknown_or_not_run(shop, model):
+def test_calls_without_an_answer_are_unknown_or_not_run(shop):
     chat = shop.chat()
     stopped(chat, [Reply(1, ("get_order", "refund"))], at="get_order ends")
     *_, running, unapproved, last = remembered(chat)
@@ -89,6 +89,7 @@ def test_calls_without_an_answer_are_unknown_or_not_run(shop, model):
     assert last == note("get_order (outcome unknown), refund (not run)")
 
 
+@pytest.mark.long
 def test_a_message_that_has_steered_the_agent_stays(shop, model):
     chat, script = shop.chat("steered"), model.script(LOOKUP, hold="get_order begins")
     run = chat.submit(script.ticket)
@@ -116,6 +117,7 @@ def test_what_is_handed_on_shrinks_while_the_provider_refuses_it(shop):
     assert remembered(chat) == [note("get_order (done)")]
 
 
+@pytest.mark.long
 def test_a_prompt_that_gets_no_answer_goes_after_three_more_turns(shop):
     chat = shop.chat()
     scripts = [failed(chat, Reply(0)) for _ in range(4)]

@@ -30,11 +30,6 @@ impl Run {
             })
     }
 
-    /// Whether a step was undone since the last retry.
-    pub fn is_undone(&self, step: StepIndex) -> bool {
-        self.facts.undos.undone.contains(&step)
-    }
-
     /// Puts off the end of a run that has undos or children. Every way to fail passes here.
     pub(super) fn defer_end(&self, event: &mut Event) {
         let (reason, error) = match event {

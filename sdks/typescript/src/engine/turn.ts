@@ -96,7 +96,7 @@ export class Turn {
     this.#leaveCutOff({ toAgents: true })
   }
 
-  /** Warns if the function, which has returned, erases fields, or seems to count on a change that it has not set. */
+  /** Ends a function that has returned. Warns if it erases fields, or counts on a change that it has not set. */
   review(): void {
     if (this.newState === undefined) this.#leaveCutOff({ toAgents: true })
     this.#reviewDropped()

@@ -179,6 +179,11 @@ impl Run {
         self.facts.undos.undoing.is_some()
     }
 
+    /// Whether a step was undone since the last retry.
+    pub fn is_undone(&self, step: StepIndex) -> bool {
+        self.facts.undos.undone.contains(&step)
+    }
+
     /// The steps whose effect is gone, may be gone, or is about to be undone.
     pub(in crate::run) fn taken_back(&self) -> impl Iterator<Item = StepIndex> {
         let is_ending =
