@@ -5,6 +5,7 @@ from contextlib import ExitStack
 import pytest
 from kit import bearer, eventually
 from shop import Shop, refusal, tokens
+from tiers import longer
 from watching import COMMENT, Updates
 
 
@@ -116,3 +117,21 @@ def test_a_node_that_stops_ends_the_stream(model, clients):
             shop.stop_node()
             updates.end()
         assert "connections were cut" not in shop.server.log
+
+
+@pytest.mark.parametrize("fault", ["cut", *longer("kill")])
+def test_a_page_that_reconnects_has_missed_nothing(shop, model, clients, client, fault):
+    with ExitStack() as stack:
+        shop = Shop(stack, model, clients, config=tokens()) if fault == "kill" else shop
+        chat = shop.chat("parrot")
+        page = chat.page(client)
+        with Updates(chat):
+            assert page.load().settle() == []
+            if fault == "kill":
+                shop.server.restart()
+        chat.result(chat.submit("missed"))
+        with Updates(chat) as updates:
+            assert page.load().settle() == [("text", "Echo: missed")]
+            chat.submit("later")
+            updates.until(lambda: "Echo: later" in str(page.load().rest()["messages"]))
+            assert page.settle() == [("text", "Echo: missed"), ("text", "Echo: later")]
