@@ -73,6 +73,22 @@ def test_pages_at_all_nodes_get_updates(cluster):
             updates.end()
 
 
+def test_an_answer_that_is_stopped_at_another_node_stays_at_each(cluster, model, client, agent):
+    shop, nodes = cluster
+    chat, script = shop.chat(agent), model.script(hold="reply 0, word 2")
+    pages = {name: chat.page(client) for name in nodes}
+    sender = chat.page(client).send(script.ticket)
+    script.held()
+    for name, page in pages.items():
+        page.set(url=nodes[name].url)
+        page.load().wait_for_text(script.words(0, 2))
+    owner = shop.api("GET", f"/runs/{chat.runs()[0]['run_id']}").json()["node"]
+    assert pages[min(set(nodes) - {owner})].stop()["body"] == {"stopped": True}
+    for page in (sender, *pages.values()):
+        assert page.settle()[1:] == page.load().settle()[1:] == [("text", script.words(0, 2))]
+        assert (page.look()["status"], page.look()["errors"]) == ("stopped", [])
+
+
 def test_a_node_is_killed_with_its_runs_and_its_pages(cluster):
     """This test is the last one, because the node stays away."""
     shop, nodes = cluster

@@ -6,7 +6,7 @@ import signal
 from contextlib import ExitStack
 
 import pytest
-from kit import clusters, eventually, wait_for_owners
+from kit import bearer, clusters, eventually, wait_for_owners
 from kit.postgres import Postgres
 from kit.programs import program
 from shop import TENANTS, Shop, tokens
@@ -91,7 +91,7 @@ def test_a_rolling_upgrade(stack, start, store):
     older = os.environ["CRANE_168B84C5_BIN"]
     shop, (own, _, old) = start("abc", store == "postgres" and stack.enter_context(Postgres()), older)
     chat, run = asking_at(shop, "c")
-    assert old.send("GET", "/chat/updates").status == 404
+    assert old.send("GET", "/chat/updates", headers=bearer(chat.token)).status == 401
     with Updates(chat, own) as updates:
         # The node reads the store meanwhile, but the page is left alone.
         eventually(lambda: updates.read() == COMMENT)
