@@ -1,6 +1,7 @@
 """A page gets the web sources of its texts, and other sources and reasoning only if its pass says so."""
 
 import json
+import os
 import sys
 import threading
 from contextlib import ExitStack
@@ -10,11 +11,11 @@ from pathlib import Path
 import kit
 import pytest
 from citing import FORMS, SECRET, TEXT, THOUGHT, WEB, anthropic, completions
-from kit import eventually, wires
+from kit import clusters, eventually, wait_for_owners, wires
 from kit.model import EVENT_STREAM
 from model import REFUND, Reply
 from pages import CLIENTS, outline
-from shop import Shop, tokens
+from shop import TENANTS, Shop, tokens
 from tiers import IS_FULL, longer
 from visits import told
 
@@ -73,6 +74,7 @@ def school(model, clients, library, tmp_path_factory):
     for wire in [*ROUTES, "gemini"]:
         url = f"{library.url}/{wire}/{'v1beta' if wire == 'gemini' else 'v1'}"
         members = f'wire = "{wire}", url = "{url}", model = "{wire}", key = "secret://KEY"'
+        members += ', forward_headers = ["x-customer-key"]'
         config += f"models.{wire} = {{ {members}, price = {{ input = 1, output = 1 }} }}\n"
     with ExitStack() as stack:
         shop = Shop(stack, model, clients, config=config)
@@ -98,8 +100,7 @@ def answer(page):
     return parts
 
 
-WAYS = list(product(FORMS, ["proxied", "llm"]))
-SHORT = [(*way, client) for way, client in zip(WAYS, cycle(CLIENTS))]
+SHORT = list(zip(FORMS, cycle(["proxied", "llm"]), cycle(CLIENTS)))
 
 
 @pytest.mark.parametrize(
@@ -152,6 +153,17 @@ def test_a_hidden_call_shows_nothing(school, library, client, how, more, hiding,
     assert control.settle()[1:] == [REASONING, *SAID]
     assert answer(page) == []
     assert "all ca" not in page.received() and "example.test" not in page.received()
+
+
+def test_a_forwarded_key_is_hidden_in_reasoning(school, library):
+    form = completions([{"reasoning": piece} for piece in ("With own-HID", "DEN-key")], {}, {}, {})
+    how, request = json.loads(library.message(form, "proxied", holds=True))
+    chat = chat_in(school, reasoning=True)
+    chat.submit(json.dumps([how, {**request, "headers": {"x-customer-key": "own-HIDDEN-key"}}]))
+    page = chat.page("ai6").load()
+    page.wait_for_text("With ***", "reasoning")
+    library.may_end.set()
+    assert page.settle() == [("reasoning", "With ***"), ("text", TEXT)]
 
 
 def test_a_follow_link_gets_no_reasoning(school, library):
@@ -240,3 +252,49 @@ def test_the_reasoning_of_a_failed_attempt_is_taken_back(shop, model, client):
     script.breaks_at, script.is_grounded = "reply 0, word 1", False
     script.release()
     assert page.settle() == told(script)
+
+
+def test_a_retry_forgets_stopped_reasoning(shop, model, agent):
+    script = model.script(hold="reply 0, thought", is_grounded=True)
+    page = shop.chat(agent, reasoning=True).page("ai6").send(script.ticket)
+    script.held()
+    page.wait_for_text(script.thoughts[0].split()[0], "reasoning")
+    page.stop()
+    page.settle()
+    script.is_grounded, run = False, page.chat.runs()[0]["run_id"]
+    assert shop.api("POST", f"/runs/{run}/retry").is_success
+    page.chat.result(run)
+    assert page.reload().settle() == told(script)
+
+
+@pytest.mark.long
+def test_a_node_of_the_last_release_still_serves_the_turns_of_others(model, clients):
+    settings = f'{model.settings}{TENANTS}{tokens()}cluster.lease = "20s"'
+    with clusters.members(None, settings, token="root", names="abc") as nodes, ExitStack() as stack:
+        old = nodes[-1]
+        old.command[0] = os.environ["CRANE_168B84C5_BIN"]
+        wait_for_owners([node.ready() for node in [node.start() for node in nodes]], evenly=True)
+        shop = Shop(stack, model, clients, server=nodes[0])
+
+        def turn_elsewhere():
+            """What a page at that node gets of a turn that another node runs."""
+            for _ in range(20):
+                chat, script = shop.chat(), model.script(hold="reply 0, word 1", is_grounded=True)
+                chat.url = old.url
+                page = chat.page("ai7").send(script.ticket)
+                script.held()
+                page.wait_for_text(script.words(0, 1))
+                owner = shop.api("GET", f"/runs/{chat.runs()[0]['run_id']}").json()["node"]
+                script.release()
+                kinds = [kind for kind, _ in answer(page)]
+                assert "hmm" not in page.received()
+                if owner != "c":
+                    return kinds
+            raise AssertionError("the other nodes get no runs")
+
+        assert turn_elsewhere() == ["text"]
+        old.stop()
+        old.command[0] = kit.program()
+        old.start().ready()
+        wait_for_owners(nodes, evenly=True)
+        assert turn_elsewhere() == ["text", "source"]

@@ -6,12 +6,15 @@ import traceback
 import zlib
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from http.client import IncompleteRead
 
 from kit import PATIENCE, Relay, eventually
 from model import ANSWER, REFUND
 from pages import CLIENTS, comparable
 from shop import AGENTS
 from tiers import IS_FULL
+from watching import Updates
 
 QUESTION = "Which order?"
 
@@ -282,6 +285,29 @@ def stopped(visit, is_lost=False):
     visit.go_on()
 
 
+def reminded(visit):
+    """The server has begun a turn. The page has no stream of it, and reads its messages only after an update."""
+    script = visit.script(ANSWER, "reply 0, word 1")
+
+    def is_complete():
+        return [message["metadata"] for message in visit.chat.messages()] == [{"status": "completed"}]
+
+    with Updates(visit.chat, visit.relay) as updates:
+        visit.chat.submit(script.ticket)
+        updates.show("running")
+        visit.hold(script, is_shown=False)
+        yield
+        with suppress(ConnectionError, IncompleteRead):
+            while updates.wait() and not is_complete():
+                pass
+    # Each connection begins with an update.
+    with Updates(visit.chat, visit.relay) as updates:
+        if not is_complete():
+            updates.until(is_complete)
+    visit.page.load()
+    visit.check(lambda: told(script)[1:], turns=1)
+
+
 POINTS = {
     "the message is on its way": (before_approval, "", "request"),
     "the response to the message is lost": (before_approval, "reply 0, word 1", "response"),
@@ -311,6 +337,7 @@ POINTS = {
     "in the last reasoning": (after_approval, "reply 2, thought"),
     "the answer is stopped": (stopped,),
     "the end of a stopped answer is lost": (stopped, True),
+    "the page waits for the update of a reminder": (reminded,),
 }
 
 
