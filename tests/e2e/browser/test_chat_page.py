@@ -247,6 +247,7 @@ def test_stop_cancels_the_turn_and_regenerate_replaces_it(page: Page) -> None:
     press(page, "Stop")
     page.ends_with("Hi", f"1. {BEGUN} Stopped.")
     page.open()
+    page.listens()
     page.ends_with("Hi", f"1. {BEGUN} Stopped.")
     assert page.site.node.api("GET", f"/runs/{run}")["status"] == "cancelled"
     Pausing.go_on.set()
@@ -368,6 +369,7 @@ def test_the_input_of_an_earlier_pass_stays_hidden(page: Page, site: Site) -> No
     assert '"topic":"orders"' in drawn and "suspected" not in drawn
 
 
+@pytest.mark.long
 def test_a_source_is_a_link(page: Page) -> None:
     page.open()
     say(page.browser, "Search")
@@ -400,7 +402,7 @@ def test_an_approval_that_is_given_elsewhere_continues_the_answer(page: Page, si
     page.ends_with("Refund A-17", PAID)
 
 
-@pytest.mark.parametrize("version", ["7", *longer("6")])
+@pytest.mark.parametrize("version", longer("7", "6"))
 def test_a_reminder_waits_for_the_answer_that_the_page_is_reading(page: Page, site: Site, version: str) -> None:
     begin_text(page, version)
     site.start_turn("This reminder is due: tea")

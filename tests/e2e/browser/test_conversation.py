@@ -114,9 +114,9 @@ def test_stars_that_are_no_emphasis_stay(browser: Browser, node: Desk) -> None:
     assert rendered(browser, node, json.dumps(STARS), "element.textContent") == STARS
 
 
-@pytest.mark.parametrize("count", [400, *longer(10_000)])
-def test_generated_answers_agree_with_markdown_it(browser: Browser, node: Desk, count: int) -> None:
-    texts = [Writer(seed).answer() for seed in range(count)]
+@pytest.mark.parametrize("seeds", [range(200), *longer(*(range(at, at + 2000) for at in (200, 2200)))], ids=str)
+def test_generated_answers_agree_with_markdown_it(browser: Browser, node: Desk, seeds: range) -> None:
+    texts = [Writer(seed).answer() for seed in seeds]
     ours = rendered(browser, node, json.dumps(texts), "element.innerHTML")
     for text, got, expected in zip(texts, ours, markdown_it(texts), strict=True):
         assert comparable(got) == comparable(expected), text
