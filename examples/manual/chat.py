@@ -5,7 +5,7 @@
 # run: url=$(jq -r .url pass.json)/chat; page() { curl -s --oauth2-bearer "$(jq -r .token pass.json)" "$@"; }
 # run: say() { jq -n --arg text "$1" '{message: {id: $text, role: "user", parts: [{type: "text", text: $text}]}}'; }
 # run: for one in Hello 'What did I say first?' 'Where is order 7?'; do page "$url/ai-sdk" --json "$(say "$one")"; done
-# run: curl -sf -X POST 127.0.0.1:8001/remind
+# run: curl -X POST 127.0.0.1:8001/remind
 # run: page "$url/messages"; kill $!; wait $! || true
 # prints: Your first message was: Hello
 # prints: "tool-find_order"
