@@ -24,6 +24,8 @@ use super::time_limit::{self, InTime};
 
 /// How many times its size a body takes when it is parsed; small records take about that much.
 const PARSED_COPIES: usize = 16;
+/// The time for which a complete body keeps its room is counted in such pauses.
+const HANDOVER_PAUSE: Duration = Duration::from_millis(10);
 
 /// Whether a body may be large.
 pub(in crate::api) fn may_be_large(body: &Body) -> bool {
@@ -84,7 +86,13 @@ where
         }
         let end = Instant::now() + allowed;
         // By then a run has taken the value over. The handler may wait for that run, and the run for room.
-        tokio::time::sleep(limits::MEMORY_TURN.min(allowed)).await;
+        // Short pauses stretch on a busy node as the handler's own steps do, so bodies do not pile up there.
+        let pauses = async {
+            for _ in 0..limits::MEMORY_TURN.as_millis() / HANDOVER_PAUSE.as_millis() {
+                tokio::time::sleep(HANDOVER_PAUSE).await;
+            }
+        };
+        let _ = timeout(allowed, pauses).await;
         hold.set(0);
         tokio::time::sleep_until(end).await;
         time_limit::too_late(allowed)
