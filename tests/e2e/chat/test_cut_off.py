@@ -108,6 +108,16 @@ def test_a_refused_prompt_or_result_is_left_out(shop):
     assert remembered(chat) == looked_up(script, LEFT_OUT)
 
 
+def test_a_result_that_the_model_was_answering_outlasts_a_refused_message(shop, model):
+    chat, script = shop.chat(), model.script(LOOKUP, hold="reply 1, word 1")
+    page = chat.page("ag-ui").send(script.ticket)
+    page.wait_for_text(script.words(1, 1))
+    page.stop()
+    page.settle()
+    failed(chat, REFUSED)
+    assert remembered(chat) == looked_up(script)
+
+
 def test_what_is_handed_on_shrinks_while_the_provider_refuses_it(shop):
     chat = shop.chat()
     first, second = stopped(chat), stopped(chat, at="reply 0, word 0")

@@ -233,6 +233,18 @@ def test_an_erase_revokes_the_earlier_passes(shop, what):
     assert "Echo: again" in renewed.say("again").text
 
 
+@pytest.mark.parametrize(("workflow", "texts"), [("parrot", ["private"]), ("booking", ["book", "Monday"])])
+def test_a_page_that_connects_again_brings_no_erased_message_back(shop, client, workflow, texts):
+    chat = shop.chat(workflow)
+    page = chat.page(client)
+    for text in texts:
+        page.send(text).settle()
+    chat.erase("thread")
+    page.chat = chat.with_pass()
+    page.set(token=page.chat.token)
+    assert (page.load().settle(), page.refusals(), chat.runs()) == ([], [], [])
+
+
 def test_an_erase_ends_an_open_response(shop, model, client):
     chat, script = shop.chat(), model.script(hold="reply 0, word 1")
     page = chat.page(client).send(script.ticket)

@@ -174,6 +174,9 @@ impl Run {
             result_bytes: limits::INTERRUPTED_VALUE_BYTES,
         };
         for step in self.model_steps(agent) {
+            if self.stopped_text(step).is_some() && !self.is_summary(step) {
+                accepted = messages.len();
+            }
             let Some(reply) = self.reply(step).filter(|_| !self.is_summary(step)) else {
                 continue;
             };

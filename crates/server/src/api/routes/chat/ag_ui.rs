@@ -14,7 +14,7 @@ use super::difference::Baseline;
 use super::encoder::Reach;
 use super::posted::Posted;
 use super::stream::plan::{self, Plan, Wanted, Which};
-use super::{member, send, stream};
+use super::{member, refusal, send, stream};
 use crate::api::http::error::ApiError;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::state::Api;
@@ -63,7 +63,15 @@ async fn post_run(
     Holder(pass): Holder,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let input = request::parse(&member::read(&api, request).await?)?;
+    let mut input = request::parse(&member::read(&api, request).await?)?;
+    let reconnects = input.has_answer && !input.posted.regenerate;
+    if let Some(message) = input.posted.message.as_ref().filter(|_| reconnects) {
+        // An open page must not bring back a message that was erased, or cleared with its thread.
+        let turn = Box::pin(api.node.runtime().sent_turn(&pass.thread, &message.id));
+        if turn.await.map_err(refusal::of)?.is_none() {
+            input.posted.message = None;
+        }
+    }
     let turns = input.turns.clamp(limits::CHAT_PAGE, limits::CHAT_PAGE_MAX);
     let mut plan = Box::pin(act(&api, &pass, input.posted, input.baseline)).await?;
     if plan.turns.is_empty() {

@@ -1,7 +1,7 @@
 //! Reads AG-UI's `RunAgentInput`: the user's last message, what the client has behind it, and the answers to interrupts.
 
-use crane_core::limits;
 use crane_core::run::view::chat::run_of_id;
+use crane_core::{RunId, limits};
 
 use crate::api::http::error::ApiError;
 use crate::api::routes::chat::difference::{Baseline, Stage, digest};
@@ -22,6 +22,8 @@ pub(in crate::api::routes::chat) struct Input {
     pub(in crate::api::routes::chat) order: Vec<u64>,
     /// Whether it has reasoning from a turn.
     pub(in crate::api::routes::chat) has_reasoning: bool,
+    /// Whether it has a part of a turn behind the user's last message, which the thread must therefore have had.
+    pub(in crate::api::routes::chat) has_answer: bool,
 }
 
 pub(in crate::api::routes::chat) fn parse(bytes: &[u8]) -> Result<Input, ApiError> {
@@ -61,6 +63,9 @@ fn read_messages(messages: &List<'_>, input: &mut Input) -> Result<(), ApiError>
         let message = message?;
         let (id, role) = (message.string("id")?, message.string("role")?);
         input.has_reasoning |= role == "reasoning" && run_of_id(&id).is_some();
+        // A bare UUID may be the client's own.
+        let is_part = run_of_id(&id).is_some() && id.parse::<RunId>().is_err();
+        input.has_answer = role != "user" && (input.has_answer || is_part);
         if role != "tool" {
             input.order.push(digest(&id));
         }
