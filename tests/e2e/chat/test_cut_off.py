@@ -111,6 +111,7 @@ def test_a_refused_prompt_or_result_is_left_out(shop):
 def test_a_result_that_the_model_was_answering_outlasts_a_refused_message(shop, model):
     chat, script = shop.chat(), model.script(LOOKUP, hold="reply 1, word 1")
     page = chat.page("ag-ui").send(script.ticket)
+    script.held()
     page.wait_for_text(script.words(1, 1))
     page.stop()
     page.settle()

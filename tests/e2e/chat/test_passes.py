@@ -234,15 +234,15 @@ def test_an_erase_revokes_the_earlier_passes(shop, what):
 
 
 @pytest.mark.parametrize(("workflow", "texts"), [("parrot", ["private"]), ("booking", ["book", "Monday"])])
-def test_a_page_that_connects_again_brings_no_erased_message_back(shop, client, workflow, texts):
+def test_a_page_that_connects_again_brings_no_erased_message_back(shop, workflow, texts):
     chat = shop.chat(workflow)
-    page = chat.page(client)
+    page = chat.page("ag-ui")
     for text in texts:
         page.send(text).settle()
     chat.erase("thread")
     page.chat = chat.with_pass()
     page.set(token=page.chat.token)
-    assert (page.load().settle(), page.refusals(), chat.runs()) == ([], [], [])
+    assert (page.resume().settle(), page.refusals(), chat.runs()) == ([], [], [])
 
 
 def test_an_erase_ends_an_open_response(shop, model, client):
