@@ -37,7 +37,7 @@ impl PayloadReader {
         if clients::room(bytes).await {
             return None;
         }
-        let hold = is_large(bytes).then(|| self.1.urgent_hold())?;
+        let hold = is_large(bytes).then(|| self.1.hold_to_read())?;
         Box::pin(hold.cover(2 * bytes)).await;
         Some(hold)
     }

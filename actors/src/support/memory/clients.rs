@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use crane_core::{Json, limits};
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::Instant;
 
 use super::{COPIES, Charge, Hold, Memory, is_large};
 
@@ -23,6 +24,8 @@ tokio::task_local! {
 
 #[derive(Debug)]
 pub(super) struct Clients {
+    /// No hold is older than this.
+    start: Instant,
     turns: Arc<Semaphore>,
     /// For reads of rows whose size is not known.
     probes: Semaphore,
@@ -35,6 +38,7 @@ pub(super) struct Clients {
 impl Clients {
     pub(super) fn new(limit: usize) -> Self {
         Self {
+            start: Instant::now(),
             turns: Arc::new(Semaphore::new((limit / limits::READER_BYTES).max(1))),
             probes: Semaphore::new((limit / limits::PROBE_BYTES).max(1)),
             unsent: watch::Sender::new(0),
@@ -54,6 +58,14 @@ impl Drop for Transfer {
 }
 
 impl Memory {
+    /// An empty hold for one read. Within [`apart`] it goes first, or large requests would pile up behind its lock.
+    pub(crate) fn hold_to_read(&self) -> Hold {
+        match READER.try_with(Option::is_none).unwrap_or(false) {
+            true => self.hold_from(self.0.clients.start, None),
+            false => self.urgent_hold(),
+        }
+    }
+
     /// Counts a part of a response until its client has taken it.
     pub fn unsent(&self, bytes: usize) -> Transfer {
         let unsent = &self.0.clients.unsent;

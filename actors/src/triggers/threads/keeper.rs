@@ -21,6 +21,7 @@ use crate::mail::shards::Shards;
 use crate::mail::viewer::Viewer;
 use crate::support::background::background;
 use crate::support::error::{ChangeError, ReadError};
+use crate::support::memory::clients;
 use crate::support::supervised::{Supervisor, fail_point};
 use crate::triggers::concurrency::backoff::Backoff;
 use crate::triggers::concurrency::line::{RoundState, state_of};
@@ -160,7 +161,7 @@ impl Keeper {
         fail_point("thread keeper");
         let mut conflicts = Conflicts::default();
         loop {
-            let attempt = self.try_to_pass(&ended, (is_timer, is_asked)).await;
+            let attempt = clients::apart(self.try_to_pass(&ended, (is_timer, is_asked))).await;
             if let Some(orders) = checked(&mut conflicts, attempt)? {
                 return Ok(orders);
             }
