@@ -146,8 +146,9 @@ def test_a_large_prompt_is_kept_within_a_limit(shop, size, is_whole):
 def test_regenerating_forgets_only_the_replaced_turn(shop, model):
     chat, script = shop.chat(regenerate=True), model.script(hold="reply 0, word 1 2")
     kept = looked_up(stopped(chat))
-    page = chat.page("ag-ui").load().send(script.ticket)
+    page = chat.page("ag-ui").load()
     page.settle()
+    page.send(script.ticket).settle()
     # The completed turn is replaced by one that is stopped, and that one by a third.
     page.regenerate()
     script.held()
