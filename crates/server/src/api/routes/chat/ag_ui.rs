@@ -1,6 +1,7 @@
 //! `/chat/ag-ui`: the one route that AG-UI's `HttpAgent` calls, to send, to answer interrupts and to connect again.
 
 pub(super) mod encode;
+mod receipt;
 pub(super) mod request;
 
 use axum::extract::{Request, State};
@@ -42,6 +43,9 @@ struct AgUiRequest {
     /// With `{"regenerate": true}`, the last message of the user is answered anew, and may have been edited.
     #[schema(value_type = Option<Object>)]
     forwarded_props: (),
+    /// Only `craneReceived` counts, which responses set to the id of the user's last message. That one is never new.
+    #[schema(value_type = Option<Object>)]
+    state: (),
 }
 
 /// Sends a message or answers interrupts, and streams the answer as events of AG-UI.
@@ -63,22 +67,29 @@ async fn post_run(
     Holder(pass): Holder,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let mut input = request::parse(&member::read(&api, request).await?)?;
-    let reconnects = input.has_answer && !input.posted.regenerate;
-    if let Some(message) = input.posted.message.as_ref().filter(|_| reconnects) {
-        // An open page must not bring back a message that was erased, or cleared with its thread.
-        let turn = Box::pin(api.node.runtime().sent_turn(&pass.thread, &message.id));
-        if turn.await.map_err(refusal::of)?.is_none() {
-            input.posted.message = None;
-        }
+    let input = request::parse(&member::read(&api, request).await?)?;
+    let last = input.posted.message.as_ref().map(|it| it.id.clone());
+    let mut has_erased = false;
+    if let Some(earlier) = input
+        .receipt
+        .message()
+        .filter(|id| last.as_deref() != Some(*id))
+    {
+        let turn = Box::pin(api.node.runtime().sent_turn(&pass.thread, earlier));
+        has_erased = turn.await.map_err(refusal::of)?.is_none();
     }
     let turns = input.turns.clamp(limits::CHAT_PAGE, limits::CHAT_PAGE_MAX);
     let mut plan = Box::pin(act(&api, &pass, input.posted, input.baseline)).await?;
     if plan.turns.is_empty() {
         plan = Box::pin(plan::resume(&api, &pass, Reach::Snapshots(turns))).await?;
+    } else if has_erased {
+        plan.baseline = None;
     }
     let mut encoder = Box::new(EventEncoder::new(input.ids, turns, input.order));
     encoder.has_reasoning = input.has_reasoning;
+    encoder.receipt = input.receipt;
+    // Without a baseline a snapshot comes first, and the old receipt must last until the client has that.
+    encoder.received = last.filter(|_| plan.baseline.is_some());
     Ok(stream::respond(api, pass, plan, encoder))
 }
 

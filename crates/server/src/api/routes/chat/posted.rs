@@ -1,6 +1,6 @@
 //! What a page asks for with a POST, in a form that both protocols share.
 
-use crane_core::RunId;
+use crane_core::{RunId, limits};
 
 /// All that counts in the body of a request.
 #[derive(Debug, Default)]
@@ -11,6 +11,13 @@ pub(super) struct Posted {
     pub(super) decisions: Vec<Decision>,
     /// Whether the message is to be answered anew.
     pub(super) regenerate: bool,
+    /// Whether the page shows that the thread has had the message. If it is gone, it then stays gone.
+    pub(super) was_received: bool,
+}
+
+/// Whether a message of the user can have this id.
+pub(super) fn is_message_id(id: &str) -> bool {
+    (1..=limits::MESSAGE_ID_BYTES).contains(&id.len()) && !id.contains(char::is_control)
 }
 
 /// A message of the user, before any check.

@@ -4,6 +4,7 @@
 //!   answers to approvals ────────────────────────────> their run continues
 //!   a known message ──┬─ the same, or an old copy ───> nothing
 //!                     └─ edited, or to regenerate ───> a turn in place of the latest one
+//!   a message that was erased or has expired ────────> nothing
 //!   a new message ────┬─ a question is open ─────────> it is the answer
 //!                     └──────────────────────────────> a new turn, and open approvals are rejected
 //! ```
@@ -24,7 +25,7 @@ use serde_json::json;
 
 use super::access::{check_valid, covered, holder_of};
 use super::attachments::Attachments;
-use super::posted::{Posted, PostedMessage, Target};
+use super::posted::{Posted, PostedMessage, Target, is_message_id};
 use super::{decide, history, refusal};
 use crate::api::http::error::ApiError;
 use crate::api::state::Api;
@@ -52,8 +53,8 @@ pub(super) async fn act(
         }),
         (None, Some(message)) => {
             let mut sending = Sending::new(api, pass, message)?;
-            let run = Box::pin(sending.deliver(posted.regenerate)).await?;
-            Some(Target {
+            let run = Box::pin(sending.deliver(posted.regenerate, posted.was_received)).await?;
+            run.map(|run| Target {
                 run,
                 message: Some(sending.id),
                 has_passed_over: sending.has_passed_over,
@@ -68,6 +69,10 @@ pub(super) async fn act(
 
 fn taken() -> ApiError {
     refusal::conflict(&ThreadRefusal::KnownMessage.to_string())
+}
+
+fn irreplaceable(why: Irreplaceable) -> ApiError {
+    refusal::conflict(&ThreadRefusal::Irreplaceable(why).to_string())
 }
 
 /// A message on its way into its thread. Methods return `None` where another request has come between.
@@ -91,7 +96,7 @@ impl<'a> Sending<'a> {
             is_edit,
         } = message;
         let most = limits::MESSAGE_ID_BYTES;
-        if !(1..=most).contains(&id.len()) || id.contains(char::is_control) {
+        if !is_message_id(&id) {
             let problem = format!(
                 "the id of a message must have 1 to {most} bytes, and no control characters"
             );
@@ -116,8 +121,12 @@ impl<'a> Sending<'a> {
         })
     }
 
-    /// The turn that has the message.
-    async fn deliver(&mut self, mut regenerate: bool) -> Result<RunId, ApiError> {
+    /// The turn that has the message; `None` if the thread has had it, and it is gone.
+    async fn deliver(
+        &mut self,
+        mut regenerate: bool,
+        was_received: bool,
+    ) -> Result<Option<RunId>, ApiError> {
         let (api, pass) = (self.api, self.pass);
         for _ in 0..limits::POSTED_TRIES {
             // The holder first: if the message answers it meanwhile, one of the later reads shows that.
@@ -127,9 +136,13 @@ impl<'a> Sending<'a> {
                 Some((turn, is_equal)) => {
                     Box::pin(self.again(&turn, is_equal, holder, regenerate)).await?
                 }
+                None if was_received && regenerate => {
+                    return Err(irreplaceable(Irreplaceable::Gone));
+                }
+                None if was_received => return Ok(None),
                 None => Box::pin(self.first(holder)).await?,
             };
-            if let Some(run) = run {
+            if run.is_some() {
                 return Ok(run);
             }
             // The other request has made the new answer.
@@ -215,11 +228,7 @@ impl<'a> Sending<'a> {
     /// Ends the turn that is to be replaced. Its line repeats these checks, but only when the turn has been stopped.
     async fn make_way(&self, turn: &SentTurn, holder: Option<RunId>) -> Result<(), ApiError> {
         let (api, pass) = (self.api, self.pass);
-        let refuse = |why| {
-            Err(refusal::conflict(
-                &ThreadRefusal::Irreplaceable(why).to_string(),
-            ))
-        };
+        let refuse = |why| Err(irreplaceable(why));
         let Some(run) = covered(api, pass, Some(turn.run)).await? else {
             return refuse(Irreplaceable::Gone);
         };

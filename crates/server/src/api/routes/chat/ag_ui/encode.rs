@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use crane_core::run::view::chat::{Answer, Call, CallState, Part, Status, Text, UserMessage};
 use serde_json::{Value, json};
 
+use super::receipt::Receipt;
 use crate::api::routes::chat::difference::{Change, digest};
 use crate::api::routes::chat::encoder::{Cut, Encoder, Reach, error_text, source, write};
 
@@ -23,6 +24,9 @@ pub(in crate::api::routes::chat) struct EventEncoder {
     open: Vec<(String, bool)>,
     /// Whether the client has a message with reasoning.
     pub(in crate::api::routes::chat) has_reasoning: bool,
+    pub(super) receipt: Receipt,
+    /// The id of the posted message, if the response is to begin with its receipt.
+    pub(super) received: Option<String>,
     /// The status and the open approvals of the last answer that has come to rest.
     last: Option<(Status, Vec<Value>)>,
 }
@@ -81,6 +85,9 @@ impl Encoder for EventEncoder {
         let (thread, run) = &self.ids;
         let start = json!({ "type": "RUN_STARTED", "threadId": thread, "runId": run });
         write(&start, out);
+        if let Some(id) = self.received.take() {
+            self.receipt.give(Some(id), out);
+        }
     }
 
     fn change(&mut self, change: Change<'_>, out: &mut String) {
@@ -150,8 +157,11 @@ impl Encoder for EventEncoder {
         } else if is_misplaced {
             write(&event, out);
         }
+        let last = messages.iter().rfind(|it| it["role"] == "user");
+        let last = last.and_then(|it| it["id"].as_str()).map(str::to_owned);
         event["messages"] = messages.into();
         write(&event, out);
+        self.receipt.give(last, out);
         self.order = order;
     }
 

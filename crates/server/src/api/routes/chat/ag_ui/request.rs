@@ -3,6 +3,7 @@
 use crane_core::run::view::chat::run_of_id;
 use crane_core::{RunId, limits};
 
+use super::receipt::Receipt;
 use crate::api::http::error::ApiError;
 use crate::api::routes::chat::difference::{Baseline, Stage, digest};
 use crate::api::routes::chat::member::{List, Object};
@@ -22,14 +23,14 @@ pub(in crate::api::routes::chat) struct Input {
     pub(in crate::api::routes::chat) order: Vec<u64>,
     /// Whether it has reasoning from a turn.
     pub(in crate::api::routes::chat) has_reasoning: bool,
-    /// Whether it has a part of a turn behind the user's last message, which the thread must therefore have had.
-    pub(in crate::api::routes::chat) has_answer: bool,
+    pub(super) receipt: Receipt,
 }
 
 pub(in crate::api::routes::chat) fn parse(bytes: &[u8]) -> Result<Input, ApiError> {
     let body = Object::of_body(bytes)?;
     let mut input = Input {
         ids: (echoed(&body, "threadId")?, echoed(&body, "runId")?),
+        receipt: Receipt::read(&body),
         ..Input::default()
     };
     read_messages(&body.require("messages")?.list()?, &mut input)?;
@@ -58,14 +59,14 @@ fn echoed(body: &Object<'_>, name: &str) -> Result<String, ApiError> {
 }
 
 fn read_messages(messages: &List<'_>, input: &mut Input) -> Result<(), ApiError> {
-    let mut last = None;
+    let (mut last, mut has_answer) = (None, false);
     for (position, message) in messages.objects().enumerate() {
         let message = message?;
         let (id, role) = (message.string("id")?, message.string("role")?);
         input.has_reasoning |= role == "reasoning" && run_of_id(&id).is_some();
         // A bare UUID may be the client's own.
         let is_part = run_of_id(&id).is_some() && id.parse::<RunId>().is_err();
-        input.has_answer = role != "user" && (input.has_answer || is_part);
+        has_answer = role != "user" && (has_answer || is_part);
         if role != "tool" {
             input.order.push(digest(&id));
         }
@@ -79,7 +80,9 @@ fn read_messages(messages: &List<'_>, input: &mut Input) -> Result<(), ApiError>
     let Some((position, message)) = last else {
         return Ok(());
     };
-    input.posted.message = Some(user_message(&message)?);
+    let message = user_message(&message)?;
+    input.posted.was_received = has_answer || input.receipt.message() == Some(message.id.as_str());
+    input.posted.message = Some(message);
     for message in messages.objects().skip(position + 1) {
         add_to_baseline(&message?, &mut input.baseline)?;
     }
