@@ -329,6 +329,12 @@ class AgUiPage extends Page {
     this.begin(() => this.run({ forwardedProps: { regenerate: true } }))
   }
 
+  /** Returns the client's state, after replacing it if there is a value. */
+  state({ value }) {
+    if (value !== undefined) this.agent.setState(value)
+    return this.agent.state
+  }
+
   abort() {
     this.agent.abortRun()
   }
