@@ -30,6 +30,8 @@ pub(in crate::run) struct TurnFacts {
     pub(in crate::run) stopped: BTreeMap<StepIndex, Arc<str>>,
     /// The recorded grounds of its steps, each with its attempt and the start of that.
     grounds: BTreeMap<StepIndex, (Attempt, Timestamp, Arc<Grounds>)>,
+    /// The sum of their sizes.
+    grounds_bytes: usize,
 }
 
 impl Run {
@@ -95,18 +97,19 @@ impl Run {
 
     /// The size of all recorded grounds.
     pub(in crate::run) fn grounds_bytes(&self) -> usize {
-        let all = self
-            .turn_facts()
-            .into_iter()
-            .flat_map(|turn| turn.grounds.values());
-        all.map(|(_, _, grounds)| grounds.size()).sum()
+        self.turn_facts().map_or(0, |turn| turn.grounds_bytes)
     }
 
     /// The fold of `grounds_noted`.
     pub(in crate::run) fn keep_grounds(&mut self, step: StepIndex, grounds: Arc<Grounds>) {
-        let state = self.step(step);
-        let entry = state.map(|it| (step, (it.attempt, it.attempted_at, grounds)));
-        self.change_turn(|turn| turn.grounds.extend(entry));
+        let Some((attempt, began)) = self.step(step).map(|it| (it.attempt, it.attempted_at)) else {
+            return;
+        };
+        self.change_turn(|turn| {
+            turn.grounds_bytes += grounds.size();
+            let earlier = turn.grounds.insert(step, (attempt, began, grounds));
+            turn.grounds_bytes -= earlier.map_or(0, |(_, _, grounds)| grounds.size());
+        });
     }
 
     /// Whether it has the message of a page with this id, as its own or as an answer.
@@ -170,6 +173,7 @@ impl Run {
             sent_answers: Vec::new(),
             stopped: BTreeMap::new(),
             grounds: BTreeMap::new(),
+            grounds_bytes: 0,
         }));
         self.facts.queuing.needs_turn = self.thread().is_some();
     }
