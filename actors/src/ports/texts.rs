@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::ops::RangeInclusive;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crane_core::{Address, Attempt, RunId, Seq, StepIndex, limits};
@@ -33,6 +33,8 @@ pub(crate) struct AttemptText {
     /// The number of its first piece, if a worker streams it: the next owner of a run has only the later pieces.
     pub(crate) first: u64,
     text: Mutex<String>,
+    /// So many bytes at its end may begin a secret, and are shown only if the attempt succeeds.
+    withheld: AtomicUsize,
     has_ended: AtomicBool,
     /// Whether it takes no more pieces. The lock of `text` orders this flag.
     is_stopped: AtomicBool,
@@ -42,7 +44,7 @@ impl AttemptText {
     /// What follows the first `bytes`, if anything does.
     pub(crate) fn after(&self, bytes: usize) -> Option<String> {
         let text = lock(&self.text);
-        text.get(bytes..)
+        text.get(bytes..text.len() - self.withheld.load(Ordering::Relaxed))
             .filter(|rest| !rest.is_empty())
             .map(str::to_owned)
     }
@@ -107,6 +109,7 @@ impl Texts {
             step,
             attempt,
             text: Mutex::default(),
+            withheld: AtomicUsize::new(0),
             has_ended: AtomicBool::new(false),
             is_stopped: AtomicBool::new(false),
         });
@@ -158,6 +161,17 @@ impl Texts {
         self.changes.subscribe(run)
     }
 
+    /// Shows the end of a text whose writer is gone, and whose attempt has succeeded.
+    pub(crate) fn complete(&self, text: &AttemptText) {
+        let guard = lock(&text.text);
+        let grows = !text.is_stopped.load(Ordering::Relaxed)
+            && text.withheld.swap(0, Ordering::Relaxed) > 0;
+        drop(guard);
+        if grows {
+            self.changes.send(text.id.0, || ());
+        }
+    }
+
     fn end(&self, text: Arc<AttemptText>) {
         let mut table = lock(&self.table);
         text.has_ended.store(true, Ordering::Relaxed);
@@ -179,7 +193,8 @@ impl Texts {
     }
 }
 
-/// Streams the text of one attempt to the followers of its run. Drop it before the attempt ends.
+/// Streams the text of one attempt to the followers of its run. Drop it before the attempt ends. An end that may be
+/// the beginning of a secret is shown only if the attempt succeeds.
 #[derive(Default)]
 pub struct TextWriter(Option<OpenText>);
 
@@ -196,13 +211,22 @@ impl TextWriter {
     pub fn push(&mut self, piece: &str) {
         if let Some(open) = self.0.as_mut().filter(|open| !open.is_full) {
             let piece = open.filter.push(piece);
-            open.append(&piece);
+            open.append(&piece, false);
+        }
+    }
+
+    /// Ends the text of an attempt whose outcome is known.
+    pub(crate) fn end(self, has_succeeded: bool) {
+        if let Some(open) = self.0.filter(|_| has_succeeded) {
+            let (texts, text) = (open.texts.clone(), open.text.clone());
+            drop(open);
+            texts.complete(&text);
         }
     }
 }
 
 impl OpenText {
-    fn append(&mut self, piece: &str) {
+    fn append(&mut self, piece: &str, is_withheld: bool) {
         if self.is_full || piece.is_empty() {
             return;
         }
@@ -213,6 +237,9 @@ impl OpenText {
         let fits = piece.floor_char_boundary(limits::TEXT_BYTES - text.len());
         text.push_str(&piece[..fits]);
         text.shrink_to(limits::TEXT_BYTES);
+        if is_withheld {
+            self.text.withheld.store(fits, Ordering::Relaxed);
+        }
         drop(text);
         self.is_full = fits < piece.len();
         if self.texts.changes.is_watched() {
@@ -224,7 +251,7 @@ impl OpenText {
 impl Drop for OpenText {
     fn drop(&mut self) {
         let rest = self.filter.rest().to_owned();
-        self.append(&rest);
+        self.append(&rest, true);
         self.texts.end(self.text.clone());
     }
 }

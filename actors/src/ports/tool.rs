@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crane_core::tool::{ToolError, ToolSpec};
 use crane_core::trace::TraceContext;
@@ -150,6 +150,8 @@ pub struct Followers(Option<(Arc<Audience>, Seq)>);
 pub(crate) struct Audience {
     hub: Arc<Hub<StepProgress>>,
     texts: Arc<Texts>,
+    /// Whether the run has begun a text. Other runs do not look for one.
+    has_texts: AtomicBool,
     /// The run's last event that is durable.
     pub(crate) durable: AtomicU64,
 }
@@ -159,6 +161,7 @@ impl Audience {
         Arc::new(Self {
             hub: hub.clone(),
             texts: texts.clone(),
+            has_texts: AtomicBool::new(false),
             durable: AtomicU64::new(durable.0),
         })
     }
@@ -170,11 +173,22 @@ impl Followers {
         Self(Some((audience.clone(), start)))
     }
 
+    /// Shows the end of the text of a tool that has succeeded, if it has written one.
+    pub(crate) fn complete_text(&self, run: RunId, step: StepIndex) {
+        if let Some((audience, start)) = &self.0
+            && audience.has_texts.load(Ordering::Relaxed)
+            && let Some(text) = audience.texts.find(run, step, *start..=*start)
+        {
+            audience.texts.complete(&text);
+        }
+    }
+
     /// Begins the text of an attempt, which has one at most.
     pub(crate) fn text(&self, origin: &Origin) -> TextWriter {
         let Some((audience, start)) = &self.0 else {
             return TextWriter::default();
         };
+        audience.has_texts.store(true, Ordering::Relaxed);
         audience.texts.writer(
             (origin.run, origin.index, *start),
             origin.step.clone(),

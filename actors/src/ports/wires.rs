@@ -129,6 +129,11 @@ pub trait ProxyResponse: Send {
     /// The connection broke before the answer was complete, the provider is silent, or the body is too large.
     fn next(&mut self) -> BoxFuture<'_, Result<Option<Piece>, ModelFailure>>;
 
+    /// All fragments of one of its pieces, of which [`Piece::fragment`] is the first.
+    fn fragments(&self, piece: &Piece) -> Vec<Fragment> {
+        Vec::from_iter(piece.fragment.clone())
+    }
+
     /// What the reasoning before the text has gained since the last call. None is read before the first call.
     fn new_reasoning(&mut self) -> &str {
         Default::default()
@@ -160,7 +165,7 @@ pub struct Piece {
 pub struct Fragment {
     /// Where it is in the `data` of its event, as a JSON pointer.
     pub pointer: String,
-    /// Tells apart the strings that have the same pointer, such as the index of a block or a call.
+    /// Tells apart the strings that have the same pointer but for its numbers, such as the index of a block or a call.
     pub index: u64,
     /// The part, without the escapes of JSON.
     pub text: String,

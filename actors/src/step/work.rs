@@ -199,6 +199,8 @@ impl Work {
                 (outcome, called.took)
             }
         };
+        let is_relayed = matches!(&outcome, Outcome::Forwarded(it) if it.result.is_ok());
+        text.end(is_relayed || matches!(outcome, Outcome::Answered(_)));
         let waited = self.scheduled.elapsed().saturating_sub(took);
         services.metrics.schedule_to_start.record(waited);
         Report {
@@ -261,7 +263,6 @@ impl Work {
             Ok(filled) => filled,
             Err(error) => return Report::not_called(Outcome::Failed(error)),
         };
-        let share = services.admission.share_of(self.accepted.as_deref());
         let called = call::call(
             services,
             self.term.as_deref(),
@@ -275,7 +276,7 @@ impl Work {
                 trace: self.trace(),
                 followers: self.followers.clone(),
                 timeout: self.start.timeout,
-                share: &share,
+                share: &services.admission.share_of(self.accepted.as_deref()),
                 lenders: &self.lenders,
                 wait_limit: self.wait_limit(services),
                 recorder,
@@ -295,6 +296,7 @@ impl Work {
                 Ok(tool::Outcome::Done { output, .. }) => {
                     let output = called.text.unwrap_or_else(|| Json::from_value(&output));
                     services.memory.count(&output);
+                    self.followers.complete_text(self.run, start.step);
                     Outcome::Completed(output)
                 }
                 Ok(tool::Outcome::Later) => Outcome::Aborted,

@@ -29,13 +29,15 @@ impl Tool for Writer {
         Box::pin(async move {
             let mut text = context.text();
             if context.origin.unwrap().attempt.0 > 1 {
-                text.push("again");
+                text.push("again/ans");
                 return Ok(json!("again").into());
             }
             text.push("é");
             text.push("😀");
             world.open.acquire().await.unwrap().forget();
             (0..1_000).for_each(|_| text.push("x"));
+            // This may begin a link, so it is shown only after a success.
+            text.push("/ans");
             Err(ToolError::transient("cut"))
         })
     }
@@ -98,7 +100,7 @@ async fn late_slow_and_resumed_readers_get_all_text_in_order() {
     resumed.resume_text(readers[0].text_cursor());
     readers.push(resumed);
     let rest = format!(
-        "1@2:{} step_attempt_failed step_started 2@0:again step_completed run_completed",
+        "1@2:{} step_attempt_failed step_started 2@0:again/ans step_completed run_completed",
         "x".repeat(1_000)
     );
     for mut tail in readers {

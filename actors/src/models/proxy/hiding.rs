@@ -3,6 +3,9 @@
 //! A piece without a secret stays as it is, byte for byte. One that ends with what may be the beginning of a secret
 //! waits for the next.
 
+use std::collections::BTreeMap;
+use std::mem::take;
+
 use bytes::Bytes;
 use serde_json::Value;
 
@@ -13,74 +16,90 @@ use crate::ports::wires::{Fragment, Piece};
 /// The filter of one response.
 pub(super) struct PieceFilter<'a> {
     secrets: &'a Secrets,
-    /// The string that the last fragment belongs to.
-    strand: Option<Strand>,
+    /// The strings that the last event with fragments has added to.
+    strands: BTreeMap<(String, u64), Strand>,
     waiting: Vec<Piece>,
 }
 
 struct Strand {
-    pointer: String,
-    index: u64,
     filter: TextFilter,
-    /// What the filter has made of the fragments that wait.
+    /// Its fragments that wait, each with the position of its piece.
+    fragments: Vec<(usize, Fragment)>,
+    /// What the filter has made of them.
     shown: String,
+}
+
+impl Strand {
+    /// Makes its fragments read what the filter has made of them, with what that holds back if the string `is_whole`.
+    fn settle(&mut self, waiting: &mut [Piece], is_whole: bool) {
+        let (fragments, mut shown) = (take(&mut self.fragments), take(&mut self.shown));
+        if is_whole {
+            shown.push_str(self.filter.rest());
+        }
+        if String::from_iter(fragments.iter().map(|(_, part)| part.text.as_str())) != shown {
+            for (at, fragment) in fragments {
+                waiting[at].bytes = with_text(&waiting[at].bytes, &fragment, take(&mut shown));
+            }
+        }
+    }
 }
 
 impl<'a> PieceFilter<'a> {
     pub(super) fn new(secrets: &'a Secrets) -> Self {
         Self {
             secrets,
-            strand: None,
+            strands: BTreeMap::new(),
             waiting: Vec::new(),
         }
     }
 
-    /// Takes a piece, and returns those that may be shown now.
-    pub(super) fn push(&mut self, piece: Piece) -> Vec<Piece> {
-        let mut ready = Vec::new();
-        if let Some(fragment) = piece.fragment.as_ref().filter(|part| !part.text.is_empty()) {
-            let continues = |strand: &Strand| {
-                strand.index == fragment.index && strand.pointer == fragment.pointer
-            };
-            if !self.strand.as_ref().is_some_and(continues) {
-                ready = self.finish();
+    /// Takes a piece with its fragments, and returns those that may be shown now.
+    pub(super) fn push(&mut self, piece: Piece, mut fragments: Vec<Fragment>) -> Vec<Piece> {
+        // A string may move within a list from one event to the next.
+        let name = |part: &Fragment| (part.pointer.replace(char::is_numeric, ""), part.index);
+        fragments.retain(|part| !part.text.is_empty());
+        let names = Vec::from_iter(fragments.iter().map(name));
+        if !names.is_empty() {
+            let mut ended = take(&mut self.strands);
+            self.strands
+                .extend(names.iter().filter_map(|name| ended.remove_entry(name)));
+            for strand in ended.values_mut() {
+                strand.settle(&mut self.waiting, true);
             }
-            let strand = self.strand.get_or_insert_with(|| Strand {
-                pointer: fragment.pointer.clone(),
-                index: fragment.index,
+        }
+        let mut ready = self.release();
+        for (name, fragment) in names.into_iter().zip(fragments) {
+            let strand = self.strands.entry(name).or_insert_with(|| Strand {
                 filter: self.secrets.text_filter(),
+                fragments: Vec::new(),
                 shown: String::new(),
             });
-            let shown = strand.filter.push(&fragment.text);
-            strand.shown.push_str(&shown);
+            strand.shown.push_str(&strand.filter.push(&fragment.text));
+            strand.fragments.push((self.waiting.len(), fragment));
         }
         self.waiting.push(piece);
-        let shown = match &mut self.strand {
-            Some(strand) if !strand.filter.rest().is_empty() => return ready,
-            Some(strand) => std::mem::take(&mut strand.shown),
-            None => String::new(),
-        };
-        ready.extend(self.release(shown));
+        ready.extend(self.release());
         ready
     }
 
-    /// Ends the current string, and returns the pieces that have waited.
-    pub(super) fn finish(&mut self) -> Vec<Piece> {
-        let strand = self.strand.take();
-        let shown = strand.map(|strand| strand.shown + strand.filter.rest());
-        self.release(shown.unwrap_or_default())
+    /// Returns the pieces that have waited. Unless the answer `is_whole`, they lose what may begin a secret.
+    pub(super) fn finish(&mut self, is_whole: bool) -> Vec<Piece> {
+        for strand in take(&mut self.strands).values_mut() {
+            strand.settle(&mut self.waiting, is_whole);
+        }
+        self.release()
     }
 
-    /// The waiting pieces, whose fragments together are to read `shown`.
-    fn release(&mut self, mut shown: String) -> Vec<Piece> {
-        let mut pieces = std::mem::take(&mut self.waiting);
-        let fragments = pieces.iter().filter_map(|piece| piece.fragment.as_ref());
-        let is_changed = String::from_iter(fragments.map(|part| part.text.as_str())) != shown;
+    /// The waiting pieces, unless a string ends with what may begin a secret.
+    fn release(&mut self) -> Vec<Piece> {
+        if self.strands.values().any(|it| !it.filter.rest().is_empty()) {
+            return Vec::new();
+        }
+        let mut pieces = take(&mut self.waiting);
+        for strand in self.strands.values_mut() {
+            strand.settle(&mut pieces, false);
+        }
         for piece in &mut pieces {
-            let fragment = piece.fragment.as_ref();
-            if let Some(fragment) = fragment.filter(|part| is_changed && !part.text.is_empty()) {
-                piece.bytes = with_text(&piece.bytes, fragment, std::mem::take(&mut shown));
-            }
             if let Some(hidden) = hidden(self.secrets, &piece.bytes) {
                 piece.bytes = hidden;
             }
@@ -151,8 +170,10 @@ mod tests {
     fn filtered(pieces: &[Piece]) -> Vec<Bytes> {
         let secrets = secrets();
         let mut filter = PieceFilter::new(&secrets);
-        let mut shown = Vec::from_iter(pieces.iter().flat_map(|piece| filter.push(piece.clone())));
-        shown.extend(filter.finish());
+        let push =
+            |piece: &Piece| filter.push(piece.clone(), Vec::from_iter(piece.fragment.clone()));
+        let mut shown = Vec::from_iter(pieces.iter().flat_map(push));
+        shown.extend(filter.finish(true));
         shown.into_iter().map(|piece| piece.bytes).collect()
     }
 

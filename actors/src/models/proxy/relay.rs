@@ -125,13 +125,14 @@ async fn copy(
     while let Some(mut piece) = response.next().await? {
         tell_reasoning(&mut *response);
         let text = std::mem::take(&mut piece.text);
-        show(filter.push(piece));
+        let fragments = response.fragments(&piece);
+        show(filter.push(piece, fragments));
         if !text.is_empty() {
             on_text(&text);
         }
     }
-    show(filter.finish());
     let result = response.finish();
+    show(filter.finish(result.is_ok()));
     Ok(Relayed { head, result })
 }
 

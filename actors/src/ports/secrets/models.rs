@@ -7,6 +7,7 @@ use crane_core::Timestamp;
 use crane_core::model::{Receipt, Reply};
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::trace::TraceContext;
+use serde_json::Value;
 
 use super::{Secrets, Source};
 use crate::ports::model::{ModelContext, ModelSettings};
@@ -99,6 +100,38 @@ impl Secrets {
         }
         if let Some(opaque) = &mut reply.opaque {
             opaque.parts = self.mask_value(opaque.parts.take());
+            // Blocks of reasoning go back to their provider as they came, so a secret may span several.
+            for name in ["text", "summary", "thinking"] {
+                self.mask_across(strings_named(&mut opaque.parts, name));
+            }
         }
+    }
+
+    /// Hides what these strings spell together. Without a secret they stay as they are.
+    fn mask_across(&self, mut pieces: Vec<&mut String>) {
+        let whole = String::from_iter(pieces.iter().map(|piece| piece.as_str()));
+        if pieces.len() > 1
+            && let Some(mut hidden) = self.masked(&whole).filter(|hidden| *hidden != whole)
+        {
+            for piece in &mut pieces {
+                **piece = take(&mut hidden);
+            }
+        }
+    }
+}
+
+/// The strings of all members with this name, at any depth and in their order.
+fn strings_named<'a>(value: &'a mut Value, name: &str) -> Vec<&'a mut String> {
+    match value {
+        Value::Array(items) => {
+            Vec::from_iter(items.iter_mut().flat_map(|item| strings_named(item, name)))
+        }
+        Value::Object(members) => {
+            Vec::from_iter(members.iter_mut().flat_map(|(key, member)| match member {
+                Value::String(text) => Vec::from_iter((key == name).then_some(text)),
+                other => strings_named(other, name),
+            }))
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => Vec::new(),
     }
 }

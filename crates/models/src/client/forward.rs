@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use crane_actors::models::ModelContext;
-use crane_actors::proxy::{Headers, ParsedRequest, Piece, ProxyResponse};
+use crane_actors::proxy::{Fragment, Headers, ParsedRequest, Piece, ProxyResponse};
 use crane_core::model::{Completion, ModelFailure};
 use crane_core::tool::ErrorKind;
 use crane_core::{Timestamp, limits};
@@ -149,6 +149,10 @@ impl ProxyResponse for Success<'_> {
             }
             Ok(self.ready.pop_front())
         })
+    }
+
+    fn fragments(&self, piece: &Piece) -> Vec<Fragment> {
+        self.answer.fragments(piece)
     }
 
     fn new_reasoning(&mut self) -> &str {

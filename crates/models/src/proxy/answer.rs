@@ -31,6 +31,8 @@ pub(crate) struct Answer {
     has_events: bool,
     /// Whether there are other choices than the first, which is the one that is read.
     has_others: bool,
+    /// The most fragments that an event has had.
+    most_fragments: usize,
     failure: Option<ModelFailure>,
 }
 
@@ -59,6 +61,7 @@ impl Answer {
             draft: Draft::default(),
             has_events: false,
             has_others: false,
+            most_fragments: 0,
             failure: None,
         }
     }
@@ -88,6 +91,14 @@ impl Answer {
         })
     }
 
+    /// All fragments of a piece. That has room for only one, so it is read again if it may have more.
+    pub(crate) fn fragments(&self, piece: &Piece) -> Vec<Fragment> {
+        match (self.most_fragments > 1).then(|| Content::of(&piece.bytes)) {
+            Some(Content::Json(event)) => fragments(self.wire, &event),
+            _ => Vec::from_iter(piece.fragment.clone()),
+        }
+    }
+
     fn piece(&mut self, frame: Vec<u8>) -> Option<Piece> {
         let mut piece = Piece::default();
         let content = match self.kind {
@@ -112,7 +123,9 @@ impl Answer {
                     return None;
                 }
                 piece.text = self.draft.text[shown..].to_owned();
-                piece.fragment = fragment(self.wire, &event);
+                let all = fragments(self.wire, &event);
+                self.most_fragments = self.most_fragments.max(all.len());
+                piece.fragment = all.into_iter().next();
                 piece.is_last = self.ends_a_call(&event) || has_reason_to_stop(&event);
             }
             Content::Done => {
@@ -253,47 +266,55 @@ fn call_id(wire: Wire, item: &Value) -> Option<&str> {
     is_call.then(|| string(id))
 }
 
-/// The string of an event that a client joins with those of others.
-fn fragment(wire: Wire, event: &Value) -> Option<Fragment> {
-    let choice = &event["choices"][0];
-    let candidate = &event["candidates"][0];
-    let (pointers, outer, inner): (&[&str], u64, u64) = match wire {
-        Wire::OpenAi => (
-            &[
-                "/choices/0/delta/content",
-                "/choices/0/delta/tool_calls/0/function/arguments",
-                "/choices/0/delta/reasoning_content",
-                "/choices/0/delta/reasoning",
-                "/choices/0/delta/refusal",
-                "/choices/0/delta/reasoning_details/0/text",
-                "/choices/0/delta/reasoning_details/0/summary",
-                "/choices/0/delta/content/0/thinking/0/text",
-            ],
-            count(&choice["index"]),
-            count(&choice["delta"]["tool_calls"][0]["index"]),
-        ),
-        Wire::OpenAiResponses => (
-            &["/delta"],
-            count(&event["output_index"]),
-            count(&event["content_index"]).max(count(&event["summary_index"])),
-        ),
-        Wire::Anthropic => (
-            &["/delta/text", "/delta/partial_json", "/delta/thinking"],
-            count(&event["index"]),
-            0,
-        ),
-        Wire::Gemini => (
-            &["/candidates/0/content/parts/0/text"],
-            count(&candidate["index"]),
-            (candidate["content"]["parts"][0]["thought"] == true).into(),
-        ),
+/// The strings of an event that a client joins with those of others. OpenRouter sends its reasoning in two of them.
+fn fragments(wire: Wire, event: &Value) -> Vec<Fragment> {
+    let patterns: &[&str] = match wire {
+        Wire::OpenAi => &[
+            "/choices/*/delta/content",
+            "/choices/*/delta/tool_calls/*/function/arguments",
+            "/choices/*/delta/reasoning_content",
+            "/choices/*/delta/reasoning",
+            "/choices/*/delta/refusal",
+            "/choices/*/delta/reasoning_details/*/text",
+            "/choices/*/delta/reasoning_details/*/summary",
+            "/choices/*/delta/content/*/text",
+            "/choices/*/delta/content/*/thinking/*/text",
+        ],
+        Wire::OpenAiResponses => &["/delta"],
+        Wire::Anthropic => &["/delta/text", "/delta/partial_json", "/delta/thinking"],
+        Wire::Gemini => &["/candidates/*/content/parts/*/text"],
     };
-    pointers.iter().find_map(|pointer| {
-        let text = event.pointer(pointer)?.as_str()?;
-        (!text.is_empty()).then(|| Fragment {
-            pointer: (*pointer).to_owned(),
-            index: (outer << 32) | inner,
+    let outer = count(&event["output_index"]).max(count(&event["index"]));
+    let inner = count(&event["content_index"]).max(count(&event["summary_index"]));
+    let found = patterns
+        .iter()
+        .flat_map(|pattern| fragments_at(event, pattern, (outer << 32) | inner));
+    found.collect()
+}
+
+/// Those at a pointer in which `*` stands for each item of a list.
+fn fragments_at(value: &Value, pattern: &str, index: u64) -> Vec<Fragment> {
+    let (path, rest) = pattern.split_once("/*").unwrap_or((pattern, ""));
+    let value = path.split('/').skip(1).fold(value, |it, name| &it[name]);
+    if rest.is_empty() {
+        let text = value.as_str().filter(|text| !text.is_empty());
+        return Vec::from_iter(text.map(|text| Fragment {
+            pointer: path.to_owned(),
+            index,
             text: text.to_owned(),
-        })
-    })
+        }));
+    }
+    let mut found = Vec::new();
+    for (at, item) in list(value).iter().enumerate() {
+        let own = match path {
+            "/choices" | "/candidates" => count(&item["index"]) << 32,
+            "/delta/tool_calls" => item["index"].as_u64().unwrap_or(at as u64),
+            _ => u64::from(item["thought"] == true),
+        };
+        for mut fragment in fragments_at(item, rest, index | own) {
+            fragment.pointer = format!("{path}/{at}{}", fragment.pointer);
+            found.push(fragment);
+        }
+    }
+    found
 }

@@ -70,7 +70,7 @@ impl GroundsReader {
         let details = list(&delta["reasoning_details"]).iter();
         let details = details.flat_map(|detail| [&detail["text"], &detail["summary"]]);
         let parts = list(&delta["content"]).iter();
-        // Servers send the same words in several of these forms. The proxy hides a secret that spans events in the first.
+        // Servers send the same words in several of these forms.
         let forms: [String; 5] = [
             string(&delta["reasoning_content"]).to_owned(),
             string(&delta["reasoning"]).to_owned(),

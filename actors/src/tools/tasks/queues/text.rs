@@ -45,25 +45,35 @@ pub(crate) enum Streamed {
 }
 
 impl OpenTexts {
-    /// Ends all of them, which passes on what they have held back.
+    /// Ends the text of the task itself.
+    pub(crate) fn end_own(&mut self, has_succeeded: bool) {
+        if let Some(own) = self.0.remove(&None) {
+            own.writer.end(has_succeeded);
+        }
+    }
+
+    /// Ends all of them, without what they have held back.
     pub(crate) fn close(&mut self) {
         self.0.clear();
     }
 
     /// Ends those whose attempts an entry ends.
     pub(crate) fn follow(&mut self, entry: &Entry) {
-        if entry.end.is_some() || entry.suspend {
-            self.close();
-        }
         if self.0.is_empty() {
             return;
         }
         for result in &entry.results {
             let call = Some(result.id.clone());
             let open = self.0.get(&call);
-            if open.is_some_and(|open| open.attempt == result.attempt) {
-                self.0.remove(&call);
+            if open.is_some_and(|open| open.attempt == result.attempt)
+                && let Some(open) = self.0.remove(&call)
+            {
+                open.writer.end(result.error.is_none());
             }
+        }
+        if entry.end.is_some() || entry.suspend {
+            self.end_own(entry.end.as_ref().is_some_and(|end| end.error.is_none()));
+            self.close();
         }
     }
 }
