@@ -10,7 +10,8 @@ use crane_core::run::view::ValueBudget;
 use crane_store::RunStore;
 
 use crate::support::error::ReadError;
-use crate::support::memory::{Hold, Memory, clients, is_large};
+use crate::support::memory::clients::{self, Taker};
+use crate::support::memory::{COPIES, Hold, Memory, is_large};
 
 /// The error of a run that needs a payload which the store has lost. The log has the file.
 pub(crate) const DAMAGED: &str = "a stored input or output of the run is missing or damaged; `crane check` shows which. \
@@ -42,6 +43,25 @@ impl PayloadReader {
         Some(hold)
     }
 
+    /// The same for bytes that become a response, which stays in memory until it is taken.
+    pub(crate) async fn room_for(&self, taker: Taker, bytes: usize) -> Option<Hold> {
+        if clients::room(bytes).await {
+            return None;
+        }
+        let hold = is_large(bytes).then(|| self.1.hold_to_read())?;
+        Box::pin(hold.cover_for(taker, COPIES * bytes)).await;
+        Some(hold)
+    }
+
+    /// As [`PayloadReader::whole`], for a response: a large value also waits while clients leave too much unread.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn whole_to_send(&self, value: &Json) -> Result<Json, ReadError> {
+        let _room = self.room_for(Taker::Client, value.size()).await;
+        self.read(value).await
+    }
+
     /// As [`PayloadReader::whole`], for a caller that has made room.
     pub(crate) async fn read(&self, value: &Json) -> Result<Json, ReadError> {
         let Some(payload) = value.reference() else {
@@ -59,9 +79,11 @@ impl PayloadReader {
     /// # Errors
     /// As [`PayloadReader::whole`].
     pub async fn range(&self, value: &Json, range: Range<usize>) -> Result<Vec<u8>, ReadError> {
-        let _room = self
-            .room(range.end.min(value.size()).saturating_sub(range.start))
-            .await;
+        let bytes = range.end.min(value.size()).saturating_sub(range.start);
+        let _room = match value.reference() {
+            Some(_) => self.room_for(Taker::Client, bytes).await,
+            None => self.room(bytes).await,
+        };
         self.read_range(value, range).await
     }
 
@@ -131,7 +153,7 @@ impl PayloadReader {
             .filter(is_read)
             .map(|value| value.size())
             .sum();
-        let _room = self.room(bytes).await;
+        let _room = self.room_for(Taker::Client, bytes).await;
         // The output of one step is often the input of the next, or the result.
         let mut known = HashMap::new();
         for value in values {

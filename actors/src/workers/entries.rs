@@ -18,6 +18,7 @@ use super::service::TaskService;
 use super::{catalog, hiding};
 use crate::mail::queued::{Queued, Reply};
 use crate::support::error::ReadError;
+use crate::support::memory::clients::Taker;
 use crate::tools::tasks::messages::{Entries, SessionId};
 use crate::tools::tasks::token::TaskId;
 
@@ -147,12 +148,15 @@ impl TaskService {
 
     /// Replaces the references in an answer with their values.
     async fn add_values(&self, id: TaskId, answer: &mut Answer) {
+        let payloads = &self.0.services.payloads;
+        let bytes: usize = answer.values_mut().map(|value| value.size()).sum();
+        let _room = payloads.room_for(Taker::Worker, bytes).await;
         let mut failure = None;
         for value in answer
             .values_mut()
             .filter(|value| value.reference().is_some())
         {
-            match Box::pin(self.0.services.payloads.whole(value)).await {
+            match Box::pin(payloads.read(value)).await {
                 Ok(whole) => *value = whole,
                 Err(error) => {
                     failure = Some(error);

@@ -9,6 +9,7 @@ use futures_util::future::{FutureExt as _, join_all, ready};
 use crate::mail::shards::{Shards, until_answered};
 use crate::support::background::background;
 use crate::support::error::ChangeError;
+use crate::support::memory::clients::Taker;
 use crate::support::memory::{COPIES, Hold, is_large};
 use crate::support::supervised::{fail_point, supervise};
 use crate::support::term::ShardTerm;
@@ -109,15 +110,15 @@ impl Sweeper {
             (content.input.clone(), content.to_fill.clone())
         };
         let hold = self.hold_for(id);
+        if is_large(input.size()) {
+            hold.cover_for(Taker::Worker, COPIES * input.size()).await;
+        }
         if let Some(to_fill) = to_fill {
             let large = LargeInput::stored(id.run, to_fill.0, hold);
             let (filled, _) = large.parse(&self.services).await.ok()?;
             let input = crane_core::Json::from_value(&filled.value);
             self.services.memory.count(&input);
             return Some(input);
-        }
-        if is_large(input.size()) {
-            hold.cover(COPIES * input.size()).await;
         }
         let whole = self.services.payloads.read(&input).await;
         whole.inspect_err(|error| tracing::warn!(run_id = %id.run, %error, "the input of a task cannot be read")).ok()

@@ -25,6 +25,7 @@ pub(crate) mod files;
 mod requests;
 mod rewake;
 mod stream;
+mod window;
 
 pub use activity::ClientWatch;
 pub mod systemd;
@@ -115,6 +116,7 @@ impl Server {
             head_bytes: config.max_header_bytes,
             body: config.body_timeout,
             body_rate: config.body_rate,
+            write: config.write_timeout,
             body_lead: config.request_timeout.max(config.body_timeout),
         };
         Self {

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use crane_core::{Json, limits};
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, watch};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::{COPIES, Charge, Hold, Memory, is_large};
 
@@ -57,10 +57,52 @@ impl Drop for Transfer {
     }
 }
 
+/// Who takes a response.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Taker {
+    Client,
+    /// It has a share that clients cannot fill.
+    Worker,
+}
+
+impl Taker {
+    /// Whether a response that needs so many bytes may be made beside those that are unsent.
+    fn fits(self, needed: usize, unsent: usize, limit: usize) -> bool {
+        match self {
+            // The copies of the largest values may never fit, and smaller readers pass those that do not fit now.
+            Self::Client => unsent + needed.min(limit / 4) <= limit / 2,
+            Self::Worker => unsent <= limit / 2 + limit / 8,
+        }
+    }
+}
+
+impl Hold {
+    /// As [`Hold::cover`], for a response whose size is known. It waits with empty hands while too much is unsent.
+    pub(crate) async fn cover_for(&self, taker: Taker, bytes: usize) {
+        let memory = &self.0.memory.0;
+        let fits = |unsent: &usize| is_apart() || taker.fits(bytes, *unsent, memory.limit);
+        let mut unsent = memory.clients.unsent.subscribe();
+        loop {
+            let has_room = fits(&unsent.borrow());
+            if has_room {
+                self.cover(bytes).await;
+                if fits(&unsent.borrow()) {
+                    return;
+                }
+                self.set(0);
+            }
+            if let Some(extend) = &self.0.extend {
+                extend(limits::MEMORY_EXTENSION);
+            }
+            drop(timeout(limits::MEMORY_EXTENSION, unsent.wait_for(fits)).await);
+        }
+    }
+}
+
 impl Memory {
     /// An empty hold for one read. Within [`apart`] it goes first, or large requests would pile up behind its lock.
     pub(crate) fn hold_to_read(&self) -> Hold {
-        match READER.try_with(Option::is_none).unwrap_or(false) {
+        match is_apart() {
             true => self.hold_from(self.0.clients.start, None),
             false => self.urgent_hold(),
         }
@@ -110,20 +152,22 @@ struct Reader {
 impl Reader {
     async fn wait_for_turn(&self, needed: usize) -> Option<OwnedSemaphorePermit> {
         let (clients, limit) = (&self.memory.0.clients, self.memory.0.limit);
-        // The copies of the largest values may never fit, and smaller readers pass those that do not fit now.
-        let needed = needed.min(limit / 4);
-        let fits = |unsent: &usize| unsent + needed <= limit / 2;
+        let fits = |unsent: &usize| Taker::Client.fits(needed, *unsent, limit);
         let mut unsent = clients.unsent.subscribe();
         loop {
             drop(unsent.wait_for(fits).await);
             let turn = clients.turns.clone().acquire_owned().await;
             let still_fits = fits(&unsent.borrow());
             if still_fits {
-                self.memory.urgent_hold().cover(needed).await;
+                self.memory.urgent_hold().cover(needed.min(limit / 4)).await;
                 return turn.ok();
             }
         }
     }
+}
+
+fn is_apart() -> bool {
+    READER.try_with(Option::is_none).unwrap_or(false)
 }
 
 fn current() -> Option<Arc<Reader>> {

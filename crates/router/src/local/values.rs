@@ -52,7 +52,7 @@ impl Local {
             if value.size() > RESPONSE_VALUE_BYTES {
                 Box::pin(payloads.show(vec![value], &mut ValueBudget::default())).await?;
             } else if value.reference().is_some() {
-                match Box::pin(payloads.whole(value)).await {
+                match Box::pin(payloads.whole_to_send(value)).await {
                     Err(error) if error.is_damage() => {}
                     whole => *value = whole?,
                 }
@@ -145,7 +145,7 @@ impl Local {
         let piece = match may_hide {
             // Credentials can only be found in the whole of it, so that it is one piece.
             true => {
-                let input = payloads.whole(value).await?;
+                let input = payloads.whole_to_send(value).await?;
                 payloads
                     .range(&without_credentials(&input), start..usize::MAX)
                     .await?

@@ -115,7 +115,7 @@ fn api(reader: &mut Reader, warnings: &mut Vec<String>) -> ApiConfig {
         request_timeout: api.duration("request_timeout", 60 * SECOND, 100 * MS..=HOUR),
         header_timeout: api.duration("header_timeout", 10 * SECOND, 100 * MS..=HOUR),
         body_timeout: api.duration("body_timeout", 10 * SECOND, 100 * MS..=HOUR),
-        body_rate: api.size("body_rate", 16 * KIB, 1..=1 << 30),
+        body_rate: api.size("body_rate", 4 * KIB, 1..=1 << 30),
         write_timeout: api.duration("write_timeout", 30 * SECOND, 100 * MS..=HOUR),
         idle_timeout: api.duration("idle_timeout", 120 * SECOND, 100 * MS..=DAY),
         max_header_bytes: api.size("max_header_bytes", 32 << 10, KIB..=MIB),

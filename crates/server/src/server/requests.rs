@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, Bytes};
-use axum::http::{Request, Response, StatusCode};
+use axum::http::{Request, Response, StatusCode, Version};
 use axum::routing::future::RouteFuture;
 use futures_util::future::Either;
 use http_body_util::BodyExt;
@@ -19,6 +19,7 @@ use tokio::time::{Instant, Sleep, sleep_until};
 use tower::Service as _;
 
 use super::activity::{Activity, ClientWatch, InProgress};
+use super::window;
 
 /// What requests may send.
 #[derive(Clone, Copy, Debug)]
@@ -31,6 +32,8 @@ pub(super) struct RequestLimits {
     pub(super) body_rate: u64,
     /// How far a body can be ahead of that rate, so that a fast start does not pay for a long stall.
     pub(super) body_lead: Duration,
+    /// How long a client may take nothing of a response.
+    pub(super) write: Duration,
 }
 
 /// The API as one connection sees it.
@@ -60,6 +63,7 @@ impl hyper::service::Service<Request<Incoming>> for Requests {
             .extensions_mut()
             .insert(ClientWatch(self.activity.clone()));
         Either::Left(Answering {
+            window_timeout: (request.version() == Version::HTTP_2).then_some(self.limits.write),
             // A router is always ready.
             route: self.router.clone().call(request),
             in_progress: Some(self.activity.begin()),
@@ -82,6 +86,7 @@ pin_project! {
         #[pin]
         route: RouteFuture<Infallible>,
         in_progress: Option<InProgress>,
+        window_timeout: Option<Duration>,
     }
 }
 
@@ -92,18 +97,20 @@ impl Future for Answering {
         let this = self.project();
         let response = ready!(this.route.poll(cx))?;
         let mut in_progress = this.in_progress.take();
+        let allowed = *this.window_timeout;
         if response.body().size_hint().exact().is_some() {
-            return Poll::Ready(Ok(response));
+            return Poll::Ready(Ok(response.map(|body| window::limit(body, allowed))));
         }
         // A stream is a request in progress until its end.
         if let Some(in_progress) = &mut in_progress {
             in_progress.streams();
         }
         Poll::Ready(Ok(response.map(|body| {
-            Body::new(body.map_frame(move |frame| {
+            let body = Body::new(body.map_frame(move |frame| {
                 let _held = &in_progress;
                 frame
-            }))
+            }));
+            window::limit(body, allowed)
         })))
     }
 }

@@ -67,10 +67,15 @@ pub(in crate::api) async fn in_parts(
 ) -> Result<Response, ApiError> {
     let mut parts = Box::pin(parts);
     let first = parts.next().await.transpose()?.unwrap_or_default();
-    let Some(second) = parts.next().await else {
-        return Ok(respond(StatusCode::OK, first));
-    };
-    let start = futures_util::stream::iter([Ok(first), second]);
+    let mut second = None;
+    // Parts are counted only once the connection has them, so the pieces of a download are not read ahead.
+    if first.len() != crane_core::limits::DOWNLOAD_PIECE_BYTES {
+        second = parts.next().await;
+        if second.is_none() {
+            return Ok(respond(StatusCode::OK, first));
+        }
+    }
+    let start = futures_util::stream::iter(std::iter::once(Ok(first)).chain(second));
     let all = start.chain(parts).map(|part| {
         part.map_err(|error| {
             tracing::warn!(
