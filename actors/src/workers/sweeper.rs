@@ -197,6 +197,7 @@ impl Sweeper {
         let delivered = self.deliver(id, |queues| {
             let duration_us = queues.change(id, |task| {
                 task.is_ending = true;
+                task.texts.end_own(matches!(outcome, Outcome::Completed(_)));
                 task.texts.close();
                 task.duration_us(now)
             });

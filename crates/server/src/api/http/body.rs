@@ -151,7 +151,7 @@ pub(in crate::api) async fn collect(
     let mut first = Bytes::new();
     let mut more: Option<BytesMut> = None;
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|_| bad("the body ended early, or its encoding is wrong"))?;
+        let frame = frame.map_err(|_| bad("the body ended early, came more slowly than api.body_rate, or its encoding is wrong"))?;
         let Ok(data) = frame.into_data() else {
             continue;
         };
