@@ -1,6 +1,6 @@
 import { Chat, useChat } from '@ai-sdk/react'
 import { DefaultChatTransport, lastAssistantMessageIsCompleteWithApprovalResponses as sendAutomaticallyWhen } from 'ai'
-import { followUpdates } from './updates'
+import { followUpdates, isOpen } from './updates'
 import { type Message, mount, View } from './view'
 
 async function crane(path: RequestInfo | URL, request?: RequestInit) {
@@ -26,7 +26,8 @@ const transport = new DefaultChatTransport<Message>({
   prepareSendMessagesRequest: ({ messages, ...rest }) => ({ body: { ...rest, message: messages.at(-1) } }),
 })
 const chat = new Chat({ transport, sendAutomaticallyWhen, onError: retry })
-const stop = () => crane('/chat/stop', { method: 'POST', body: JSON.stringify({ turn: chat.lastMessage?.id }) })
+const current = () => chat.messages.find(isOpen) ?? chat.lastMessage // other messages may wait behind the open answer
+const stop = () => crane('/chat/stop', { method: 'POST', body: JSON.stringify({ turn: current()?.id }) })
 mount(() => <View {...useChat({ chat })} stop={stop} />)
 await catchUp().catch(retry)
 followUpdates(chat, crane)

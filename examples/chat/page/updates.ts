@@ -2,7 +2,7 @@ import type { AbstractChat } from 'ai'
 import type { Message } from './view'
 
 const pause = (milliseconds: number) => new Promise((done) => setTimeout(done, milliseconds))
-const isOpen = ({ metadata }: Message) => metadata?.status === 'running' || metadata?.status === 'waiting'
+export const isOpen = ({ metadata }: Message) => metadata?.status === 'running' || metadata?.status === 'waiting'
 
 async function refresh(chat: AbstractChat<Message>, crane: typeof fetch) {
   while (chat.status !== 'ready') await pause(100) // the page's own response comes first

@@ -256,6 +256,20 @@ def test_stop_cancels_the_turn_and_regenerate_replaces_it(page: Page) -> None:
         page.ends_with("Hi", f"{number}. {HELLO}")
 
 
+def test_stop_cancels_the_running_turn_and_not_the_message_behind_it(page: Page, site: Site) -> None:
+    begin_text(page)
+    with page.browser.another_tab():
+        page.open()
+        page.browser.run("chat.sendMessage({ text: 'Hello' })")
+        eventually(lambda: len(site.stored()) > 2, site.stored)
+    page.open()
+    eventually(lambda: page.shown()[:3] == ["Hi", f"1. {BEGUN}", "Hello"], page.shown)
+    press(page, "Stop")
+    eventually(lambda: site.stored()[1]["metadata"]["status"] == "stopped", site.stored)
+    Pausing.go_on.set()
+    page.ends_with("Hi", f"1. {BEGUN} Stopped.", "Hello", f"2. {HELLO}")
+
+
 def test_an_edit_replaces_the_message_also_for_the_model(page: Page) -> None:
     page.open()
     say(page.browser, "Hi")

@@ -18,6 +18,18 @@ async def post(request: dict[str, Any]) -> None:
 inside = crane.step(post)
 
 
+async def spell(text: str, request: dict[str, Any], fails: bool) -> None:
+    """Streams a text, and ends when the request has its answer."""
+    crane.current().text(text)
+    await post(request)
+    if fails:
+        raise ValueError("cut off")
+
+
+spell_in_step = crane.step(spell)
+crane.tool(name="speller")(spell)
+
+
 @crane.workflow(thread={"key": "${input.chat}"})
 async def scholar(ctx: crane.Flow, chat: str, customer: str, text: str) -> str:
     how, options = json.loads(text)
@@ -25,6 +37,10 @@ async def scholar(ctx: crane.Flow, chat: str, customer: str, text: str) -> str:
         await ctx.llm("answer", prompt="Tea?", **options)
     elif how == "agent":
         await ctx.agent("answer", prompt="Tea?", continue_=ctx.thread, **options)
+    elif how == "spell":
+        await spell_in_step(**options)
+    elif how == "speller":
+        await ctx.call("speller", **options)
     elif how == "both":
         await asyncio.gather(*(ctx.llm("answer", prompt=ticket, model="m") for ticket in options))
     else:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import kit
 import pytest
-from citing import FORMS, SECRET, TEXT, THOUGHT, WEB, anthropic, completions
+from citing import FORMS, PIECES, SECRET, TEXT, THOUGHT, WEB, anthropic, completions
 from kit import clusters, eventually, wait_for_owners, wires
 from kit.model import EVENT_STREAM
 from model import REFUND, Reply
@@ -164,6 +164,62 @@ def test_a_forwarded_key_is_hidden_in_reasoning(school, library):
     page.wait_for_text("With ***", "reasoning")
     library.may_end.set()
     assert page.settle() == [("reasoning", "With ***"), ("text", TEXT)]
+
+
+def followed(school, run, then):
+    """The pieces that a follower gets until an attempt ends badly or the run ends. `then` is called in mid-text."""
+    url, seen = f"{school.server.url}/api/v1/runs/{run}/events", ""
+    with school.http.stream("GET", url, headers=kit.bearer("root")) as response:
+        for line in response.iter_lines():
+            if line.startswith("event:") and line.endswith(("failed", "cancelled")):
+                break
+            text = json.loads(line[5:]).get("text", "") if line.startswith("data:") else ""
+            seen += text
+            if "Take " in text:
+                then()
+    school.api("DELETE", f"/runs/{run}")
+    return seen
+
+
+@pytest.mark.parametrize("end", ["completes", "breaks", "is cancelled"])
+@pytest.mark.parametrize(("how", "member"), [("proxied", "content"), ("llm", "reasoning"), *longer(("llm", "content"))])
+def test_only_a_whole_answer_shows_what_may_begin_a_secret(school, library, how, member, end):
+    text = f"{TEXT} Take {SECRET[:-1]}"
+    form = completions([{member: text}], {}, {}, {})
+    form.events[1:] = form.events[-2:] if end == "completes" else []
+    run = chat_in(school).submit(library.message(form, how, holds=True))
+    then = (lambda: school.api("DELETE", f"/runs/{run}")) if end == "is cancelled" else library.may_end.set
+    assert followed(school, run, then).strip() == (text if end == "completes" else f"{TEXT} Take")
+    library.may_end.set()
+
+
+@pytest.mark.parametrize("fails", [False, True])
+@pytest.mark.parametrize("how", ["spell", "speller"])
+def test_only_a_call_that_succeeds_shows_what_may_begin_a_secret(school, library, how, fails):
+    _, request = json.loads(library.message(FORMS["azure"], "step", holds=True))
+    options = {"text": f"Take {SECRET[:-1]}", "request": {**request, "url": f"{library.url}/stream"}, "fails": fails}
+    run = chat_in(school).submit(json.dumps([how, options]))
+    assert followed(school, run, library.may_end.set) == ("Take " if fails else options["text"])
+
+
+def parallel(text):
+    calls = [{"index": at, "id": f"c{at}", "function": {"name": "f", "arguments": text}} for at in range(2)]
+    return {"content": text, "reasoning_content": text, "tool_calls": calls}
+
+
+SPLIT = {**FORMS, "parallel": completions([*map(parallel, PIECES)], {}, {}, {})}
+
+
+@pytest.mark.parametrize(
+    ("name", "how"),
+    [("parallel", "proxied"), *product(FORMS if IS_FULL else ["openrouter"], ["proxied", "agent"])],
+)
+def test_no_piece_of_a_secret_is_recorded(school, library, name, how):
+    chat = chat_in(school)
+    run = chat.submit(library.message(SPLIT[name], how))
+    chat.result(run)
+    record = school.api("GET", f"/runs/{run}").text + school.api("GET", f"/runs/{run}/events").text
+    assert TEXT in record and "sesame-HI" not in record and "DDEN-key" not in record
 
 
 def test_a_follow_link_gets_no_reasoning(school, library):
