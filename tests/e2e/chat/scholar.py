@@ -37,6 +37,9 @@ async def scholar(ctx: crane.Flow, chat: str, customer: str, text: str) -> str:
         await ctx.llm("answer", prompt="Tea?", **options)
     elif how == "agent":
         await ctx.agent("answer", prompt="Tea?", continue_=ctx.thread, **options)
+    elif how == "echo":
+        async with httpx.AsyncClient(timeout=None) as client:
+            return (await client.post(**options)).text
     elif how == "spell":
         await spell_in_step(**options)
     elif how == "speller":

@@ -212,14 +212,16 @@ SPLIT = {**FORMS, "parallel": completions([*map(parallel, PIECES)], {}, {}, {})}
 
 @pytest.mark.parametrize(
     ("name", "how"),
-    [("parallel", "proxied"), *product(FORMS if IS_FULL else ["openrouter"], ["proxied", "agent"])],
+    [("parallel", "echo"), *product(FORMS if IS_FULL else ["openrouter"], ["echo", "agent"])],
 )
 def test_no_piece_of_a_secret_is_recorded(school, library, name, how):
+    """The proxy stores what its client gets, but packed. So the workflow returns that."""
     chat = chat_in(school)
     run = chat.submit(library.message(SPLIT[name], how))
     chat.result(run)
     record = school.api("GET", f"/runs/{run}").text + school.api("GET", f"/runs/{run}/events").text
-    assert TEXT in record and "sesame-HI" not in record and "DDEN-key" not in record
+    assert TEXT in record
+    assert [piece for piece in PIECES[:2] if piece in record] == []
 
 
 def test_a_follow_link_gets_no_reasoning(school, library):
