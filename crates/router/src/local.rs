@@ -184,9 +184,10 @@ impl Local {
         Ok(Response::Events(events))
     }
 
-    /// The response with a run that was accepted or changed.
+    /// The response with a run that was accepted or changed. It waits for no other client, since the change is made.
     async fn changed(&self, run: &mut Run, view: View, node: &NodeName, created: bool) -> Answered {
-        let rendered = self.rendered_as(run, view, node, created);
+        let rendered =
+            crane_actors::memory::clients::apart(self.rendered_as(run, view, node, created));
         // No error may state that nothing was done.
         rendered.await.map_err(|_| Unanswered::Unknown)
     }

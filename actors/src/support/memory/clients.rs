@@ -221,6 +221,6 @@ pub fn with_body<F: Future>(hold: Hold, handler: F) -> impl Future<Output = F::O
 }
 
 /// Does work that others wait for, such as under a lock. It waits for no client, even if a reader has started it.
-pub(crate) fn apart<F: Future>(work: F) -> impl Future<Output = F::Output> {
+pub fn apart<F: Future>(work: F) -> impl Future<Output = F::Output> {
     READER.scope(None, work)
 }
