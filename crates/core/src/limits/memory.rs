@@ -22,3 +22,5 @@ pub const MEMORY_EXTENSION: Duration = Duration::from_secs(5);
 pub const READER_BYTES: usize = 8 * super::RESOLVED_BYTES;
 /// For so many bytes of the limit, one row of unknown size is read for a client at a time.
 pub const PROBE_BYTES: usize = 4 * super::RESOLVED_BYTES;
+/// Pieces of a response of HTTP/2 that wait for the window of its stream.
+pub const WINDOW_PIECES: usize = 2;

@@ -7,7 +7,7 @@ use std::io;
 use std::time::Duration;
 
 use axum::body::{Body, Bytes, HttpBody as _};
-use crane_core::limits::UNCOUNTED_BYTES;
+use crane_core::limits;
 use futures_util::{StreamExt as _, stream};
 use tokio::sync::mpsc;
 
@@ -16,11 +16,11 @@ const PIECE: usize = 32 << 10;
 
 /// A body that fails once its client has taken nothing for the `allowed` time. A small one stays as it is.
 pub(super) fn limit(body: Body, allowed: Option<Duration>) -> Body {
-    let is_large = |most: u64| most > UNCOUNTED_BYTES as u64;
+    let is_large = |most: u64| most > limits::UNCOUNTED_BYTES as u64;
     let Some(allowed) = allowed.filter(|_| body.size_hint().upper().is_none_or(is_large)) else {
         return body;
     };
-    let (sender, mut pieces) = mpsc::channel::<Option<Bytes>>(2);
+    let (sender, mut pieces) = mpsc::channel::<Option<Bytes>>(limits::WINDOW_PIECES);
     #[allow(
         clippy::disallowed_methods,
         reason = "it ends with its response, which a panic cuts short"
