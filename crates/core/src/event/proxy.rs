@@ -43,7 +43,8 @@ pub struct RequestTerms {
     pub base: Option<Arc<str>>,
     /// How many messages these are.
     pub shared: u32,
-    /// For each message that it stores itself, the hash of that and all before it, with all times masked.
+    /// For each message that it stores itself, the hash of that and all before it, with all times masked. Early messages
+    /// may have 0 instead.
     pub links: Vec<u128>,
     /// How many times it has.
     pub time_count: u32,

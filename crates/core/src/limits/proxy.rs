@@ -14,6 +14,8 @@ pub const PROXY_WAITING: usize = 4_096;
 pub const PROXY_CLOCK_SLACK_MS: i64 = 2_000;
 /// Recorded calls with which one request is compared time by time, or piece by piece.
 pub const PROXY_CANDIDATES: usize = 64;
+/// The last messages of a conversation's first request in a run, whose hashes the run always records.
+pub const PROXY_LINKED_MESSAGES: usize = 16;
 /// Calls behind a model's answer among which the steps for the results of its tools are looked for.
 pub const PROXY_TOOL_WINDOW: usize = 512;
 /// Names that a run lists in `unrecorded_tools`.

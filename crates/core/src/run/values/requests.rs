@@ -20,6 +20,15 @@ use crate::json::Json;
 use crate::proxy::{Exchange, StoredAnswer};
 use crate::run::Run;
 
+/// Stands for a [link](RequestTerms::links) that is not recorded, and takes one byte. A later link covers its message.
+pub(in crate::run) const OMITTED_LINK: u128 = 0;
+
+/// How many messages a recorded and a new request are known to begin with alike.
+pub(in crate::run) fn common_messages(recorded: &[u128], new: &[u128]) -> usize {
+    let last = std::iter::zip(recorded, new).rposition(|(old, new)| old == new);
+    last.map_or(0, |last| last + 1)
+}
+
 /// The input of a proxied call.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]

@@ -11,6 +11,7 @@ use crate::json::Json;
 use crate::money::Usd;
 use crate::replay::{Call, Record};
 use crate::run::values::hide;
+use crate::run::values::requests::OMITTED_LINK;
 use crate::run::{Run, StepStatus};
 
 /// A child run whose calls belong into a [`Record`].
@@ -161,8 +162,8 @@ impl Run {
         let (is_new_head, links) = (shown.insert(terms.head), self.request_links(step));
         let known = links
             .iter()
-            .take_while(|link| shown.contains(*link))
-            .count();
+            .rposition(|link| *link != OMITTED_LINK && shown.contains(link))
+            .map_or(0, |last| last + 1);
         shown.extend(links);
         // Putting a request together reads all before it.
         let (request, known) = match known.checked_sub(terms.shared as usize) {

@@ -16,7 +16,7 @@ use crate::limits::{PROXY_CANDIDATES, PROXY_DIFFERENCES, SHOWN_DIFFERENCE_BYTES}
 use crate::proxy::{Piece, Prompts, ProxyInput, RequestDigest};
 use crate::run::StepStatus;
 use crate::run::state::proxy::{Caller, CallerClaims};
-use crate::run::values::requests::with_times;
+use crate::run::values::requests::{OMITTED_LINK, common_messages, with_times};
 use crate::warning::WarningKind;
 
 impl Serving<'_> {
@@ -34,14 +34,8 @@ impl Serving<'_> {
         let Some(own) = own.filter(|own| own.passed.len() < PROXY_DIFFERENCES) else {
             return;
         };
-        let shared = |recorded: &StepIndex| {
-            let links = self.run.request_links(*recorded);
-            links
-                .iter()
-                .zip(&keys.links)
-                .take_while(|(a, b)| a == b)
-                .count()
-        };
+        let shared =
+            |recorded: &StepIndex| common_messages(&self.run.request_links(*recorded), &keys.links);
         let candidates = own
             .unused
             .iter()
@@ -184,9 +178,15 @@ impl Serving<'_> {
                 .enumerate()
         };
         let is_head = request.is_some_and(|request| request.terms.head != head_hash(digest));
-        let changed = pieces().nth(if is_head { 0 } else { shared + 1 });
-        let with_other_time =
-            || pieces().find(|(at, new)| old(*at).is_some_and(|old| *old != new.json));
+        let differs = |(at, new): &(usize, &Piece)| old(*at).is_some_and(|old| *old != new.json);
+        let mut changed = pieces().nth(if is_head { 0 } else { shared + 1 });
+        if !is_head && self.run.request_link(recorded, shared) == Some(OMITTED_LINK) {
+            changed = pieces().skip(shared + 1).find(differs);
+            if changed.is_none() {
+                return "in its earlier messages".to_owned();
+            }
+        }
+        let with_other_time = || pieces().find(differs);
         let Some((at, new)) = changed.or_else(with_other_time) else {
             return "in its model, its length or a time".to_owned();
         };

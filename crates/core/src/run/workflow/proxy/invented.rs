@@ -12,6 +12,7 @@ use crate::ids::StepIndex;
 use crate::limits::PROXY_CANDIDATES;
 use crate::proxy::{Piece, ProxyInput, RequestDigest, StoredAnswer};
 use crate::run::Run;
+use crate::run::values::requests::{OMITTED_LINK, common_messages};
 
 impl Serving<'_> {
     /// The request with the ids of the recorded one that it repeats, if any; `None` if it has to wait for a payload.
@@ -61,13 +62,11 @@ impl Run {
         keys: &Keys,
     ) -> Option<Vec<Piece>> {
         let (prompts, route, links) = (digest.prompts?, &*digest.route, self.request_links(step));
-        let first = links
-            .iter()
-            .zip(&keys.links)
-            .position(|(old, new)| old != new)?;
-        if prompts
-            .call_ids(route, &digest.messages[first].json)
-            .is_empty()
+        let first = common_messages(&links, &keys.links);
+        if *links.get(first)? != OMITTED_LINK
+            && prompts
+                .call_ids(route, &digest.messages[first].json)
+                .is_empty()
         {
             return None;
         }
@@ -81,7 +80,7 @@ impl Run {
             others.extend(pairs.filter(|(new, old)| new != old));
         }
         let messages = prompts.with_ids(route, &digest.messages, &others);
-        if links_of(route, &messages) != links {
+        if links_of(route, &messages).last() != links.last() {
             return None;
         }
         // The provider's own ids tell two conversations apart that are otherwise equal.

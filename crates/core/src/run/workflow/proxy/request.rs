@@ -8,14 +8,14 @@ use super::{ENDED, Serving, invalid};
 use crate::event::{CallKind, CallSite, Event, Guard, RecordedCall, RequestTerms};
 use crate::ids::{StepIndex, ToolName};
 use crate::json::Json;
-use crate::limits::WORKFLOW_LEVELS;
+use crate::limits::{PROXY_LINKED_MESSAGES, WORKFLOW_LEVELS};
 use crate::model::LLM;
 use crate::plan::Plan;
 use crate::proxy::{Piece, ProxyAnswer, ProxyInput, RequestDigest, joined};
 use crate::run::state::proxy::Proxy;
 use crate::run::state::workflows::Stage;
 use crate::run::values::payloads::over_payload;
-use crate::run::values::requests::StoredRequest;
+use crate::run::values::requests::{OMITTED_LINK, StoredRequest};
 use crate::run::workflow::replaced::Position;
 
 /// The form of all proxied calls.
@@ -36,6 +36,24 @@ pub(super) fn base_of(proxy: &Proxy, links: &[u128]) -> Option<(StepIndex, u32)>
     let mut numbered = links.iter().enumerate().rev();
     let (last, step) = numbered.find_map(|(at, link)| Some((at, proxy.links.get(link)?)))?;
     Some((*step, u32::try_from(last + 1).ok()?))
+}
+
+/// The links of the messages behind the `shared` ones.
+///
+/// Each turn of a chat is a new run whose first request brings the whole conversation, so most links of such a request are
+/// omitted. The first tells conversations apart, later requests continue from the last ones, and an edited instruction is
+/// found by those from the message before it on.
+fn recorded_links(digest: &RequestDigest, keys: &Keys, shared: usize) -> Vec<u128> {
+    let mut links = Vec::from_iter(keys.links.iter().skip(shared).copied());
+    if let Some(prompts) = digest.prompts.filter(|_| shared == 0) {
+        let most = (links.len() + 1).saturating_sub(PROXY_LINKED_MESSAGES);
+        let early = digest.messages.iter().take(most);
+        let plain = early.take_while(|message| prompts.instruction(&message.json).is_none());
+        if let Some(omitted) = links.get_mut(1..plain.count().saturating_sub(1)) {
+            omitted.fill(OMITTED_LINK);
+        }
+    }
+    links
 }
 
 /// The call whose response a request continues at the provider, and the tokens of that conversation.
@@ -108,7 +126,7 @@ impl Serving<'_> {
             has_head: own_head.is_some(),
             base: base.and_then(|(step, _)| id_of(step)),
             shared,
-            links: keys.links.iter().skip(shared as usize).copied().collect(),
+            links: recorded_links(digest, keys, shared as usize),
             time_count: u32::try_from(keys.times.len()).unwrap_or(u32::MAX),
             times: changed.collect(),
         };

@@ -21,6 +21,7 @@ use crate::json::Json;
 use crate::limits::{PROXY_TOOL_WINDOW, TARGET_BYTES, UNRECORDED_TOOLS};
 use crate::proxy::RequestDigest;
 use crate::run::state::proxy::{Proxy, plain_name};
+use crate::run::values::requests::OMITTED_LINK;
 use crate::warning::WarningKind;
 
 /// How the plain names begin of the tools with which frameworks hand over, or take a final answer.
@@ -68,7 +69,10 @@ impl Serving<'_> {
         digest: &RequestDigest,
         keys: &Keys,
     ) -> Vec<Arc<str>> {
-        let Some((earlier, first_new)) = earlier_turn(proxy, digest, keys) else {
+        // Where links are omitted, nothing tells which messages are new.
+        let turn = earlier_turn(proxy, digest, keys)
+            .filter(|(step, at)| self.run.request_link(*step, *at) != Some(OMITTED_LINK));
+        let Some((earlier, first_new)) = turn else {
             return Vec::new();
         };
         let mut results = self.new_results(digest, earlier, first_new);

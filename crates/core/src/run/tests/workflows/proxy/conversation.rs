@@ -463,3 +463,38 @@ fn a_judge_that_a_fork_has_taken_over_belongs_to_its_panel() {
     flow.deploy("3");
     assert_eq!(flow.get(edited()).0, "new");
 }
+
+/// A conversation of 40 messages, one of which has this text.
+fn long_with(at: usize, text: &str) -> Vec<&str> {
+    let mut messages = vec!["Hi"; 40];
+    messages[at] = text;
+    messages
+}
+
+#[test]
+fn a_long_conversation_records_few_links_and_is_continued() {
+    let first = long_with(0, "Hello");
+    let next = [&first[..], &["a", "More"]].concat();
+    let flow = recorded(&[("Old", &first, "a"), ("Old", &next, "b")]);
+    let step = flow.bench.index("order.model.2");
+    let links = flow.bench.run.request_links(step);
+    let kept = links.iter().filter(|link| **link != 0).count();
+    assert_eq!((links.len(), kept), (42, 1 + 16 + 2));
+}
+
+#[test]
+fn omitted_links_hide_neither_an_edit_nor_another_message() {
+    for at in [1, 2, 3, 12, 23, 24, 25, 26, 39] {
+        for (old, new, wanted) in [
+            ("!Old", "!New", "a"),
+            ("Hi", "Hi", "a"),
+            ("Hi", "Ho", "new"),
+            ("Hi", "!New", "new"),
+        ] {
+            let mut flow = recorded(&[("Old", &long_with(at, old), "a")]);
+            flow.deploy("2");
+            let (got, _) = flow.get(digest("New", &long_with(at, new)));
+            assert_eq!(got, wanted, "{old} becomes {new} at {at}");
+        }
+    }
+}
