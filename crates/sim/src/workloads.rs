@@ -2,6 +2,7 @@
 
 mod chats;
 mod claims;
+mod diaries;
 mod erasure;
 mod models;
 mod operators;
@@ -47,6 +48,7 @@ pub(crate) enum Workload {
     Orders,
     Claims,
     Threads,
+    Diaries,
     Chats,
     Reminders,
     Proxy,
@@ -84,6 +86,7 @@ impl Workload {
             Self::Orders => orders::run().boxed(),
             Self::Claims => claims::run().boxed(),
             Self::Threads => threads::run().boxed(),
+            Self::Diaries => diaries::run().boxed(),
             Self::Chats => chats::run().boxed(),
             Self::Reminders => reminders::run().boxed(),
             Self::Proxy => proxy::run().boxed(),
