@@ -15,8 +15,8 @@
 //!
 //! Architecture Invariant: only this crate names sled, bincode and tokio-postgres.
 
-mod blocks;
 pub mod catalog;
+pub mod chunks;
 pub mod codec;
 #[cfg(any(test, feature = "testing"))]
 pub mod conformance;
@@ -71,6 +71,7 @@ use serde::ser::SerializeStruct as _;
 use serde::{Deserialize, Serialize, Serializer};
 
 pub use catalog::pages::{Paged, pages};
+use chunks::blocks;
 pub use erasure::attachments::{attach, attachment};
 pub use erasure::unchecked::{checks_key, late_results_name};
 pub use erasure::{LabelQuery, LabeledRun};

@@ -49,6 +49,10 @@ pub const PAYLOAD_FILES: usize = 16;
 pub const JOURNALED_PAYLOAD_BYTES: usize = 1 << 20;
 /// Bytes of such payloads that wait in memory for their files. While there are more, all get their files first.
 pub const UNSAVED_PAYLOAD_BYTES: usize = 16 << 20;
+/// Spans of recent large values that a store remembers, in four bytes each, to find what the next value shares with them.
+pub const SEEN_SPANS: usize = 1 << 20;
+/// Chunks and literal parts of one large value.
+pub const RECIPE_PARTS: usize = 512;
 
 /// Limit: the name of a file, and its media type.
 pub const FILE_NAME_BYTES: usize = 255;
