@@ -5,6 +5,7 @@ mod checking;
 mod children;
 mod commands;
 mod concurrency;
+mod digests;
 mod erasing;
 mod evaluations;
 mod follow_links;

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use crane_core::run::view::Digest;
 use crane_core::run::{Effect, Input, Rejected, Rest, SlotRule};
 use crane_core::workflow::Answer;
 use crane_core::{Limits, Run, RunStatus, limits};
@@ -442,6 +443,9 @@ impl RunState {
         }
         self.ending = Ending::RunEnded;
         self.report_to_keepers();
+        if let Some(digest) = Digest::of(&self.run) {
+            self.services.store.put_digest(digest);
+        }
         self.describe();
         if let Some(watcher) = self.readers.watcher.take() {
             // Nothing reads the run after this. The caller that waited may have gone.

@@ -262,8 +262,11 @@ impl Responder for Local {
                 Request::Submit(new) => self.submit(run, new, node).await,
                 Request::Load(budget) => self.read(run, |run| self.shown(run, *budget, node)).await,
                 Request::Summarize => {
-                    self.read(run, |run| ready(Ok(summarized(&self.runtime, &run, node))))
-                        .await
+                    let show = |run: Run| {
+                        self.runtime.renew_digest(&run);
+                        ready(Ok(summarized(&self.runtime, &run, node)))
+                    };
+                    self.read(run, show).await
                 }
                 Request::Outcome => {
                     self.read(run, |run| self.viewed(run, View::Outcome, node))

@@ -10,6 +10,7 @@ mod held_up;
 mod links;
 mod observe;
 mod repeats;
+mod summaries;
 mod waits;
 
 use std::sync::Arc;
@@ -267,15 +268,6 @@ impl Router {
     /// When the store fails, or the node that has the run is away.
     pub async fn load(&self, id: RunId, budget: ValueBudget) -> Result<Option<Bytes>, RouteError> {
         let response = Box::pin(self.routing.send(id, &Request::Load(budget))).await?;
-        Ok(run_of(id, response)?.map(|run| run.text))
-    }
-
-    /// A run without payloads, as JSON text; `None` when there is no such run.
-    ///
-    /// # Errors
-    /// As [`Router::load`].
-    pub async fn summary(&self, id: RunId) -> Result<Option<Bytes>, RouteError> {
-        let response = Box::pin(self.routing.send(id, &Request::Summarize)).await?;
         Ok(run_of(id, response)?.map(|run| run.text))
     }
 

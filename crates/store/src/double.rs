@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use crane_core::payload::PayloadHash;
 use crane_core::run::OpenWaits;
+use crane_core::run::view::Digest;
 use crane_core::score::Score;
 use crane_core::{Json, RunId, RunStatus, Seq, ShardId};
 use futures_core::future::BoxFuture;
@@ -117,6 +118,14 @@ impl<D: Double> RunStore for D {
         score: &'a Score,
     ) -> BoxFuture<'a, Result<bool, Error>> {
         self.inner().put_score(run, changes, name, score)
+    }
+
+    fn digest(&self, run: RunId) -> BoxFuture<'_, Result<Option<Digest>, Error>> {
+        self.inner().digest(run)
+    }
+
+    fn put_digest(&self, digest: Digest) {
+        self.inner().put_digest(digest);
     }
 
     fn mark_certain(&self, runs: Vec<(RunId, Seq)>) -> BoxFuture<'_, Result<(), Error>> {

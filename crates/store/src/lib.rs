@@ -59,7 +59,7 @@ use std::time::Duration;
 
 use crane_core::event::{Labels, WaitKind};
 use crane_core::payload::{Payload, PayloadHash};
-use crane_core::run::view::Lineage;
+use crane_core::run::view::{Digest, Lineage};
 use crane_core::run::{OpenWaits, Rest};
 use crane_core::score::{Condition, Score};
 use crane_core::usage::RunUsage;
@@ -383,6 +383,19 @@ pub trait RunStore: fmt::Debug + Send + Sync + 'static {
 
     /// The run's summary alone.
     fn summary(&self, run: RunId) -> BoxFuture<'_, Result<Option<Summary>, Error>>;
+
+    /// The digest of a run, if the store has one of the current [form](Digest::FORM) for the run's last event.
+    fn digest(&self, run: RunId) -> BoxFuture<'_, Result<Option<Digest>, Error>> {
+        Box::pin(rows::digests::read(self, run))
+    }
+
+    /// A hint: this is the digest of a run whose events are durable. A store may lose it at any time, and removes it
+    /// with the run. By default it is a receipt.
+    fn put_digest(&self, digest: Digest) {
+        if let Some(write) = rows::digests::write(&digest).filter(|_| self.refusing().is_none()) {
+            self.submit(Write::Rows(write), Box::new(drop));
+        }
+    }
 
     /// Runs by filter and page, without reading any run's events.
     fn list(&self, filter: Filter, page: Page) -> BoxFuture<'_, Result<Listing, Error>>;

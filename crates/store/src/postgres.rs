@@ -34,6 +34,7 @@ mod commits;
 mod connect;
 mod counts;
 mod describe;
+mod digests;
 mod erasure;
 mod failover;
 mod figures;

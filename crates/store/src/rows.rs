@@ -11,6 +11,7 @@
 
 mod change;
 mod data;
+pub(crate) mod digests;
 mod large;
 pub mod rewinds;
 mod stored;

@@ -56,8 +56,8 @@ pub const TRIALS: &str = "crane.trials";
 
 // Shared tables of the store itself. No tool can have such a name.
 
-/// The marks of erased runs, and as receipts the scores and late results of runs. PostgreSQL has SQL tables for marks and
-/// scores.
+/// The marks of erased runs, and as receipts the scores, digests and late results of runs. PostgreSQL has SQL tables for
+/// all but late results.
 ///
 /// A write can only expect rows of its own table. Scores are here so that their write can expect that the run has no
 /// mark, and no comment arrives after its run was erased.

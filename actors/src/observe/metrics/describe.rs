@@ -61,6 +61,10 @@ const COUNTERS: &[(&str, &str)] = &[
     ),
     ("crane_runs_submitted_total", "Runs accepted."),
     (
+        "crane_run_digest_misses_total",
+        "Long ended runs whose events a list or search had to read.",
+    ),
+    (
         "crane_runs_reopened_total",
         "Ended runs that a retry reopened.",
     ),

@@ -42,6 +42,10 @@ pub const SEARCH_BATCH: usize = 500;
 pub const SEARCH_TIME: Duration = Duration::from_secs(3);
 /// Runs that a search or a stream of summaries reads at once.
 pub const PARALLEL_READS: usize = 4;
+/// From this many events on, an ended run gets a digest for lists and searches.
+pub const DIGEST_EVENTS: u64 = 64;
+/// Bytes of digests that a store keeps in memory; those of the runs that ended first are dropped.
+pub const DIGESTS_BYTES: usize = 32 << 20;
 
 /// Changed runs that a node remembers for streams of summaries.
 pub const CHANGED_RUNS: usize = 4_096;

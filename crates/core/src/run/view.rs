@@ -5,6 +5,7 @@
 
 pub mod chat;
 mod detail;
+mod digest;
 mod doubt;
 mod drawing;
 mod link;
@@ -41,6 +42,7 @@ use crate::run::values::hide;
 use crate::run::{LateResult, OutcomeCheck, Run, RunStatus, UndoCounts};
 use crate::time::{Timestamp, as_milliseconds};
 pub use detail::{EventWindow, step_detail_view};
+pub use digest::Digest;
 pub use doubt::outcome_question_view;
 pub use drawing::{Drawing, DrawingOptions, draw, draw_plan};
 pub use link::{LinkView, OpenWait, PastWait, link_view};

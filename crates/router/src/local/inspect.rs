@@ -21,6 +21,9 @@ impl Local {
         let Some((mut run, records)) = self.runtime.load_with_events(id).await? else {
             return Ok(Response::NotFound);
         };
+        if matches!(view, Inspection::Match(_)) {
+            self.runtime.renew_digest(&run);
+        }
         run.show_approval_times(&records);
         self.show_holder(&mut run).await;
         let (payloads, mut budget) = (self.runtime.payloads(), ValueBudget::default());

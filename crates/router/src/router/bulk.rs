@@ -96,7 +96,7 @@ impl Router {
             }
             let runs = self.candidates(&filter, listed.runs).await?;
             let found = stream::iter(runs).map(|run| async move {
-                let matches = is_plain || self.surely_matches(run.id, &order.search).await?;
+                let matches = is_plain || self.surely_matches(&run, &order.search).await?;
                 let entry = ((run.id, run.outline.seq), run.outline.status);
                 Ok::<_, RouteError>(matches.then_some(entry))
             });

@@ -148,7 +148,7 @@ impl Router {
             let runs = self.candidates(&filter, listed.runs).await?;
             let found = stream::iter(runs).map(|run| async move {
                 let matches =
-                    *search == Search::default() || self.surely_matches(run.id, search).await?;
+                    *search == Search::default() || self.surely_matches(&run, search).await?;
                 let is_case = matches && self.runtime.is_case(run.id).await? == Some(true);
                 Ok::<_, RouteError>(is_case.then_some(run.id))
             });

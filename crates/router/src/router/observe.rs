@@ -1,7 +1,8 @@
 //! Views of one run, and searches over many.
 //!
-//! Stores do not know what is in a run, so a search lists runs by the other filters and reads them, newest first. That
-//! needs no index, which every run would pay for. Its work is bounded, and it returns where it has stopped.
+//! Stores do not know what is in a run, so a search lists runs by the other filters and reads them or their digests,
+//! newest first. That needs no index, which every run would pay for. Its work is bounded, and it returns where it has
+//! stopped.
 //!
 //! Unknown outcomes must not be overlooked, so stores do list the runs that may have one, and a search reads all of these.
 
@@ -72,8 +73,21 @@ impl Router {
     /// # Errors
     /// As [`Router::load`].
     pub async fn matching(&self, id: RunId, search: &Search) -> Result<Option<Bytes>, RouteError> {
-        let read = self.read_match(id, &match_request(search)).await?;
-        let summary = read.map(|run| run.text);
+        self.matching_summary(id, true, search).await
+    }
+
+    async fn matching_summary(
+        &self,
+        id: RunId,
+        may_have_digest: bool,
+        search: &Search,
+    ) -> Result<Option<Bytes>, RouteError> {
+        let summary = if may_have_digest && let Some(summary) = self.digested(id, search).await {
+            Some(summary)
+        } else {
+            let read = self.read_match(id, &match_request(search)).await?;
+            read.map(|run| run.text)
+        };
         Ok(summary.filter(|summary| summary_matches(summary, search)))
     }
 
@@ -113,9 +127,15 @@ impl Router {
     /// As [`Router::load`]; only the run's owner knows whether its wait matches, and it does not respond.
     pub(super) async fn surely_matches(
         &self,
-        id: RunId,
+        listed: &ListedRun,
         search: &Search,
     ) -> Result<bool, RouteError> {
+        let id = listed.id;
+        if listed.may_have_digest()
+            && let Some(summary) = self.digested(id, search).await
+        {
+            return Ok(summary_matches(&summary, search));
+        }
         let request = match_request(search);
         let mut read = self.read_match(id, &request).await?;
         let is_unsure = |run: &RenderedRun| {
@@ -210,8 +230,11 @@ impl Router {
         let mut batches = pages(page.before, limits::SEARCH_BATCH, list);
         let (mut found, mut read) = (RunPage::default(), 0);
         while let Some(listed) = batches.try_next().await? {
-            let runs = stream::iter(self.candidates(filter, listed.runs).await?)
-                .map(|run| async move { (self.matching(run.id, search).await, run) });
+            let runs =
+                stream::iter(self.candidates(filter, listed.runs).await?).map(|run| async move {
+                    let summary = self.matching_summary(run.id, run.may_have_digest(), search);
+                    (summary.await, run)
+                });
             let mut runs = pin!(runs.buffered(limits::PARALLEL_READS));
             while let Some((summary, run)) = runs.next().await {
                 let id = run.id;

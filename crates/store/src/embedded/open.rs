@@ -212,6 +212,7 @@ fn boot(
     options: &Options,
 ) -> Result<(), Error> {
     let dir = &options.dir;
+    rows.retain_digests(|run| catalog.get(run).is_some());
     let note = Note::read(dir)?.filter(|_| !is_replicated(dir));
     if let Some(note) = &note {
         let write = note.to_write((options.now)(), catalog, rows)?;

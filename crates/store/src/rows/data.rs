@@ -19,9 +19,11 @@ use crane_core::limits;
 use crane_core::{Json, RunId, ShardId};
 use serde::{Deserialize, Serialize};
 
+use super::digests::{Sizes, is_digest};
 use super::{Receipt, Row, RowQuery, RowWrite, Table};
 use crate::Error;
 use crate::scores::receipts::ScoreIndex;
+use crate::tables::ERASED;
 
 /// The rows and receipts of all tables.
 #[derive(Debug, Default)]
@@ -31,6 +33,8 @@ pub struct RowData {
     by_run: HashMap<RunId, HashSet<ReceiptId>>,
     /// Those of them that are scores.
     scores: ScoreIndex,
+    /// Those of them that are digests.
+    digests: Sizes,
     /// Number of the next receipt.
     pub(super) order: u64,
     /// What has changed since the last [`RowData::take_dirty`].
@@ -74,6 +78,13 @@ impl RowData {
         let table = self.tables.get(&write.table);
         let receipt = write.receipt.as_ref();
         if receipt.is_some_and(|receipt| self.receipt(&write.table, &receipt.key).is_some()) {
+            return Ok(false);
+        }
+        if let Some(new) = receipt.filter(|receipt| is_digest(&write.table, &receipt.key))
+            && let Some(oldest) = self.digests.surplus(new.result.size())
+            && *new.key < **oldest
+        {
+            // It would be dropped at once.
             return Ok(false);
         }
         let stored = |key: &str| table.and_then(|table| table.rows.get(key));
@@ -263,18 +274,45 @@ impl RowData {
     pub fn forget_run(&mut self, run: RunId) {
         self.scores.forget(run);
         for (table, key) in self.by_run.remove(&run).unwrap_or_default() {
-            if let Some(data) = self.tables.get_mut(&table) {
-                data.receipts.remove(&key);
-            }
-            self.dirty.insert(Item::Receipt { table, key });
+            self.forget(table, key);
         }
+    }
+
+    /// Forgets the digests of runs that do not exist. The write of one may have crossed retention.
+    pub(crate) fn retain_digests(&mut self, exists: impl Fn(RunId) -> bool) {
+        let marks = Table::shared(ERASED);
+        let run = |key: &str| self.tables.get(&marks)?.receipts.get(key)?.run;
+        let left = (self.digests.keys()).filter(|key| !run(key).is_some_and(&exists));
+        let left = Vec::from_iter(left.cloned());
+        for key in left {
+            self.forget(marks.clone(), key);
+        }
+    }
+
+    /// Forgets one receipt of a run.
+    fn forget(&mut self, table: Table, key: Arc<str>) {
+        if is_digest(&table, &key) {
+            self.digests.remove(&key);
+        }
+        let data = self.tables.get_mut(&table);
+        if let Some(run) = data.and_then(|data| data.receipts.remove(&key)?.run)
+            && let Some(receipts) = self.by_run.get_mut(&run)
+            && receipts.remove(&(table.clone(), Arc::clone(&key)))
+            && receipts.is_empty()
+        {
+            self.by_run.remove(&run);
+        }
+        self.dirty.insert(Item::Receipt { table, key });
     }
 
     pub(super) fn remember(&mut self, name: &Table, key: Arc<str>, remembered: Remembered) {
         let table = self.tables.entry(name.clone()).or_default();
         match remembered.run {
             Some(run) => {
-                self.scores.note(name, run, &remembered.value);
+                match is_digest(name, &key) {
+                    true => self.digests.add(Arc::clone(&key), remembered.value.size()),
+                    false => self.scores.note(name, run, &remembered.value),
+                }
                 let receipts = self.by_run.entry(run).or_default();
                 receipts.insert((name.clone(), Arc::clone(&key)));
             }
@@ -291,6 +329,9 @@ impl RowData {
                 table: name.clone(),
                 key,
             });
+        }
+        while let Some(key) = self.digests.surplus(0).cloned() {
+            self.forget(Table::shared(ERASED), key);
         }
     }
 

@@ -1,14 +1,16 @@
 //! Whether a run matches a search. Inputs and outputs are not searched, except for their previews and the origin that
 //! an unfinished `http` call goes to.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::NO_LABELS;
 use super::origin::http_origin;
 use super::summary::{goal, retrying};
-use crate::event::WaitKind;
+use crate::event::{Labels, WaitKind};
 use crate::ids::{RunId, StepIndex};
-use crate::run::{Run, RunStatus};
+use crate::run::Run;
 
 /// A shorter string would be the beginning of nearly all run ids.
 const ID_PREFIX_CHARS: usize = 6;
@@ -85,26 +87,21 @@ impl Search {
 
     /// Whether the run matches.
     pub fn matches(&self, run: &Run) -> bool {
-        let labels = run
-            .accepted
-            .as_ref()
-            .map_or(&NO_LABELS, |accepted| &accepted.labels);
-        self.admits(run.status())
-            && self.lineage.admits(run.parent().map(|order| order.parent))
-            && !(run.traits().unlisted).is_some_and(|unlisted| self.hides(unlisted.found_by))
+        self.admits(run.id, &Searched::of(run))
+    }
+
+    pub(super) fn admits(&self, id: RunId, run: &Searched) -> bool {
+        (self.statuses.is_empty() || self.statuses.contains(&run.status))
+            && self.lineage.admits(run.parent)
+            && !(run.found_by.as_ref()).is_some_and(|found_by| self.hides(found_by))
             && self.labels.iter().all(|(key, value)| match key.as_str() {
-                Self::OUTCOME_LABEL => run.outcome_questions().next().is_some(),
-                _ => labels.get(key) == Some(value),
+                Self::OUTCOME_LABEL => run.asks_outcome,
+                _ => run.labels.get(key) == Some(value),
             })
-            && self
-                .retrying
-                .is_none_or(|wanted| wanted == (retrying(run) > 0))
-            && self.paused.is_none_or(|wanted| wanted == run.is_paused())
-            && self.tool.as_ref().is_none_or(|tool| has_tool(run, tool))
-            && self
-                .text
-                .as_ref()
-                .is_none_or(|text| has_text(run, &fold_case(text)))
+            && self.retrying.is_none_or(|wanted| wanted == run.is_retrying)
+            && self.paused.is_none_or(|wanted| wanted == run.is_paused)
+            && (self.tool.as_ref()).is_none_or(|tool| run.tools.contains(tool))
+            && (self.text.as_ref()).is_none_or(|text| run.has_text(id, &fold_case(text)))
     }
 
     /// Whether a run with these previews has the [content](Self::content).
@@ -114,43 +111,66 @@ impl Search {
     }
 
     /// Whether it leaves out the runs that only certain labels find.
-    fn hides(&self, found_by: &[&str]) -> bool {
-        let is_named = |(key, _): &(String, String)| found_by.contains(&key.as_str());
+    fn hides(&self, found_by: &[String]) -> bool {
+        let is_named = |(key, _): &(String, String)| found_by.contains(key);
         self.lineage == Lineage::TopLevel && !self.labels.iter().any(is_named)
-    }
-
-    fn admits(&self, status: RunStatus) -> bool {
-        self.statuses.is_empty() || self.statuses.iter().any(|name| name == status.as_str())
     }
 }
 
-fn has_tool(run: &Run, name: &str) -> bool {
-    let planned = run
-        .plan
-        .iter()
-        .flat_map(|plan| plan.steps().filter_map(|step| plan.tool(step)));
-    let called = (0..run.steps.len()).filter_map(|step| run.tool(StepIndex::from_position(step)));
-    planned.chain(called).any(|tool| tool.as_str() == name)
+/// What a search compares of a run. It is stored as a part of a [`Digest`](super::Digest).
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Searched {
+    status: String,
+    parent: Option<RunId>,
+    /// The labels that find it, if lists leave out its kind.
+    found_by: Option<Vec<String>>,
+    labels: Labels,
+    asks_outcome: bool,
+    is_retrying: bool,
+    is_paused: bool,
+    tools: Vec<String>,
+    texts: Vec<String>,
+}
+
+impl Searched {
+    pub(super) fn of(run: &Run) -> Self {
+        let steps = || (0..run.steps.len()).map(StepIndex::from_position);
+        let plan = || run.plan.iter();
+        let planned = plan().flat_map(|plan| plan.steps().filter_map(|step| plan.tool(step)));
+        let tools = planned.chain(steps().filter_map(|step| run.tool(step)));
+        let tools: BTreeSet<&str> = tools.map(|tool| tool.as_str()).collect();
+
+        let mut texts = vec![goal(run).into_owned()];
+        let of_plan = plan().flat_map(|plan| plan.name.iter().chain(&plan.final_goal));
+        texts.extend(of_plan.chain(&run.error).map(ToString::to_string));
+        // The slash lets a search mark the end of the host or port.
+        texts.extend(steps().filter_map(|step| Some(http_origin(run, step)? + "/")));
+        texts.dedup();
+
+        let labels = (run.accepted.as_ref()).map_or(&NO_LABELS, |accepted| &accepted.labels);
+        let found_by = run.traits().unlisted.map(|unlisted| unlisted.found_by);
+        Self {
+            status: run.status().as_str().to_owned(),
+            parent: run.parent().map(|order| order.parent),
+            found_by: found_by.map(|keys| keys.iter().copied().map(str::to_owned).collect()),
+            labels: labels.clone(),
+            asks_outcome: run.outcome_questions().next().is_some(),
+            is_retrying: retrying(run) > 0,
+            is_paused: run.is_paused(),
+            tools: tools.into_iter().map(str::to_owned).collect(),
+            texts,
+        }
+    }
+
+    fn has_text(&self, id: RunId, text: &str) -> bool {
+        let contains = |whole: &str| fold_case(whole).contains(text);
+        self.texts.iter().any(|whole| contains(whole))
+            || (self.labels.iter()).any(|(key, value)| contains(&format!("{key}={value}")))
+            || text.len() >= ID_PREFIX_CHARS && id.to_string().starts_with(text)
+    }
 }
 
 /// Lower case that does not depend on the place of a letter in its word.
 fn fold_case(text: &str) -> String {
     text.to_lowercase().replace('ς', "σ")
-}
-
-fn has_text(run: &Run, text: &str) -> bool {
-    let contains = |whole: &str| fold_case(whole).contains(text);
-    let of_plan = run
-        .plan
-        .iter()
-        .flat_map(|plan| plan.name.iter().chain(&plan.final_goal));
-    let mut labels = run.accepted.iter().flat_map(|accepted| &accepted.labels);
-    let mut origins =
-        (0..run.steps.len()).filter_map(|step| http_origin(run, StepIndex::from_position(step)));
-    contains(&goal(run))
-        || of_plan.chain(&run.error).any(|whole| contains(whole))
-        || labels.any(|(key, value)| contains(&format!("{key}={value}")))
-        // The slash lets a search mark the end of the host or port.
-        || origins.any(|origin| contains(&format!("{origin}/")))
-        || text.len() >= ID_PREFIX_CHARS && run.id.to_string().starts_with(text)
 }

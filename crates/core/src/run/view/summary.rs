@@ -1,4 +1,6 @@
 //! A run in a list: what it is for and how far it is, with only the beginning of its values.
+//!
+//! Stores keep the summaries of long runs, so a change here needs a new [`Digest::FORM`](super::Digest::FORM).
 
 use std::borrow::Cow;
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 use crane_core::file::FileId;
 use crane_core::payload::PayloadHash;
 use crane_core::run::OpenWaits;
+use crane_core::run::view::Digest;
 use crane_core::score::Score;
 use crane_core::{Generation, Json, RunId, RunStatus, Seq, ShardId};
 use futures_core::future::BoxFuture;
@@ -25,7 +26,7 @@ use crate::postgres::sql::KEEPS_ADDITIONS;
 use crate::figures::{Figures, Query};
 use crate::files::{Chunk, FileStore};
 use crate::postgres::{
-    counts, erasure, figures, files, large, list, payloads, renewal, scores, shards,
+    counts, digests, erasure, figures, files, large, list, payloads, renewal, scores, shards,
 };
 use crate::scores::ByRun;
 use crate::{
@@ -103,6 +104,17 @@ impl RunStore for PostgresStore {
         let shared = Arc::clone(&self.shared);
         let (name, score) = (name.to_owned(), score.clone());
         self.on_engine(async move { scores::put(&shared, run, changes, &name, &score).await })
+    }
+
+    fn digest(&self, run: RunId) -> BoxFuture<'_, Result<Option<Digest>, Error>> {
+        let shared = Arc::clone(&self.shared);
+        self.on_engine(async move { digests::read(&shared, run).await })
+    }
+
+    fn put_digest(&self, digest: Digest) {
+        let shared = Arc::clone(&self.shared);
+        let put = async move { digests::put(&shared, &digest).await };
+        drop(self.engine.handle().spawn(put));
     }
 
     fn mark_certain(&self, runs: Vec<(RunId, Seq)>) -> BoxFuture<'_, Result<(), Error>> {

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use crane_core::payload::PayloadHash;
 use crane_core::run::OpenWaits;
+use crane_core::run::view::Digest;
 use crane_core::score::Score;
 use crane_core::{Json, RunId, RunStatus, Seq, ShardId};
 use futures_core::future::BoxFuture;
@@ -139,6 +140,16 @@ impl RunStore for ReplicatedStore {
         score: &'a Score,
     ) -> BoxFuture<'a, Result<bool, Error>> {
         Box::pin(receipts::put(self, run, changes, name, score))
+    }
+
+    fn digest(&self, run: RunId) -> BoxFuture<'_, Result<Option<Digest>, Error>> {
+        Box::pin(async move {
+            // The caller reads the events if there is none, so only a digest has to be confirmed.
+            if self.shared.local()?.digest(run).await?.is_none() {
+                return Ok(None);
+            }
+            self.current(Some(run.shard())).await?.digest(run).await
+        })
     }
 
     fn mark_certain(&self, runs: Vec<(RunId, Seq)>) -> BoxFuture<'_, Result<(), Error>> {

@@ -141,7 +141,7 @@ impl Shown {
     async fn text(&self, run: &ListedRun) -> Result<Option<Bytes>, ApiError> {
         let router = self.api.node.router();
         let loaded = match self.summary {
-            true => router.summary(run.id).await,
+            true => router.listed_summary(run).await,
             false if self.read_time < limits::OWNER_VIEW_PAGE => {
                 router.load(run.id, self.budget).await
             }

@@ -1,0 +1,81 @@
+//! All that lists and searches need of an ended run, in a form that a store can keep.
+
+use serde::{Deserialize, Serialize};
+use serde_json::value::{RawValue, to_raw_value};
+
+use super::search::{Search, Searched};
+use super::summary::summary_view;
+use crate::ids::{RunId, Seq};
+use crate::limits;
+use crate::run::{Run, RunStatus};
+use crate::time::Timestamp;
+
+/// The summary of an ended run, and what a search compares. It holds until the run has another event.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Digest {
+    /// The run.
+    pub run: RunId,
+    /// Its last event.
+    pub seq: Seq,
+    /// When it ended, in microseconds.
+    ended: i64,
+    /// The name of the node is empty in it.
+    summary: Box<RawValue>,
+    searched: Searched,
+}
+
+impl Digest {
+    /// Stores return only digests of this form, so each release makes its own. Raise the number at the end whenever a
+    /// summary or a search changes.
+    pub const FORM: &str = concat!(env!("CARGO_PKG_VERSION"), "+1");
+
+    /// Whether a run with this status and last event can have a digest. A short one is read nearly as fast without.
+    pub fn is_due(status: RunStatus, seq: Seq) -> bool {
+        seq.0 >= limits::DIGEST_EVENTS && status.is_ended()
+    }
+
+    /// The digest of a run, if one is due. A run with an unknown outcome has none, since checks and late results change
+    /// its summary without an event.
+    pub fn of(run: &Run) -> Option<Self> {
+        if !Self::is_due(run.status(), run.seq) || run.may_have_unknown_calls() {
+            return None;
+        }
+        Some(Self {
+            run: run.id,
+            seq: run.seq,
+            ended: run.completed_at?.0,
+            summary: to_raw_value(&summary_view(run, run.status(), "")).ok()?,
+            searched: Searched::of(run),
+        })
+    }
+
+    /// When the run ended. That tells it from an earlier run with the same id and as many events.
+    pub fn completed_at(&self) -> Timestamp {
+        Timestamp(self.ended)
+    }
+
+    /// As [`Search::matches`] of the run.
+    pub fn matches(&self, search: &Search) -> bool {
+        search.admits(self.run, &self.searched)
+    }
+
+    /// The JSON text of [`summary_view`]; `None` if the digest is damaged.
+    pub fn summary(&self, node: &str) -> Option<String> {
+        // A label can have this name too, but no member behind the node's can.
+        let (before, after) = self.summary.get().rsplit_once(r#","node":"""#)?;
+        let node = serde_json::to_string(node).ok()?;
+        Some([before, r#","node":"#, &node, after].concat())
+    }
+
+    /// As JSON text; `None` if that is larger than a row may be.
+    pub fn encode(&self) -> Option<String> {
+        let text = serde_json::to_string(self).ok();
+        text.filter(|text| text.len() <= limits::ROW_BYTES)
+    }
+
+    /// Reads what [`Digest::encode`] has written.
+    pub fn decode(text: &str) -> Option<Self> {
+        serde_json::from_str(text).ok()
+    }
+}

@@ -1,0 +1,55 @@
+//! The summaries of runs: from their digests where the store has those, and otherwise from their events.
+
+use bytes::Bytes;
+use crane_core::RunId;
+use crane_core::run::view::{Digest, Search};
+
+use super::{Router, run_of};
+use crate::error::RouteError;
+use crate::protocol::{ListedRun, Request};
+
+impl Router {
+    /// A run without payloads, as JSON text; `None` when there is no such run.
+    ///
+    /// # Errors
+    /// As [`Router::load`].
+    pub async fn summary(&self, id: RunId) -> Result<Option<Bytes>, RouteError> {
+        match self.digested(id, &Search::default()).await {
+            None => self.summarize(id).await,
+            summary => Ok(summary),
+        }
+    }
+
+    /// The same for a run of a list, which tells whether it is worth looking for a digest.
+    ///
+    /// # Errors
+    /// As [`Router::load`].
+    pub async fn listed_summary(&self, run: &ListedRun) -> Result<Option<Bytes>, RouteError> {
+        match run.may_have_digest() {
+            true => self.summary(run.id).await,
+            false => self.summarize(run.id).await,
+        }
+    }
+
+    async fn summarize(&self, id: RunId) -> Result<Option<Bytes>, RouteError> {
+        let response = Box::pin(self.routing.send(id, &Request::Summarize)).await?;
+        Ok(run_of(id, response)?.map(|run| run.text))
+    }
+
+    /// The summary of a run if it matches, and otherwise no bytes; `None` if the run has no digest.
+    pub(super) async fn digested(&self, id: RunId, search: &Search) -> Option<Bytes> {
+        // Digests in memory are read without a pause, and callers read thousands.
+        tokio::task::consume_budget().await;
+        let digest = self.runtime.digest(id).await?;
+        match digest.matches(search) {
+            true => Some(digest.summary(self.routing.owner(id).as_str())?.into()),
+            false => Some(Bytes::new()),
+        }
+    }
+}
+
+impl ListedRun {
+    pub(super) fn may_have_digest(&self) -> bool {
+        Digest::is_due(self.outline.status, self.outline.seq)
+    }
+}
