@@ -9,6 +9,7 @@
 
 mod appends;
 mod clock;
+mod digests;
 mod erasure;
 mod figures;
 mod files;
@@ -29,6 +30,7 @@ use futures_core::future::BoxFuture;
 
 pub use appends::*;
 pub use clock::TestClock;
+pub use digests::*;
 pub use erasure::*;
 pub use figures::*;
 pub use files::*;
@@ -71,6 +73,7 @@ macro_rules! conformance_suite {
             the_mark_of_an_erased_run_is_retired,
             scores_and_figures_go_with_retention,
             a_large_row_spares_a_run,
+            a_digest_goes_with_retention,
         );
     };
     (#[$each:meta] $open:expr) => {
@@ -132,6 +135,7 @@ macro_rules! conformance_suite {
             concurrent_scores_are_all_kept,
             scores_have_limits,
             scores_are_erased_with_their_run,
+            a_digest_counts_until_the_next_event,
         );
     };
     ($open:expr $(, retire: $pair:expr)?) => {
