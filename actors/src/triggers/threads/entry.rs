@@ -1,12 +1,17 @@
 //! A run gets its place before it is created or opened again. That fixes its order, and a refusal leaves no run.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use crane_core::concurrency::thread::{Handover, Sent, Thread};
 use crane_core::{Epoch, Run, RunId, Timestamp};
 use crane_store::Error;
+use futures_util::future::try_join4;
 
+use super::heads::Stored;
 use super::line::{Line, change};
 use super::local::Coming;
-use super::rows::{Head, Place, spare_key};
+use super::rows::{self, Head, Place, spare_key};
+use super::sent;
 use crate::support::error::{Irreplaceable, ReadError, ThreadRefusal};
 use crate::triggers::concurrency::line::{RoundState, state_of};
 use crate::triggers::concurrency::local::RunRound;
@@ -53,6 +58,15 @@ pub(crate) enum Entered {
     /// Another request is bringing another run with this id.
     Reused,
     Refused(ThreadRefusal),
+}
+
+/// What an attempt to enter comes to.
+enum Attempt {
+    Done(Entered),
+    /// The id has this place for another run.
+    Taken(Place),
+    /// The run is the holder, but its state could not be read.
+    Unread(Error),
 }
 
 /// A round of a run on its way into a line. Keep it until that round is durable, or refused.
@@ -103,11 +117,18 @@ impl<'a> Entry<'a> {
 
     /// Gets the place.
     pub(crate) async fn enter(&mut self) -> Result<Entered, ReadError> {
+        let is_first = AtomicBool::new(true);
         for _ in 0..2 {
             self.coming = Some(self.services.threads.expect(self.line, self.run.0));
-            let other = match change(|| self.try_to_enter()).await? {
-                Ok(entered) => return Ok(entered),
-                Err(other) => other,
+            let attempt =
+                change(|| self.try_to_enter(is_first.swap(false, Ordering::Relaxed))).await?;
+            let other = match attempt {
+                Attempt::Done(entered) => return Ok(entered),
+                Attempt::Taken(other) => other,
+                Attempt::Unread(error) => {
+                    Box::pin(self.give_back()).await;
+                    return Err(error.into());
+                }
             };
             // An earlier request with the same key may have left it.
             self.coming = None;
@@ -123,22 +144,69 @@ impl<'a> Entry<'a> {
 
     /// Gives the place back, when it is certain that this request has not begun the round. If that fails, it expires.
     pub(crate) async fn withdraw(mut self) {
+        self.give_back().await;
+    }
+
+    async fn give_back(&mut self) {
         self.coming = None;
         if let Err(error) = change(|| self.try_to_withdraw()).await {
             tracing::debug!(%error, "the place of a refused run stays in its thread for a moment");
         }
     }
 
-    /// Fails with the place that the id has for another run.
-    async fn try_to_enter(&self) -> Result<Result<Entered, Place>, ReadError> {
-        let mut line = Line::read(self.services, self.line).await?;
-        if state_of(self.services, self.run).await? != RoundState::Missing {
-            return Ok(Ok(Entered::Exists));
+    /// Reads at once all that an idle line needs, while the last turn may still be settled under the lock. Also returns
+    /// how the run stands, if that is known.
+    ///
+    /// These reads may be older than the head that is read with them, and so miss a whole turn of this very run. They
+    /// count only as far as they follow from the head that the node has known before.
+    async fn read_ahead(&self) -> Result<(Line<'a>, Option<RoundState>), Error> {
+        let (services, id, run) = (self.services, self.line, self.run.0);
+        let earlier = services.threads.heads.get(id);
+        let (mut stored, state, no_place, not_sent) = try_join4(
+            Stored::read(services.store.as_ref(), id),
+            state_of(services, self.run),
+            self.if_absent(Some(spare_key(run))),
+            self.if_absent(self.sent.map(|message| sent::key(id, &message.id))),
+        )
+        .await?;
+        let turn = services.queues.turn(id).await;
+        let latest = services.threads.heads.get(id);
+        if latest.row != earlier.row && latest.head.revision >= stored.head.revision {
+            stored = latest;
+        }
+        let is_same = stored.row == earlier.row;
+        let is_known = state != RoundState::Missing || !stored.may_have_settled(run, &earlier);
+        let mut line = Line::at(services, id, stored, Some(turn));
+        // An idle line has no places, and the write expects that no other line has one for the run.
+        let no_place = no_place.filter(|_| is_same || line.head.is_idle());
+        line.absent.extend(no_place);
+        line.absent.extend(not_sent.filter(|_| is_same));
+        Ok((line, is_known.then_some(state)))
+    }
+
+    /// The key, if it has no row.
+    async fn if_absent(&self, key: Option<String>) -> Result<Option<String>, Error> {
+        let Some(key) = key else { return Ok(None) };
+        let row = self.services.store.row(&rows::table(), &key).await?;
+        Ok(row.is_none().then_some(key))
+    }
+
+    async fn try_to_enter(&self, reads_ahead: bool) -> Result<Attempt, ReadError> {
+        let (mut line, state) = match reads_ahead {
+            true => Box::pin(self.read_ahead()).await?,
+            false => (Line::read(self.services, self.line).await?, None),
+        };
+        let state = match state {
+            Some(state) => state,
+            None => state_of(self.services, self.run).await?,
+        };
+        if state != RoundState::Missing {
+            return Ok(Attempt::Done(Entered::Exists));
         }
         line.advance().await?;
         let key = spare_key(self.run.0);
-        let entered = match line.get::<Place>(&key).await? {
-            Some(old) if !self.is_repeat_of(&old) => return Ok(Err(old)),
+        let mut entered = match line.get::<Place>(&key).await? {
+            Some(old) if !self.is_repeat_of(&old) => return Ok(Attempt::Taken(old)),
             Some(old) => self.renew(&mut line, &old).await?,
             None => {
                 // Requests for other threads expect other heads.
@@ -149,8 +217,17 @@ impl<'a> Entry<'a> {
         if matches!(entered, Entered::Refused(_)) {
             line.ask_for_missing();
         }
-        line.commit().await?;
-        Ok(Ok(entered))
+        let replaces = self.sent.is_some_and(|sent| sent.replaces.is_some());
+        match &mut entered {
+            Entered::Admitted(handover) if self.kind != Kind::State && !replaces => {
+                match Box::pin(line.commit_with_state()).await? {
+                    Ok(state) => handover.state = state,
+                    Err(error) => return Ok(Attempt::Unread(error)),
+                }
+            }
+            _ => line.commit().await?,
+        }
+        Ok(Attempt::Done(entered))
     }
 
     fn is_repeat_of(&self, old: &Place) -> bool {
@@ -211,7 +288,7 @@ impl<'a> Entry<'a> {
         Ok(Box::pin(handover).await?.map(Some))
     }
 
-    /// A holder gets `given`, or else what the line has.
+    /// A holder gets `given`, or else what the line has. The line's state is added with the write.
     async fn put(
         &self,
         line: &mut Line<'_>,
@@ -227,7 +304,7 @@ impl<'a> Entry<'a> {
         Ok(Entered::Admitted(Box::new(match (given, self.kind) {
             (Some(given), _) => given,
             (None, Kind::State) => Handover::default(),
-            (None, _) => line.handover(number).await?,
+            (None, _) => line.interrupted(number).await?,
         })))
     }
 

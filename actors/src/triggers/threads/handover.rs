@@ -34,8 +34,14 @@ impl Line<'_> {
 
     /// For the holder, which has this number. Later messages wait for a later turn, which keeps each sender's order.
     pub(super) async fn handover(&self, holder: u64) -> Result<Handover, Error> {
-        let mut handover = Handover::default();
+        let mut handover = self.interrupted(holder).await?;
         handover.state = self.state().await?;
+        Ok(handover)
+    }
+
+    /// The same without the state.
+    pub(super) async fn interrupted(&self, holder: u64) -> Result<Handover, Error> {
+        let mut handover = Handover::default();
         let (mut items, mut bytes) = (Vec::new(), 0);
         for (number, _) in self.open(limits::INTERRUPTED_MESSAGES).await? {
             if number >= holder || bytes > limits::INTERRUPTED_BYTES {

@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use super::line::{Line, checked};
 use super::local::{LocalLine, Waiter};
 use super::lookup::Found;
-use super::rows::{Place, Turn};
+use super::rows::{Head, Place, Turn};
 use super::settle::Ended;
 use crate::mail::queued::{Queued, Reply};
 use crate::mail::shards::Shards;
@@ -174,9 +174,15 @@ impl Keeper {
         (is_timer, is_asked): (bool, bool),
     ) -> Result<Orders, ReadError> {
         let services = self.services.clone();
-        // Before the head is read: the turn of each of these has been the holder by then.
+        // Before the head is read or verified: the turn of each of these has been the holder by then.
         let joined = self.waiters(|_, waiter| waiter.joined.is_some());
-        let mut line = Line::read(&services, self.line).await?;
+        let settles = |head: &Head| {
+            let holder = head.holder.as_ref().map(Place::round);
+            ended
+                .iter()
+                .any(|it| holder == Some((it.turn.run, it.round)))
+        };
+        let mut line = Line::recall(&services, self.line, settles).await?;
         for ended in ended {
             let place = line.place_of(ended.turn.run).await?;
             if let Some(place) = place.filter(|place| place.round <= ended.round) {

@@ -1,32 +1,37 @@
 //! A change of one thread: reads that see what it has staged, and one write that expects the head as it was read.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crane_core::file::{FileId, files_in};
 use crane_core::{Json, RunId, limits};
 use crane_store::rows::Conflicts;
 use crane_store::tables::{FILE_PREFIX, THREADS};
 use crane_store::{Error, RowQuery, RowWrite, Write, commit};
+use futures_util::future::join;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::OwnedMutexGuard;
 
-use super::rows::{self, Head, Numbered, parse, row};
+use super::heads::Stored;
+use super::pieces::Pieces;
+use super::rows::{self, Head, Numbered, Rows, parse, row};
+use super::state;
 use super::updates::Writing;
 use crate::mail::runs::Hint;
 use crate::support::error::ReadError;
 use crate::support::memory::clients;
 use crate::triggers::services::Services;
 
-type Rows = BTreeMap<String, Option<Json>>;
-
 /// A thread as it was read, with the changes that are not written yet. After an error it has to be read again.
 pub(super) struct Line<'a> {
     pub(super) services: &'a Services,
     pub(super) id: RunId,
     pub(super) head: Head,
-    /// The head in the store, as a row and as a value.
-    stored: (Option<Json>, Head),
+    stored: Stored,
+    /// The rows of the stored state, if they were read ahead for the next write.
+    old_state: Option<Pieces>,
+    /// The keys that were read ahead, and have no rows.
+    pub(super) absent: Vec<String>,
     staged: Rows,
     /// What the next write expects beside the head.
     expected: Rows,
@@ -66,28 +71,51 @@ pub(super) fn checked<T>(
 impl<'a> Line<'a> {
     /// Reads a line in order to change it. The changes of one node wait for each other.
     pub(super) async fn read(services: &'a Services, id: RunId) -> Result<Self, Error> {
-        let turn = Some(services.queues.turn(id).await);
-        let line = Self::peek(services, id).await?;
-        Ok(Self { turn, ..line })
+        Self::recall(services, id, |_| false).await
+    }
+
+    /// The same, but starts from the head that this node remembers if the caller `will_write` that, which verifies it.
+    pub(super) async fn recall(
+        services: &'a Services,
+        id: RunId,
+        will_write: impl FnOnce(&Head) -> bool,
+    ) -> Result<Self, Error> {
+        let turn = services.queues.turn(id).await;
+        let mut stored = services.threads.heads.get(id);
+        if !will_write(&stored.head) {
+            stored = Stored::read(services.store.as_ref(), id).await?;
+            services.threads.heads.note(id, &stored);
+        }
+        Ok(Self::at(services, id, stored, Some(turn)))
     }
 
     /// Reads a line without waiting for anybody.
     pub(super) async fn peek(services: &'a Services, id: RunId) -> Result<Self, Error> {
-        let (table, key) = (rows::table(), rows::key(id, "head"));
-        let stored = services.store.row(&table, &key).await?;
-        let head: Head = stored.as_ref().map(parse).transpose()?.unwrap_or_default();
-        Ok(Self {
+        let stored = Stored::read(services.store.as_ref(), id).await?;
+        Ok(Self::at(services, id, stored, None))
+    }
+
+    /// The line with this head. `turn` is its lock.
+    pub(super) fn at(
+        services: &'a Services,
+        id: RunId,
+        stored: Stored,
+        turn: Option<OwnedMutexGuard<()>>,
+    ) -> Self {
+        Self {
             services,
             id,
-            stored: (stored, head.clone()),
-            head,
+            head: stored.head.clone(),
+            stored,
+            old_state: None,
+            absent: Vec::new(),
             staged: Rows::new(),
             expected: Rows::new(),
             told: Vec::new(),
             missing: Vec::new(),
             released: BTreeSet::new(),
-            turn: None,
-        })
+            turn,
+        }
     }
 
     /// Lets others change the line, while this one goes on reading.
@@ -103,10 +131,14 @@ impl<'a> Line<'a> {
         if let Some(staged) = self.staged.get(key) {
             return Ok(staged.clone());
         }
+        if self.absent.iter().any(|absent| absent == key) {
+            return Ok(None);
+        }
         let table = rows::table();
         let read = || self.services.store.row(&table, key);
         let stored = match key.split('/').nth(2) {
-            Some("state" | "input" | "result") => Box::pin(clients::row(read)).await?,
+            Some("state") => state::read(self.services, self.id).await?,
+            Some("input" | "result") => Box::pin(clients::row(read)).await?,
             _ => read().await?,
         };
         Ok(stored.inspect(|value| self.services.memory.count(value)))
@@ -186,6 +218,54 @@ impl<'a> Line<'a> {
         Ok(())
     }
 
+    /// The value of a state that is about to be set. What its write needs of the old one is read at the same time.
+    pub(super) async fn load_new_state(&mut self, new: &Json) -> Result<Json, ReadError> {
+        let services = self.services;
+        let whole = services.payloads.whole(new);
+        // A state that may have to wait for memory does so without the old one.
+        if new.size() > limits::STATE_AHEAD_BYTES || !state::needs_old(&self.stored.head, Some(new))
+        {
+            return whole.await;
+        }
+        let (whole, old) = join(whole, Pieces::read(services, self.id)).await;
+        self.old_state = Some(old?);
+        whole
+    }
+
+    /// Replaces a staged state by the rows in which it differs from the stored one.
+    async fn stage_pieces(&mut self) -> Result<(), Error> {
+        let (key, old) = (self.key("state"), self.old_state.take());
+        let new = self.staged.get(&key).cloned();
+        let Some(new) = new.filter(|new| state::needs_old(&self.stored.head, new.as_ref())) else {
+            return Ok(());
+        };
+        let old = match old {
+            Some(old) => old,
+            None => Pieces::read(self.services, self.id).await?,
+        };
+        let (change, has_pieces) =
+            Box::pin(state::change(self.services, self.id, old, new)).await?;
+        self.head.has_pieces = has_pieces;
+        self.staged.remove(&key);
+        self.staged.extend(change);
+        Ok(())
+    }
+
+    /// Commits a change that seats a holder, and reads its state meanwhile. If the write succeeds, nobody has changed the
+    /// state since the head was read, and only that holder can do so now. The inner error is that of the read.
+    pub(super) async fn commit_with_state(&mut self) -> Result<Result<Option<Json>, Error>, Error> {
+        let (services, id, has_state) = (self.services, self.id, self.head.has_state);
+        let staged = self.staged.get(&self.key("state")).cloned();
+        let read = async move {
+            match staged {
+                None if has_state => state::read(services, id).await,
+                staged => Ok(staged.flatten()),
+            }
+        };
+        let (written, state) = join(self.commit(), read).await;
+        written.map(|()| state)
+    }
+
     /// Writes what is staged if that is much. Call it only where the line is consistent.
     pub(super) async fn make_room(&mut self) -> Result<(), Error> {
         let bytes: usize = self.staged.values().flatten().map(Json::size).sum();
@@ -197,10 +277,11 @@ impl<'a> Line<'a> {
 
     /// Writes what has changed, and sends the hints. It fails with [`Error::RowChanged`] if another node came first.
     pub(super) async fn commit(&mut self) -> Result<(), Error> {
-        if !self.staged.is_empty() || self.head != self.stored.1 {
+        if !self.staged.is_empty() || self.head != self.stored.head {
+            self.stage_pieces().await?;
             self.stage_indexes();
             let now = self.services.clock.now();
-            self.head.revision = now.0.max(self.stored.1.revision + 1);
+            self.head.revision = now.0.max(self.stored.head.revision + 1);
             let head = self.head.exists().then(|| row(&self.head)).transpose()?;
             let mut rows = std::mem::take(&mut self.staged);
             rows.insert(self.key("head"), head.clone());
@@ -215,7 +296,13 @@ impl<'a> Line<'a> {
             }
             self.write(rows).await?;
             self.expected.clear();
-            self.stored = (head, self.head.clone());
+            self.absent.clear();
+            self.stored = Stored {
+                replaced: self.stored.row.take(),
+                row: head,
+                head: self.head.clone(),
+            };
+            self.services.threads.heads.note(self.id, &self.stored);
         }
         self.told.dedup();
         for run in self.told.drain(..) {
@@ -231,18 +318,21 @@ impl<'a> Line<'a> {
         let mut write = RowWrite::new(rows::table(), rows);
         if is_conditional() {
             write.expected.clone_from(&self.expected);
-            let head = self.stored.0.clone();
+            let head = self.stored.row.clone();
             write.expected.insert(self.key("head"), head);
         }
         let writing = Writing::to_line(self.services, self.id);
         let result = commit(self.services.store.as_ref(), Write::Rows(write)).await;
         writing.end(&result);
+        if result.is_err() {
+            self.services.threads.heads.forget(self.id);
+        }
         result
     }
 
     /// Lets the rows by which a thread is found follow its head. Most changes touch none of them.
     fn stage_indexes(&mut self) {
-        let (old, new) = (&self.stored.1, &mut self.head);
+        let (old, new) = (&self.stored.head, &mut self.head);
         // The janitor may come too early, but not too late.
         if let Some(at) = new.expires_at().filter(|at| Some(*at) != old.expires_at()) {
             new.due = new.due.min(at.0);

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use crane_core::{Round, Run, RunId};
 use tokio::sync::Notify;
 
+use super::heads::Heads;
 use super::settle::Ended;
 use super::updates::Updates;
 
@@ -56,7 +57,8 @@ impl LocalLine {
     }
 }
 
-/// The threads that this node has to do with right now. An idle one has nothing here, unless a page watches it.
+/// The threads that this node has to do with right now. An idle one has at most its head here, unless a page
+/// watches it.
 #[derive(Debug, Default)]
 pub(crate) struct LocalThreads {
     /// The lines that have a keeper.
@@ -64,6 +66,7 @@ pub(crate) struct LocalThreads {
     /// How many requests are bringing a run to a line, by line and run.
     coming: Mutex<HashMap<(RunId, RunId), usize>>,
     arrivals: Mutex<HashMap<RunId, Weak<Notify>>>,
+    pub(super) heads: Heads,
     pub(crate) updates: Arc<Updates>,
 }
 

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   of/LINE/head                   names, counts and the holder; every write expects it
-//!   of/LINE/state
+//!   of/LINE/state                  or its pieces, in state/order and state/PIECE
 //!   of/LINE/entry/N                the place of a run that waits
 //!   of/LINE/delayed/RUN            that of a run which has no number yet
 //!   of/LINE/time/TIME/REVISION     the id of such a run, in the order in which they get their numbers
@@ -19,6 +19,7 @@
 //!   erased/ID                      the last job that has erased a thread or a tenant, while a chat pass can be older
 //! ```
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,6 +37,9 @@ pub(super) const LINES: &str = "of/";
 pub(super) const DUE: &str = "due/";
 pub(super) const ERASED: &str = "erased/";
 pub(super) const PASSES: &str = "passes";
+
+/// Rows to put or to delete.
+pub(super) type Rows = BTreeMap<String, Option<Json>>;
 
 /// The small row of a thread that says all that a change depends on.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -72,6 +76,9 @@ pub(super) struct Head {
     #[serde(skip_serializing_if = "is_default")]
     pub(super) open: usize,
     pub(super) has_state: bool,
+    /// Whether that state is in pieces.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(super) has_pieces: bool,
     /// Whether any of its rows has ever named a file.
     #[serde(skip_serializing_if = "is_default")]
     pub(super) has_files: bool,

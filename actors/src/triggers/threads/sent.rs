@@ -174,6 +174,11 @@ impl Line<'_> {
     }
 
     fn sent_key(&self, id: &str) -> String {
-        self.key(&format!("sent/{}", Sent::run_in(self.id, id, None)))
+        key(self.id, id)
     }
+}
+
+/// The key of the row that leads to the turn with a message.
+pub(super) fn key(line: RunId, id: &str) -> String {
+    super::rows::key(line, &format!("sent/{}", Sent::run_in(line, id, None)))
 }

@@ -131,7 +131,7 @@ impl Line<'_> {
             return Ok(self.put(self.gone_key(place.run), &())?);
         }
         let state = match &ended.state {
-            Some(state) => Some(self.services.payloads.whole(state).await?),
+            Some(state) => Some(Box::pin(self.load_new_state(state)).await?),
             None => None,
         };
         let turn = self.whole_turn(ended.turn.clone()).await?;

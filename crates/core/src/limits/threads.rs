@@ -4,6 +4,12 @@
 pub const THREAD_STATE_BYTES: usize = 16 << 20;
 /// A turn that sets a larger state gets a warning.
 pub const THREAD_STATE_WARNING_BYTES: usize = 8 << 20;
+/// Most pieces of a thread's state, all of which must fit into one write. A state that needs more is written whole.
+pub const STATE_PIECES: usize = 256;
+/// A new state with at most so many bytes is read at the same time as the one that it replaces.
+pub const STATE_AHEAD_BYTES: usize = 1 << 20;
+/// Heads of threads that a node remembers.
+pub const THREAD_HEADS: usize = 4_096;
 /// How long a thread is kept after its last turn, unless its workflow says otherwise.
 pub const THREAD_KEEP: std::time::Duration = std::time::Duration::from_secs(30 * 24 * 3600);
 /// Limit: names in the `confirm` of a thread.
