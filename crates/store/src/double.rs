@@ -200,6 +200,10 @@ impl<D: Double> RunStore for D {
         self.inner().keeps_additions()
     }
 
+    fn begin_chunks(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        self.inner().begin_chunks()
+    }
+
     fn checkpoint(&self) -> BoxFuture<'_, Result<(), Error>> {
         self.inner().checkpoint()
     }

@@ -522,6 +522,12 @@ pub trait RunStore: fmt::Debug + Send + Sync + 'static {
         Box::pin(std::future::ready(Ok(false)))
     }
 
+    /// Locks out the releases that cannot read values in chunks, durably and for good. Returns `false`, and changes
+    /// nothing, while such a node is in the cluster. Cheap once it is true.
+    fn begin_chunks(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        Box::pin(std::future::ready(Ok(false)))
+    }
+
     /// Moves what can be moved out of the journal now, instead of when a segment is due.
     fn checkpoint(&self) -> BoxFuture<'_, Result<(), Error>>;
 

@@ -30,6 +30,7 @@
 //! event, and retention are the exceptions).
 
 mod batch;
+mod chunks;
 mod commits;
 mod connect;
 mod counts;

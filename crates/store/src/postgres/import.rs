@@ -130,6 +130,10 @@ async fn fill(
         done: Cell::default(),
         progress,
     };
+    // The rows of threads may have chunks even if no payload gets any.
+    if embedded::layout::is_chunked(source.root()) {
+        verify(target.begin_chunks().await?, "versions of nodes")?;
+    }
     copier.count(|done| done.all_runs = source.look(|catalog, _| catalog.len()));
     let copying = async {
         Box::pin(runs::copy(&copier)).await?;

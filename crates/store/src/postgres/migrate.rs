@@ -44,11 +44,14 @@ const ADDITIONS: &[(&str, &str)] = &[
     ("run_scores", include_str!("migrations/figures.sql")),
     ("runs.code_version", include_str!("migrations/versions.sql")),
     ("large_rows", include_str!("migrations/large.sql")),
+    // It may wait for the readers of a view, so it comes before those that lock the leases.
+    ("payload_chunks", include_str!("migrations/chunks.sql")),
     (
         "nodes.keeps_additions",
         include_str!("migrations/additions.sql"),
     ),
     ("commits", include_str!("migrations/rewinds.sql")),
+    ("run_digests", include_str!("migrations/digests.sql")),
 ];
 
 /// Key of the advisory lock: `crane` as a number.
@@ -135,7 +138,7 @@ async fn leave_format_1(client: &Client, connector: &Connector) -> Result<Vec<St
 /// Applies the steps that are missing, and commits.
 async fn apply(client: &Client, connector: &Connector, upto: usize) -> Result<(), Problem> {
     super::import::admit(client, connector).await?;
-    // The rows that are left out keep older versions away: from the large table, a rewind, or an unfinished copy.
+    // The rows that are left out keep older versions from the large table, chunks, a rewind, or an unfinished copy.
     let applied = client
         .query(
             "SELECT name, checksum FROM migrations WHERE version < 2147483000 ORDER BY version",

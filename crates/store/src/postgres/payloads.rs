@@ -3,18 +3,22 @@
 //! The statement that inserts events also inserts their payloads and references. Only what is too large for one
 //! statement is uploaded before (`writer/uploads.rs`); no reader sees it until the events name it.
 
+use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::ops::Range;
 
-use crane_core::payload::PayloadHash;
+use crane_core::payload::{Payload, PayloadHash};
 use crane_core::{RunId, limits};
 use tokio_postgres::Row;
 use tokio_postgres::types::ToSql;
 
+use super::chunks::{self, RecipeColumns};
 use super::problem::Problem;
 use super::shared::Shared;
 use super::types::{Uuid, big};
 use super::{reads, shards, sql};
 use crate::blocks::{self, BLOCK_BYTES, Block};
+use crate::chunks::{Part, Seen};
 use crate::{Append, Error};
 
 /// Whether the payloads of an append are too large for the statement of its events.
@@ -32,7 +36,27 @@ pub(crate) struct PayloadColumns<'a> {
     block_hashes: Vec<&'a [u8]>,
     numbers: Vec<i64>,
     checksums: Vec<i64>,
-    data: Vec<&'a [u8]>,
+    data: Vec<Cow<'a, [u8]>>,
+    /// The same blocks, each with its payload.
+    blocks: Vec<(&'a Payload, Block<'a>)>,
+    /// Their keys: a block that two runs bring must have only one recipe.
+    added: BTreeSet<(PayloadHash, usize)>,
+    recipes: RecipeColumns<'a>,
+}
+
+/// Blocks of a statement that follow each other in a payload, and are better stored in parts.
+pub(crate) struct Cut<'a> {
+    /// Their places in the columns.
+    places: Range<usize>,
+    text: &'a [u8],
+    parts: Vec<Part>,
+}
+
+impl Cut<'_> {
+    /// Whether it has bytes that were not seen before. Otherwise the payload is most likely stored already.
+    pub(crate) fn is_new(&self) -> bool {
+        self.parts.iter().any(|part| part.chunk.is_none())
+    }
 }
 
 impl<'a> PayloadColumns<'a> {
@@ -40,27 +64,69 @@ impl<'a> PayloadColumns<'a> {
     pub(crate) fn add_append(&mut self, append: &'a Append) {
         let is_uploaded = needs_upload(append);
         for payload in &append.payloads {
-            self.add_reference(append.run, &payload.hash, payload.value.size());
+            self.add_reference(append.run, payload);
             if !is_uploaded {
-                blocks::of(payload).for_each(|block| self.add_block(block));
+                blocks::of(payload).for_each(|block| self.add_block(payload, block));
             }
         }
     }
 
     /// Adds a reference; the same one twice counts once.
-    pub(crate) fn add_reference(&mut self, run: RunId, hash: &'a PayloadHash, bytes: usize) {
+    pub(crate) fn add_reference(&mut self, run: RunId, payload: &'a Payload) {
         self.runs.push(Uuid(run));
         self.shards.push(shards::number(run.shard()));
-        self.hashes.push(&hash.0);
-        self.sizes.push(big(bytes as u64));
+        self.hashes.push(&payload.hash.0);
+        self.sizes.push(big(payload.value.size() as u64));
     }
 
     /// Adds a block of a payload that has a reference here.
-    pub(crate) fn add_block(&mut self, block: Block<'a>) {
-        self.block_hashes.push(&block.hash.0);
-        self.numbers.push(big(block.number as u64));
-        self.checksums.push(block.checksum().into());
-        self.data.push(block.data);
+    pub(crate) fn add_block(&mut self, payload: &'a Payload, block: Block<'a>) {
+        if self.added.insert((payload.hash, block.number)) {
+            self.block_hashes.push(&block.hash.0);
+            self.numbers.push(big(block.number as u64));
+            self.checksums.push(block.checksum().into());
+            self.data.push(block.data.into());
+            self.blocks.push((payload, block));
+        }
+    }
+
+    /// Finds what the blocks share with recent values. Each statement of an upload is planned by itself.
+    pub(crate) fn plan(&self, seen: &Seen) -> Vec<Cut<'a>> {
+        let (mut cuts, mut places) = (Vec::new(), 0..0);
+        let stretches =
+            (self.blocks).chunk_by(|(_, a), (_, b)| a.hash == b.hash && a.number + 1 == b.number);
+        for stretch in stretches {
+            places = places.end..places.end + stretch.len();
+            let (payload, first) = stretch[0];
+            let range = first.number * BLOCK_BYTES..(first.number + stretch.len()) * BLOCK_BYTES;
+            let text = &payload.value.as_str().as_bytes()[blocks::clamp(&range, first.total)];
+            let plan = || match text.len() == first.total {
+                true => seen.plan(text),
+                false => seen.plan_piece(text),
+            };
+            let parts = match text.len() < limits::STATEMENT_BYTES {
+                true => plan(),
+                // A renewal must not wait for this thread.
+                false => tokio::task::block_in_place(plan),
+            };
+            let places = places.clone();
+            cuts.extend(parts.map(|parts| Cut {
+                places,
+                text,
+                parts,
+            }));
+        }
+        cuts
+    }
+
+    /// Replaces some blocks by their recipes.
+    pub(crate) fn apply(&mut self, cuts: Vec<Cut<'a>>) {
+        for cut in cuts {
+            for (index, place) in cut.places.enumerate() {
+                let (block, first) = (self.blocks[place].1, index * BLOCK_BYTES);
+                self.data[place] = self.recipes.add(block, first, cut.text, &cut.parts).into();
+            }
+        }
     }
 
     /// Whether there is no reference.
@@ -69,8 +135,8 @@ impl<'a> PayloadColumns<'a> {
     }
 
     /// The last parameters of the statement.
-    pub(crate) fn params(&self) -> [&(dyn ToSql + Sync); 8] {
-        [
+    pub(crate) fn params(&self) -> Vec<&(dyn ToSql + Sync)> {
+        let mut params: Vec<&(dyn ToSql + Sync)> = vec![
             &self.runs,
             &self.shards,
             &self.hashes,
@@ -79,8 +145,17 @@ impl<'a> PayloadColumns<'a> {
             &self.numbers,
             &self.checksums,
             &self.data,
-        ]
+        ];
+        params.extend(self.recipes.params());
+        params
     }
+}
+
+/// As [`RunStore::begin_chunks`](crate::RunStore::begin_chunks).
+pub(crate) async fn begin_chunks(shared: &Shared) -> Result<bool, Error> {
+    let me = shared.incarnation();
+    let answer = reads::query(shared, "read the nodes", chunks::BEGIN, &[]).await?;
+    Ok(shared.chunks.note(me, &answer))
 }
 
 /// A range of a payload, checked; `None` if no run names it.

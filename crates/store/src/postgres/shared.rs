@@ -7,6 +7,7 @@ use std::time::Duration;
 use backon::{BackoffBuilder, ExponentialBuilder};
 use crane_core::{Timestamp, limits};
 
+use super::chunks::Chunks;
 use super::connect::Connector;
 use super::counts::KeptCounts;
 use super::failover::FailoverWatch;
@@ -31,6 +32,7 @@ pub(crate) struct Shared {
     /// One connection that finds runs only by their ids.
     pub(crate) describing: Pool,
     pub(crate) jobs: Jobs,
+    pub(crate) chunks: Chunks,
     pub(crate) counts: KeptCounts,
     pub(crate) tenant_index: Option<TenantIndex>,
     pub(crate) metrics: Metrics,

@@ -15,7 +15,7 @@ macro_rules! append {
     ($fence:literal) => {
         AppendSql {
             plain: append!($fence, "$25, $26";),
-            with_payloads: append!($fence, "$33, $34"; "sql/append_payloads.sql", "sql/payloads_insert.sql"),
+            with_payloads: append!($fence, "$40, $41"; "sql/append_payloads.sql", "sql/payloads_insert.sql"),
         }
     };
     ($fence:literal, $commit:literal; $($file:literal),*) => {
@@ -77,7 +77,7 @@ pub(crate) const END_UPLOAD: &str =
 
 /// The size of a payload that a run names, with each of its blocks in [$2, $3).
 pub(crate) const PAYLOAD: &str = "SELECT p.bytes, b.number, b.checksum, b.data FROM payloads p \
-     LEFT JOIN payload_blocks b ON b.hash = p.hash AND b.number >= $2 AND b.number < $3 \
+     LEFT JOIN whole_blocks b ON b.hash = p.hash AND b.number >= $2 AND b.number < $3 \
      WHERE p.hash = $1 AND EXISTS (SELECT FROM payload_references r WHERE r.hash = $1 AND r.named) \
      ORDER BY b.number";
 

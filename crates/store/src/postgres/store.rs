@@ -63,6 +63,7 @@ impl PostgresStore {
                 pool: Pool::new(options.readers, Purpose::Read),
                 describing: Pool::new(1, Purpose::Describe),
                 jobs: Jobs::new(options.sql_views, options.retention.age),
+                chunks: Default::default(),
                 counts: Default::default(),
                 tenant_index: options.tenant_label.as_deref().map(TenantIndex::new),
                 metrics: Metrics::default(),

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod check;
+mod chunks;
 mod fences;
 mod files;
 mod format1;

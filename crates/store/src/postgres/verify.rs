@@ -31,6 +31,9 @@ use crate::format1::Converter;
 use crate::named::{NamedPayload, NamedPayloads};
 use crate::{Error, codec};
 
+/// A row if the schema has chunks.
+const HAS_CHUNKS: &str = "SELECT 1 WHERE to_regclass('whole_blocks') IS NOT NULL";
+
 /// Verifies the store that `options` lead to.
 ///
 /// # Errors
@@ -83,8 +86,13 @@ async fn check(conn: &Conn) -> Result<Report, Problem> {
     if let Some(done) = current {
         check.finish(&done);
     }
+    // No node of this version may have opened the database yet.
+    let statement = match conn.query(HAS_CHUNKS, &[]).await?.is_empty() {
+        true => sql::PAYLOAD.replace("whole_blocks", "payload_blocks"),
+        false => sql::PAYLOAD.to_owned(),
+    };
     for payload in NamedPayloads::distinct([std::mem::take(&mut check.named)]) {
-        check_payload(conn, &payload, &mut check.report).await?;
+        check_payload(conn, &statement, &payload, &mut check.report).await?;
     }
     if !is_format_1 {
         files::verify(conn, &mut check.report).await?;
@@ -111,6 +119,7 @@ async fn check(conn: &Conn) -> Result<Report, Problem> {
 
 async fn check_payload(
     conn: &Conn,
+    statement: &str,
     payload: &NamedPayload,
     report: &mut Report,
 ) -> Result<(), Problem> {
@@ -119,9 +128,7 @@ async fn check_payload(
     for row in conn.query(sql::PAYLOAD_RUNS, &[&hash]).await? {
         runs.insert(row.try_get::<_, Uuid>(0)?.0);
     }
-    let rows = conn
-        .query(sql::PAYLOAD, &[&hash, &0_i64, &i64::MAX])
-        .await?;
+    let rows = conn.query(statement, &[&hash, &0_i64, &i64::MAX]).await?;
     let read = payloads::join(payload.hash, &(0..usize::MAX), &rows)
         .map_err(|problem| problem.into_error("a payload cannot be read"));
     Ok(payload.check("payloads", read, |run| runs.contains(&run), report)?)

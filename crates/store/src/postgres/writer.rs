@@ -241,7 +241,8 @@ impl Writer {
 
     /// Sends rows until there is an answer.
     async fn append(&mut self, rows: &[Row<'_>]) -> Result<Vec<Verdict>, Stop> {
-        let columns = Columns::of(rows);
+        let mut columns = Columns::of(rows);
+        self.cut(&mut columns.payloads).await;
         let statement = append_statement(self.shared.fenced);
         let mut delays = Delays::new(self.shared.lease.ttl());
         loop {

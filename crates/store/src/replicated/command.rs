@@ -95,6 +95,8 @@ pub(crate) enum Change {
     Reset { epoch: u64 },
     /// Erases those of the runs that have ended, at this time in microseconds since the Unix epoch.
     Erase { runs: Vec<RunId>, at: i64 },
+    /// Lets the members store values in chunks, and locks older versions out.
+    BeginChunks,
 }
 
 /// The bytes of a command.

@@ -18,7 +18,7 @@ use super::ownership::{Outcome, Ownership};
 use super::session::{Session, respond};
 use crate::embedded::applier::{Applier, Verdict};
 use crate::embedded::horizon::Horizon;
-use crate::embedded::layout::lock_out_older;
+use crate::embedded::layout::{lock_out_older, mark_chunked};
 use crate::embedded::rewound::marks_of;
 use crate::embedded::{EmbeddedStore, read, write};
 use crate::{Error, Write};
@@ -153,6 +153,7 @@ impl Machine {
                 (Some(Change::Erase { runs, at }), None) => {
                     applier.erase(runs.clone(), Timestamp(*at))
                 }
+                (Some(Change::BeginChunks), None) => mark_chunked(local.root())?,
                 (Some(change), None) => outcome = self.change(applier, change, origin, term)?,
                 (None, None) if kind == Kind::Fragment => {}
                 (None, None) => verdicts = self.write(applier, whole.as_deref().unwrap_or(body))?,

@@ -96,6 +96,7 @@ impl Ownership {
             | Change::DeclareDead { .. }
             | Change::Retire { .. }
             | Change::RetireSparing { .. }
+            | Change::BeginChunks
             | Change::Erase { .. } => {}
         }
         outcome

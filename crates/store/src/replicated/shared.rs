@@ -1,7 +1,7 @@
 //! What the threads of a replicated store share.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
 
 use crane_core::{NodeName, Timestamp};
@@ -13,7 +13,7 @@ use super::protocol::Hello;
 use super::{Options, Replication};
 use crate::Error;
 
-use crate::embedded::layout::locks_out_older;
+use crate::embedded::layout::{is_chunked, locks_out_older};
 use crate::embedded::{EmbeddedStore, lock, read, write};
 use crate::leases::{Lease, StoreClock};
 use crate::lifecycle::Lifecycle;
@@ -38,6 +38,8 @@ pub(super) struct Shared {
     pub(super) is_upgraded: AtomicBool,
     /// The same for the additions to the released events.
     pub(super) keeps_additions: AtomicBool,
+    /// The second since the boot in which the gate of chunks was last tried; 0 before the first attempt.
+    pub(super) gate_tried_at: AtomicU64,
     /// The voters that a founder waits for before it serves.
     pub(super) founders: AtomicUsize,
     /// Whether the node has had no leader for longer than an election takes.
@@ -78,6 +80,7 @@ impl Shared {
             with_files: Mutex::default(),
             is_upgraded: AtomicBool::new(false),
             keeps_additions: AtomicBool::new(false),
+            gate_tried_at: AtomicU64::new(0),
             founders: AtomicUsize::new(0),
             is_cut_off: AtomicBool::new(false),
             is_copying: AtomicBool::new(false),
@@ -119,6 +122,12 @@ impl Shared {
         if !node.keeps_additions && locks_out_older(&self.options.local.dir) {
             return Some(format!(
                 "the store of this cluster was rewound, which the version of crane on {} would ignore; upgrade that node",
+                node.node
+            ));
+        }
+        if !node.keeps_additions && is_chunked(&self.options.local.dir) {
+            return Some(format!(
+                "this cluster stores values in chunks, which the version of crane on {} cannot read; upgrade that node",
                 node.node
             ));
         }

@@ -2,6 +2,7 @@
 
 mod erasure;
 mod files;
+mod gate;
 mod large;
 mod leases;
 mod rewound;

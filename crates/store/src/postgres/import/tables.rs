@@ -148,12 +148,14 @@ async fn copy_marks(copier: &Copier<'_>, rows: &[Row]) -> Result<(), Error> {
     verify(stored.len() == rows.len(), "marks")
 }
 
-/// Those without a run keep the order in which they will be forgotten. Scores were copied with their runs.
+/// Those without a run keep the order in which they will be forgotten. Scores were copied with their runs, and
+/// readers make digests again.
 async fn copy_receipts(copier: &Copier<'_>, table: &Table, kind: Kind) -> Result<(), Error> {
     let next =
         |last: Option<&Receipt>| copier.source.look(|_, rows| rows.next_receipt(table, last));
     let receipts = std::iter::successors(next(None), |last| next(Some(last)))
-        .filter(|receipt| kind != Kind::Erased || !receipt.key.starts_with("score/"));
+        .filter(|receipt| kind != Kind::Erased || !receipt.key.starts_with("score/"))
+        .filter(|receipt| !crate::rows::digests::is_digest(table, &receipt.key));
     stream::iter(receipts)
         .map(Ok::<_, Error>)
         .try_for_each_concurrent(limits::COPY_RECEIPTS, |receipt| async move {

@@ -23,7 +23,7 @@ const GATE: i32 = 2_147_483_000;
 
 /// The tables that a copy fills.
 const FILLED: &str = "runs, journal, payloads, payload_blocks, payload_references, run_scores, erased_runs, \
-     row_tables, table_rows, receipts, large_rows, file_chunks";
+     row_tables, table_rows, receipts, large_rows, file_chunks, payload_recipes, payload_chunks, run_digests";
 
 /// A table or view of the schema, other than a table of migrations that this transaction has created.
 const ANY_TABLE: &str = "SELECT relname::text FROM pg_class WHERE relnamespace = to_regnamespace($1) \

@@ -5,4 +5,9 @@
 ), sent AS (
     SELECT unnest($29::bytea[]) AS hash, unnest($30::bigint[]) AS number,
            unnest($31::bigint[]) AS checksum, unnest($32::bytea[]) AS data
+), cut AS (
+    SELECT * FROM unnest($33::bytea[], $34::bigint[], $35::int[], $36::int[], $37::int[])
+         WITH ORDINALITY AS c (hash, number, chunk, start, length, place)
+), chunks AS (
+    SELECT $38::bytea[] AS hashes, $39::bytea[] AS contents
 ),

@@ -7,4 +7,9 @@ WITH fence AS MATERIALIZED (
 ), sent AS (
     SELECT unnest($8::bytea[]) AS hash, unnest($9::bigint[]) AS number,
            unnest($10::bigint[]) AS checksum, unnest($11::bytea[]) AS data
+), cut AS (
+    SELECT * FROM unnest($12::bytea[], $13::bigint[], $14::int[], $15::int[], $16::int[])
+         WITH ORDINALITY AS c (hash, number, chunk, start, length, place)
+), chunks AS (
+    SELECT $17::bytea[] AS hashes, $18::bytea[] AS contents
 ),

@@ -220,6 +220,14 @@ impl RunStore for PostgresStore {
         })
     }
 
+    fn begin_chunks(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        if self.shared.chunks.have_begun(self.shared.incarnation()) {
+            return Box::pin(std::future::ready(Ok(true)));
+        }
+        let shared = Arc::clone(&self.shared);
+        self.on_engine(async move { payloads::begin_chunks(&shared).await })
+    }
+
     fn keeps_large_tables(&self) -> BoxFuture<'_, Result<bool, Error>> {
         if self.shared.is_upgraded.load(Ordering::Relaxed) {
             return Box::pin(std::future::ready(Ok(true)));

@@ -13,7 +13,7 @@ const ROWS: &str = "SELECT (SELECT count(*) FROM payloads) + (SELECT count(*) FR
      + (SELECT count(*) FROM payload_references)";
 
 /// A whole run whose step returns the payload.
-fn run_with(number: u64, fences: &[Fence], payload: &Payload) -> Append {
+pub(super) fn run_with(number: u64, fences: &[Fence], payload: &Payload) -> Append {
     let mut told = Told::new(number, fences);
     let completed = told.step("0").records.last_mut().unwrap();
     *completed.event.value_mut().unwrap() = payload.reference();
@@ -24,7 +24,7 @@ fn run_with(number: u64, fences: &[Fence], payload: &Payload) -> Append {
     }
 }
 
-async fn has(store: &dyn RunStore, payload: &Payload) -> bool {
+pub(super) async fn has(store: &dyn RunStore, payload: &Payload) -> bool {
     let read = store.payload(payload.hash, 0..usize::MAX).await.unwrap();
     read.is_some_and(|read| read == payload.value.as_str().as_bytes())
 }

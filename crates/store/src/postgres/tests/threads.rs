@@ -5,7 +5,7 @@ use crate::conformance::{large_row, put_large};
 use crate::{Error, RunStore as _};
 
 /// How a version without the large table takes a lease.
-const OLD_JOIN: &str = "INSERT INTO nodes (incarnation, node, application, joined_at, lease_until) \
+pub(super) const OLD_JOIN: &str = "INSERT INTO nodes (incarnation, node, application, joined_at, lease_until) \
      VALUES (nextval('incarnations'), 'old', 'old', now(), now() + interval '1 hour')";
 const STEPS: &str = "SELECT count(*) FROM migrations";
 

@@ -1,4 +1,4 @@
-//! Payloads that are too large for the statement of their events.
+//! How a writer sends payloads, above all those that are too large for the statement of their events.
 //!
 //! ```text
 //!   blocks ─> writes of other runs ─> blocks ─> ... ─> the events, which name the payloads ─> ack
@@ -11,15 +11,16 @@
 use std::collections::VecDeque;
 
 use crane_core::limits;
+use crane_core::payload::Payload;
 
 use super::{Stop, Writer, fenced};
 use crate::postgres::batch::Group;
 use crate::postgres::connect::Params;
-use crate::postgres::payloads::{PayloadColumns, needs_upload};
+use crate::postgres::payloads::{Cut, PayloadColumns, needs_upload};
 use crate::postgres::queue::{Job, Task, Waiter};
 use crate::postgres::shared::Delays;
 use crate::postgres::types::{Uuid, big};
-use crate::postgres::{shards, sql};
+use crate::postgres::{chunks, shards, sql};
 use crate::{Append, Error, Write, blocks};
 
 /// An append whose payloads are being uploaded.
@@ -40,6 +41,26 @@ enum Uploaded {
 }
 
 impl Writer {
+    /// Gives recipes to the blocks that resemble recent ones, unless an older node is in the cluster.
+    pub(super) async fn cut(&mut self, columns: &mut PayloadColumns<'_>) {
+        let cuts = columns.plan(&self.shared.chunks.seen);
+        if cuts.is_empty() {
+            return;
+        }
+        let me = self.shared.incarnation();
+        let mut may_cut = self.shared.chunks.have_begun(me);
+        if !may_cut && cuts.iter().any(Cut::is_new) {
+            match self.query(chunks::BEGIN, &[]).await {
+                Ok(answer) => may_cut = self.shared.chunks.note(me, &answer),
+                // Whole blocks are always right, and their statement finds out what is wrong.
+                Err(_) => self.conn = None,
+            }
+        }
+        if may_cut {
+            columns.apply(cuts);
+        }
+    }
+
     /// Returns a job unless it needs an upload, or must wait for one.
     pub(super) fn admit(&mut self, job: Job) -> Option<Job> {
         if let Task::Write(Write::Append(append)) = &job.task
@@ -108,7 +129,8 @@ impl Writer {
         if let Err(error) = self.shared.still_open() {
             return Ok(Uploaded::Refused(error));
         }
-        let columns = next_blocks(append, sent);
+        let mut columns = next_blocks(append, sent);
+        self.cut(&mut columns).await;
         if columns.is_empty() {
             return Ok(Uploaded::Fully);
         }
@@ -137,12 +159,13 @@ impl Writer {
 fn next_blocks<'a>(append: &'a Append, sent: &mut usize) -> PayloadColumns<'a> {
     let mut columns = PayloadColumns::default();
     let mut bytes = 0;
-    for block in append.payloads.iter().flat_map(blocks::of).skip(*sent) {
+    let blocks_of = |payload: &'a Payload| blocks::of(payload).map(move |block| (payload, block));
+    for (payload, block) in append.payloads.iter().flat_map(blocks_of).skip(*sent) {
         if bytes >= limits::STATEMENT_PAYLOAD_BYTES {
             break;
         }
-        columns.add_reference(append.run, block.hash, block.total);
-        columns.add_block(block);
+        columns.add_reference(append.run, payload);
+        columns.add_block(payload, block);
         bytes += block.data.len();
         *sent += 1;
     }

@@ -224,6 +224,10 @@ impl RunStore for ReplicatedStore {
         Box::pin(self.members_keep_additions())
     }
 
+    fn begin_chunks(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        Box::pin(self.open_gate())
+    }
+
     fn keeps_large_tables(&self) -> BoxFuture<'_, Result<bool, Error>> {
         Box::pin(self.is_upgraded())
     }

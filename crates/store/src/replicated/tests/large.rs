@@ -56,3 +56,26 @@ async fn nothing_of_it_enters_the_log_while_a_member_would_stop_at_that() {
     put_large(a, "a", Some("1")).await.unwrap();
     assert!(a.shared.too_old(&Hello::default()).is_some());
 }
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn chunks_begin_when_every_member_is_known_to_read_them() {
+    let site = Site::small();
+    let stores = site.start_all(&THREE).await;
+    lock(&stores[2].shared.hello).keeps_additions = false;
+    assert!(!stores[0].begin_chunks().await.unwrap());
+    site.switch.isolate("c", true);
+    assert!(!stores[1].begin_chunks().await.unwrap());
+    assert_eq!(stores[0].shared.too_old(&Hello::default()), None);
+
+    lock(&stores[2].shared.hello).keeps_additions = true;
+    site.switch.isolate("c", false);
+    let have_begun = async || stores[0].begin_chunks().await.unwrap().then_some(());
+    eventually("chunks", have_begun).await;
+    for store in &stores {
+        eventually("a refusal", async || {
+            store.shared.too_old(&Hello::default())
+        })
+        .await;
+    }
+}
