@@ -5,6 +5,7 @@
 pub(crate) mod directory;
 pub mod follow;
 pub mod follow_links;
+pub(crate) mod parked;
 pub(crate) mod pending_ack;
 pub(crate) mod queued;
 pub(crate) mod run;

@@ -163,6 +163,8 @@ struct Unsaved {
     patient: Replies,
     /// What the store was given and has not acknowledged, oldest first.
     saving: VecDeque<Batch>,
+    /// Whether the store has acknowledged a batch of this actor.
+    has_written: bool,
 }
 
 /// Those who look at a run, or wait for its end.
@@ -310,6 +312,7 @@ impl Actor for RunActor {
                 alarm: None,
                 patient: Vec::new(),
                 saving: VecDeque::new(),
+                has_written: false,
             },
             stopping: false,
             ending: Ending::default(),

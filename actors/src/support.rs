@@ -11,6 +11,7 @@ pub(crate) mod lease;
 pub mod memory;
 pub mod payloads;
 pub(crate) mod random;
+pub(crate) mod recent;
 pub(crate) mod rewinds;
 pub(crate) mod services;
 pub(crate) mod shared_rows;

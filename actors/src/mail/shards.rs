@@ -12,6 +12,7 @@ use tokio::sync::oneshot;
 use crate::admission::places::Place;
 use crate::admission::slots::{RunPermit, Wish};
 use crate::mail::directory::Directory;
+use crate::mail::parked::ParkedRuns;
 use crate::mail::queued::{Queued, Reply};
 use crate::mail::run::Inlet;
 use crate::mail::submit::Submit;
@@ -27,6 +28,7 @@ pub(crate) struct Shards {
     counts: Box<[ShardCounts]>,
     /// The loaded runs that have functions.
     pub(crate) inlets: Arc<Directory<Weak<dyn Inlet>>>,
+    pub(crate) parked: ParkedRuns,
 }
 
 impl Shards {
@@ -36,6 +38,7 @@ impl Shards {
             actors: RwLock::new(vec![None; count]),
             counts: (0..count).map(|_| ShardCounts::default()).collect(),
             inlets: Arc::default(),
+            parked: ParkedRuns::default(),
         }
     }
 

@@ -106,6 +106,7 @@ impl RunState {
     /// A batch is durable: what waited for it happens, except for the effects that are returned.
     pub(super) fn durable(&mut self, seq: Seq, pending: PendingAck) -> Vec<Effect> {
         self.run.saved(seq);
+        self.unsaved.has_written = true;
         let mut waiting = None;
         while let Some(batch) = self.unsaved.saving.pop_front_if(|batch| batch.seq <= seq) {
             self.follow_tasks(&batch.records);

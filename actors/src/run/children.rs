@@ -2,6 +2,7 @@
 
 use crane_core::StepIndex;
 use crane_core::run::{ChildOrder, ChildReport, Input};
+use ractor::ActorStatus;
 use tokio::time::Instant;
 
 use super::RunState;
@@ -32,11 +33,23 @@ impl RunState {
         self.queue.push_back(Queued::silent(report));
     }
 
+    /// Saves the next reader a load. This actor must take no further turn.
+    pub(super) fn park(&self) {
+        // Unless it has written, an append of an earlier actor may have arrived since the run was loaded.
+        if self.unsaved.has_written && self.is_saved() && self.memory.is_none() {
+            let is_last = || self.shard.actor().get_status() == ActorStatus::Running;
+            self.shards.parked.park(&self.run, &self.term, is_last);
+        }
+    }
+
     /// The end of the run is durable, or its wait for its parent, or its first call with `reconcile`.
     pub(super) fn notify_parent(&self) {
         if let Some(order) = self.run.parent().cloned()
             && let Some(runs) = self.services.runs()
         {
+            if self.run.status().is_ended() {
+                self.park();
+            }
             background(async move {
                 if let Err(error) = runs.notify_parent(order.parent, order.step).await {
                     tracing::debug!(run_id = %order.parent, %error, "a parent was not notified, and will ask");

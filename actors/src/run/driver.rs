@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crane_core::run::view::Digest;
-use crane_core::run::{Effect, Input, Rejected, Rest, SlotRule};
+use crane_core::run::{Effect, Input, Phase, Rejected, Rest, SlotRule};
 use crane_core::workflow::Answer;
 use crane_core::{Limits, Run, RunStatus, limits};
 use crane_store::Error;
@@ -428,6 +428,10 @@ impl RunState {
         if self.is_idle() {
             if (!self.has_slot || self.put_off) && self.could_continue() {
                 self.ending = Ending::NeedsSlot;
+            }
+            // Of a run that has begun, only the fold tells which orders it owes its children.
+            if self.run.is_queued() && self.run.phase == Phase::Pending {
+                self.park();
             }
             self.stop();
         } else {

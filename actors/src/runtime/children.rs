@@ -1,7 +1,7 @@
 //! Messages between parents and children, and from turns to the runs that they take, at the node of their receiver.
 
 use crane_core::run::{ChildOrder, ChildReport, Input, NewChild};
-use crane_core::{Address, RunId};
+use crane_core::{Address, Run, RunId};
 
 use super::{ChangeError, Restore, Runtime};
 use crate::mail::queued::Queued;
@@ -18,7 +18,7 @@ impl Runtime {
         if !self.holds(id.shard()) {
             return Err(ChangeError::Elsewhere(id.shard()));
         }
-        let mut run = match (self.load(id).await?, order.creation()) {
+        let mut run = match (self.find_child(order).await?, order.creation()) {
             (Some(run), _) => run,
             (None, None) => return Ok(order.not_found()),
             (None, Some(new)) => match self.submit(request(order, new), false).await {
@@ -43,6 +43,22 @@ impl Runtime {
             self.resume(id);
         }
         Ok(report)
+    }
+
+    /// The child of an order. Its first order creates it without looking, since the store refuses a second creation.
+    async fn find_child(&self, order: &ChildOrder) -> Result<Option<Run>, ChangeError> {
+        if let Some(run) = self.shards.parked.take_ended(order.run) {
+            return Ok(Some(Box::pin(self.with_check(run)).await));
+        }
+        if let Some(new) = order
+            .creation()
+            .filter(|new| new.is_first && new.sources().is_empty())
+            && let Ok(submitted) = Box::pin(self.take_in(&request(order, new), false)).await
+            && submitted.created
+        {
+            return Ok(Some(submitted.run));
+        }
+        Ok(self.load(order.run).await?)
     }
 
     /// Lets a run that waits in a thread join this turn. Returns whether it has, now or earlier.

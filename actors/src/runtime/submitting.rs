@@ -18,6 +18,7 @@ use crate::observe::metrics::Rejection;
 use crate::ports::planner::NoPlan;
 use crate::support::background::background;
 use crate::triggers::concurrency::entry;
+use crate::triggers::concurrency::scope::LineName;
 use crate::triggers::submit;
 use crate::workers::catalog;
 
@@ -175,7 +176,7 @@ impl Runtime {
                 created: true,
                 end,
             }),
-            Err(SubmitError::Exists(_)) => self.known(self.described(id).await?, hash),
+            Err(SubmitError::Exists(_)) => Box::pin(self.repeated(id, hash, lines)).await,
             Err(error) => {
                 Box::pin(entry::withdraw(&self.services, (id, Round(1)), &lines)).await;
                 Err(error)
@@ -253,6 +254,18 @@ impl Runtime {
             created: false,
             end: None,
         })
+    }
+
+    /// The same for a request that has joined these lines before it found that out.
+    async fn repeated(
+        &self,
+        id: RunId,
+        hash: Option<u128>,
+        lines: Vec<LineName>,
+    ) -> Result<Submitted, SubmitError> {
+        let run = self.described(id).await?;
+        entry::retract(&self.services, &run, lines).await;
+        self.known(run, hash)
     }
 
     /// A run that another request is creating right now, once it is durable.

@@ -47,9 +47,14 @@ impl LoadedRun {
     pub(super) async fn read(
         services: &Arc<Services>,
         id: RunId,
+        parked: Option<Box<Run>>,
     ) -> Result<Option<Self>, LoadError> {
         services.learn_rewinds().await?;
-        let Some(run) = services.load(id).await? else {
+        let stored = match parked {
+            Some(run) => Some(*run),
+            None => services.load(id).await?,
+        };
+        let Some(run) = stored else {
             return Ok(None);
         };
         if let Some(source) = run.forked_from() {

@@ -217,8 +217,9 @@ impl ShardState {
         self.runs.insert(run, Slot::Loading(hold));
         let services = self.services.clone();
         let shard = self.me.clone();
+        let parked = self.shards.parked.take_open(run).map(Box::new);
         background(async move {
-            let result = Box::new(LoadedRun::read(&services, run).await);
+            let result = Box::new(LoadedRun::read(&services, run, parked).await);
             shard.send(ShardMsg::Loaded(run, epoch, result));
         });
     }

@@ -1,9 +1,10 @@
 //! A run joins its lines before it is created or opened again. That fixes its order, and a refusal leaves no run.
 
-use crane_core::RunId;
 use crane_core::concurrency::Claim;
+use crane_core::{Round, Run, RunId};
 use crane_store::Error;
 use crane_store::rows::Conflicts;
+use futures_util::future::try_join;
 
 use super::line::{Line, RoundState, state_of};
 use super::local::RunRound;
@@ -11,7 +12,8 @@ use super::scope::{LineName, Scope};
 use crate::support::error::Occupied;
 use crate::triggers::services::Services;
 
-/// Puts a run into its lines, unless one of them refuses it. Returns those that it has joined.
+/// Puts a run into its lines, unless one of them refuses it. Returns those that it has joined. If the round turns out
+/// to exist, the caller has to [`retract`] it.
 pub(crate) async fn enter(
     services: &Services,
     run: RunRound,
@@ -22,8 +24,10 @@ pub(crate) async fn enter(
     for claim in claims {
         let (line, then) = scope.lines(claim);
         let mut conflicts = Conflicts::default();
+        let mut may_guess = line.within.is_none() && claims.len() == 1;
         let joined = loop {
-            let attempt = join(services, run, claim, (&line, then.as_ref())).await;
+            let attempt = join(services, run, claim, (&line, then.as_ref()), may_guess).await;
+            may_guess = false;
             if let Some(joined) = conflicts.check(attempt)? {
                 break joined;
             }
@@ -57,16 +61,21 @@ async fn join(
     run: RunRound,
     claim: &Claim,
     (name, then): (&LineName, Option<&LineName>),
+    may_guess: bool,
 ) -> Result<Result<bool, RunId>, Error> {
     // Read first, since nothing takes the turn of a tenant's line while it has that of the shared one.
     let occupied = match then.filter(|_| claim.max_queued == 0) {
         Some(then) => occupant(&mut Line::read(services, then).await?, run, claim).await?,
         None => None,
     };
-    let mut line = Line::read(services, name).await?;
-    // A repeated request.
-    if state_of(services, run).await? != RoundState::Missing {
-        return Ok(Ok(false));
+    let mut line = Line::guess(services, name).await?;
+    // A busy line is read. If one node wrote to it without a pause, no write of another would succeed.
+    if !may_guess || occupied.is_some() || line.head.waiting > 0 || line.len() >= claim.limit {
+        let ((), state) = try_join(line.refresh(), state_of(services, run)).await?;
+        // A repeated request.
+        if state != RoundState::Missing {
+            return Ok(Ok(false));
+        }
     }
     line.inherit(claim.limit).await?;
     if let Some(holder) = occupied.or(occupant(&mut line, run, claim).await?) {
@@ -95,17 +104,39 @@ async fn occupant(
 
 /// Removes the entries of a run that was refused after all. If that fails, they expire.
 pub(crate) async fn withdraw(services: &Services, run: RunRound, lines: &[LineName]) {
+    leave_all(services, run, lines, false).await;
+}
+
+/// Removes the entries that a repeated request has made for a stored run, unless that run needs them.
+pub(crate) async fn retract(services: &Services, run: &Run, mut lines: Vec<LineName>) {
+    if run.round == Round(1) && !run.status().is_ended() {
+        let scope = Scope::of(services, run.accepted.as_deref().map(|it| &it.labels));
+        for (own, then) in run.claims(run.round).map(|claim| scope.lines(claim)) {
+            lines.retain(|line| {
+                line.id != own.id && then.as_ref().is_none_or(|it| it.id != line.id)
+            });
+        }
+    }
+    leave_all(services, (run.id, Round(1)), &lines, true).await;
+}
+
+async fn leave_all(services: &Services, run: RunRound, lines: &[LineName], is_stray: bool) {
     for line in lines {
         let mut conflicts = Conflicts::default();
-        while let Ok(None) = conflicts.check(leave(services, run, line).await) {}
+        while let Ok(None) = conflicts.check(leave(services, run, line, is_stray).await) {}
         services.queues.wake(line.id);
     }
 }
 
-async fn leave(services: &Services, run: RunRound, name: &LineName) -> Result<(), Error> {
+async fn leave(
+    services: &Services,
+    run: RunRound,
+    name: &LineName,
+    is_stray: bool,
+) -> Result<(), Error> {
     let mut line = Line::read(services, name).await?;
-    if line.contains(run).await? && state_of(services, run).await? == RoundState::Missing {
+    if is_stray || state_of(services, run).await? != RoundState::Open {
         line.remove(run).await?;
     }
-    Ok(())
+    line.save().await
 }

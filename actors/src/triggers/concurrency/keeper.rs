@@ -13,7 +13,7 @@ use crane_store::rows::Conflicts;
 use super::backoff::Backoff;
 use super::delayed;
 use super::line::{self, Line, RoundState, state_of};
-use super::local::{LocalQueue, Need, RunRound};
+use super::local::{LocalQueue, Need, Reported, RunRound};
 use super::scope::{LineName, Scope};
 use crate::mail::runs::Hint;
 use crate::mail::shards::Shards;
@@ -30,8 +30,14 @@ pub(crate) fn report(services: &Arc<Services>, shards: &Arc<Shards>, run: &Run) 
         .filter(|claim| queued.is_none_or(|queued| queued == *claim))
     {
         let (line, then) = Scope::of(services, labels).lines(claim);
-        if let Some(then) = then.as_ref().filter(|_| run.status().is_ended()) {
-            tell(services, shards, then, (run.id, run.round), None);
+        let is_open = !run.status().is_ended();
+        let term = services.terms.get(run.id.shard());
+        let news = (
+            (run.id, run.round),
+            term.map(|term| Reported { is_open, term }),
+        );
+        if let Some(then) = then.as_ref().filter(|_| !is_open) {
+            tell(services, shards, then, news.clone(), None);
         }
         let need = queued.cloned().map(|mut claim| {
             // Neither a repeated undo nor a delayed run replaces a newer run.
@@ -42,7 +48,7 @@ pub(crate) fn report(services: &Arc<Services>, shards: &Arc<Shards>, run: &Run) 
                 was_delayed: run.was_delayed(),
             }
         });
-        tell(services, shards, &line, (run.id, run.round), need);
+        tell(services, shards, &line, news, need);
     }
 }
 
@@ -51,7 +57,7 @@ fn tell(
     services: &Arc<Services>,
     shards: &Arc<Shards>,
     line: &LineName,
-    run: RunRound,
+    (run, reported): (RunRound, Option<Reported>),
     need: Option<Need>,
 ) {
     let mut queues = services.queues.lock();
@@ -63,14 +69,15 @@ fn tell(
                 line: line.clone(),
                 cancelled: BTreeSet::new(),
                 owes_hint: false,
-                checking: None,
+                checking: BTreeMap::new(),
+                backoff: Backoff::new(),
             }
             .run(),
         );
         LocalQueue::default()
     });
     queue.queued.extend(need.map(|need| (run, need)));
-    queue.unchecked.insert(run);
+    queue.unchecked.insert(run, reported);
     queue.changed.notify_one();
 }
 
@@ -96,8 +103,9 @@ struct LineKeeper {
     cancelled: BTreeSet<RunRound>,
     /// Whether the next run may be able to start because of a change that was made here.
     owes_hint: bool,
-    /// The run that it has last taken from the unchecked ones.
-    checking: Option<RunRound>,
+    /// The runs that it has taken from the unchecked ones since the line was last saved.
+    checking: BTreeMap<RunRound, Option<Reported>>,
+    backoff: Backoff,
 }
 
 impl LineKeeper {
@@ -105,18 +113,21 @@ impl LineKeeper {
         let mut supervisor = Supervisor::new("key keeper");
         while supervisor.needs_restart(Box::pin(self.keep())).await {
             self.owes_hint = true;
-            self.local(|queue| queue.unchecked.extend(self.checking));
+            self.put_back();
         }
     }
 
     async fn keep(&mut self) {
         let changed = self.local(|queue| queue.changed.clone());
-        let mut backoff = Backoff::new();
         while !self.is_done() {
-            let mut is_timer = backoff.wait(&changed).await;
+            let mut is_timer = self.backoff.wait(&changed).await;
             let mut conflicts = Conflicts::default();
+            let mut may_guess = !is_timer;
             loop {
-                match conflicts.check(self.advance(std::mem::take(&mut is_timer)).await) {
+                let advanced = self.advance(is_timer, may_guess).await;
+                (is_timer, may_guess) = (false, advanced.is_ok());
+                self.put_back();
+                match conflicts.check(advanced) {
                     Ok(None) => {}
                     Ok(Some(true)) => conflicts = Conflicts::default(),
                     Ok(Some(false)) => break,
@@ -126,6 +137,13 @@ impl LineKeeper {
                     }
                 }
             }
+        }
+    }
+
+    /// Has the runs checked again whose checks were not saved. A newer report prevails.
+    fn put_back(&mut self) {
+        for (run, reported) in std::mem::take(&mut self.checking) {
+            self.local(|queue| _ = queue.unchecked.entry(run).or_insert(reported));
         }
     }
 
@@ -153,31 +171,42 @@ impl LineKeeper {
     }
 
     /// Admits the next run if it is here and has a place; returns whether it did.
-    async fn advance(&mut self, is_timer: bool) -> Result<bool, Error> {
+    async fn advance(&mut self, is_timer: bool, may_guess: bool) -> Result<bool, Error> {
         let services = self.services.clone();
-        let mut line = Line::read(&services, &self.line).await?;
+        let mut line = Line::guess(&services, &self.line).await?;
+        // Without a report, the news is in the store.
+        if !may_guess || line.len() == 0 || self.local(|queue| queue.unchecked.is_empty()) {
+            line.refresh().await?;
+        }
         if is_timer {
             line.remove_ended().await?;
             if line.head.waiting == 0 {
                 // Their entries have expired just before they became durable.
-                self.local(|queue| queue.unchecked.extend(queue.queued.keys()));
+                self.local(|it| {
+                    it.unchecked
+                        .extend(it.queued.keys().map(|run| (*run, None)))
+                });
             }
         }
-        while let Some(run) = self.local(|queue| queue.unchecked.pop_first()) {
-            self.checking = Some(run);
+        while let Some((run, reported)) = self.local(|queue| queue.unchecked.pop_first()) {
+            self.checking.insert(run, reported.clone());
             fail_point("key keeper");
-            if let Err(error) = self.check(&mut line, run).await {
-                self.local(|queue| queue.unchecked.insert(run));
-                return Err(error);
+            self.check(&mut line, run, reported).await?;
+            if line.is_saved() {
+                self.checking.clear();
             }
         }
-        let first = line.first().await?;
-        let mut next = line
-            .head
-            .holders
-            .iter()
-            .copied()
-            .find(|run| self.claim(*run).is_some());
+        let is_here = |run: &RunRound| self.claim(*run).is_some();
+        let mut next = line.head.holders.iter().copied().find(is_here);
+        let mut first = line.front().await?.map(|entry| entry.run);
+        let mut hinted = None;
+        if is_timer || !first.as_ref().is_some_and(is_here) {
+            line.save().await?;
+            // Its node need not wait until this one has seen that the run is still open.
+            hinted = first.filter(|_| self.owes_hint && next.is_none());
+            self.hint(hinted);
+            first = line.first().await?;
+        }
         let fits = |run: &RunRound| {
             self.claim(*run)
                 .is_some_and(|claim| line.head.holders.len() < claim.limit)
@@ -187,41 +216,54 @@ impl LineKeeper {
         {
             line.grant(run).await?;
             next = Some(run);
+            if line.head.holders.len() == 1 {
+                // No crash has left a holder for the timer to find.
+                self.backoff = Backoff::new();
+            }
         }
+        line.save().await?;
+        self.checking.clear();
         if let Some(run) = next {
             drop(line);
             self.owes_hint = true;
             return self.admit(run).await;
         }
-        if std::mem::take(&mut self.owes_hint)
-            && let Some((run, _)) = first
-        {
-            services.hint(run.shard(), Hint::Line(self.line.id));
+        if std::mem::take(&mut self.owes_hint) && first != hinted {
+            self.hint(first);
         }
         self.cancel_older(line).await?;
         Ok(false)
     }
 
+    fn hint(&self, to: Option<RunRound>) {
+        if let Some((run, _)) = to {
+            self.services.hint(run.shard(), Hint::Line(self.line.id));
+        }
+    }
+
     /// Makes sure that a queued run is in the line, and that an ended one is not.
-    async fn check(&mut self, line: &mut Line<'_>, run: RunRound) -> Result<(), Error> {
+    async fn check(
+        &mut self,
+        line: &mut Line<'_>,
+        run: RunRound,
+        reported: Option<Reported>,
+    ) -> Result<(), Error> {
         if self.local(|queue| queue.queued.get(&run).is_some_and(|need| need.was_delayed)) {
+            line.save().await?;
             Box::pin(delayed::join_overdue(&self.services, line, self.line.id)).await?;
         }
-        let is_in_line = line.contains(run).await?;
-        if state_of(&self.services, run).await? == RoundState::Open {
-            return if is_in_line {
-                Ok(())
-            } else {
-                line.join(run).await
-            };
+        let is_open = match reported.filter(|it| it.term.may_call()) {
+            Some(reported) => reported.is_open,
+            None => state_of(&self.services, run).await? == RoundState::Open,
+        };
+        if !is_open {
+            self.local(|queue| queue.queued.remove(&run));
+            self.owes_hint = true;
+            line.remove(run).await?;
+        } else if !line.contains(run).await? {
+            line.join(run).await?;
         }
-        self.local(|queue| queue.queued.remove(&run));
-        self.owes_hint = true;
-        if is_in_line {
-            line.remove(run).await
-        } else {
-            Ok(())
-        }
+        Ok(())
     }
 
     /// Lets a holder start, or go on to the line of its tenant; returns whether that is done.
@@ -262,7 +304,7 @@ impl LineKeeper {
             then: None,
             was_delayed: false,
         };
-        tell(&self.services, &self.shards, to, run, Some(need));
+        tell(&self.services, &self.shards, to, (run, None), Some(need));
         Ok(true)
     }
 

@@ -6,23 +6,26 @@
 //!   ticket/LINE/RUN/ROUND   the ticket of a run
 //! ```
 //!
-//! Every change is one write, and fails with [`Error::RowChanged`] unless the head is as it was read.
+//! Every change is one write, and fails with [`Error::RowChanged`] unless the head and the first entries are as this
+//! node has last seen them. So a write needs no read before it.
 
 use std::collections::BTreeMap;
 
 use crane_core::{Json, RunId, Timestamp, limits};
 use crane_store::tables::LINES;
 use crane_store::{Error, RowQuery, RowWrite, Table, Write, commit};
+use futures_util::future::try_join;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::sync::OwnedMutexGuard;
 
-use super::local::RunRound;
+use super::local::{RunRound, Seen};
 use super::scope::{LineName, TABLES};
 use crate::triggers::services::Services;
 
 const HEADS: &str = "head/";
+const ENTRIES: &str = "entry/";
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Head {
@@ -36,8 +39,8 @@ pub(super) struct Head {
 
 /// A run that waits, or is about to be created or opened again.
 #[derive(Debug, Serialize, Deserialize)]
-struct LineEntry {
-    run: RunRound,
+pub(super) struct LineEntry {
+    pub(super) run: RunRound,
     since: Timestamp,
     /// The epoch of the run's shard at that time.
     epoch: Option<u64>,
@@ -79,12 +82,16 @@ struct SharedHead {
     _turn: Option<OwnedMutexGuard<()>>,
 }
 
-/// A line as it was read. After an error it has to be read again.
+/// A line as it was last seen. After an error it has to be read again.
 pub(super) struct Line<'a> {
     services: &'a Services,
     name: LineName,
-    stored: Option<Json>,
+    seen: Seen,
     pub(super) head: Head,
+    /// Whether the store has yet to confirm what was seen.
+    is_guess: bool,
+    /// Whether holders have left since the last write.
+    is_changed: bool,
     /// The next write fails if this has changed.
     shared: Option<SharedHead>,
     turn: OwnedMutexGuard<()>,
@@ -92,26 +99,63 @@ pub(super) struct Line<'a> {
 
 impl<'a> Line<'a> {
     pub(super) async fn read(services: &'a Services, name: &LineName) -> Result<Self, Error> {
+        let mut line = Self::guess(services, name).await?;
+        line.refresh().await?;
+        Ok(line)
+    }
+
+    /// The line as this node remembers it, or an empty one. Nothing may rely on it before it [is saved](Self::is_saved).
+    pub(super) async fn guess(services: &'a Services, name: &LineName) -> Result<Self, Error> {
         let turn = services.queues.turn(name.id).await;
-        let stored = services
-            .store
-            .row(&table(name.table), &head_key(name.id))
-            .await?;
-        let head = stored.as_ref().map(parse).transpose()?.unwrap_or_default();
+        let seen = services.queues.recall(name.id);
         Ok(Self {
             services,
             name: name.clone(),
-            stored,
-            head,
+            head: head_of(&seen)?,
+            seen,
+            is_guess: true,
+            is_changed: false,
             shared: None,
             turn,
         })
     }
 
+    /// Replaces a guess by what is stored.
+    pub(super) async fn refresh(&mut self) -> Result<(), Error> {
+        let (table, key) = (self.table(), head_key(self.name.id));
+        let head = self.services.store.row(&table, &key);
+        let (head, front) = try_join(head, self.entry_rows(limits::LINE_FRONT)).await?;
+        self.seen = Seen { head, front };
+        (self.head, self.is_guess) = (head_of(&self.seen)?, false);
+        self.services.queues.remember(self.name.id, &self.seen);
+        Ok(())
+    }
+
+    /// Whether the store has had the line as it is here.
+    pub(super) fn is_saved(&self) -> bool {
+        !self.is_guess && !self.is_changed
+    }
+
+    /// Writes what has changed, or else makes sure that a guess was right.
+    pub(super) async fn save(&mut self) -> Result<(), Error> {
+        if self.is_changed {
+            return self.write(BTreeMap::new()).await;
+        }
+        if self.is_guess {
+            let Seen { head, front } = self.seen.clone();
+            self.refresh().await?;
+            if head != self.seen.head || !self.seen.front.iter().take(front.len()).eq(&front) {
+                let (table, key) = (self.table().name.to_string(), head_key(self.name.id));
+                return Err(Error::RowChanged { table, key });
+            }
+        }
+        Ok(())
+    }
+
     /// Lets a new line of a tenant begin with that tenant's runs that hold the shared line, or are about to get one of
     /// its first `places`. It stores nothing.
     pub(super) async fn inherit(&mut self, places: usize) -> Result<(), Error> {
-        let is_new = self.stored.is_none() && self.shared.is_none();
+        let is_new = self.seen.head.is_none() && self.shared.is_none();
         let Some((tenant, id)) = self.name.within.clone().filter(|_| is_new) else {
             return Ok(());
         };
@@ -134,8 +178,8 @@ impl<'a> Line<'a> {
         self.shared = Some(SharedHead {
             id,
             // Tenants need not take turns for a line that nobody uses.
-            _turn: shared.stored.is_some().then_some(shared.turn),
-            stored: shared.stored,
+            _turn: shared.seen.head.is_some().then_some(shared.turn),
+            stored: shared.seen.head,
         });
         Ok(())
     }
@@ -146,7 +190,7 @@ impl<'a> Line<'a> {
     }
 
     pub(super) async fn contains(&self, run: RunRound) -> Result<bool, Error> {
-        Ok(self.head.holders.contains(&run) || self.ticket(run).await?.is_some())
+        Ok(self.head.holders.contains(&run) || self.entry_of(run).await?.is_some())
     }
 
     /// The holders, and then the runs that wait.
@@ -161,18 +205,17 @@ impl<'a> Line<'a> {
         if self.head.waiting == 0 {
             return Ok(Vec::new());
         }
+        self.entry_rows(limit).await?.values().map(parse).collect()
+    }
+
+    async fn entry_rows(&self, limit: usize) -> Result<BTreeMap<String, Json>, Error> {
         let query = RowQuery {
-            prefix: format!("entry/{}/", self.name.id),
+            prefix: format!("{ENTRIES}{}/", self.name.id),
             limit,
             ..RowQuery::shared(self.table().name)
         };
-        self.services
-            .store
-            .rows(query)
-            .await?
-            .iter()
-            .map(|row| parse(&row.value))
-            .collect()
+        let rows = self.services.store.rows(query).await?;
+        Ok(rows.into_iter().map(|row| (row.key, row.value)).collect())
     }
 
     /// Adds a run at the end, or renews its entry.
@@ -181,22 +224,21 @@ impl<'a> Line<'a> {
         if self.head.holders.contains(&run) {
             return Ok(());
         }
-        let known = self.ticket(run).await?;
-        self.head.waiting += usize::from(known.is_none());
-        let ticket = known.unwrap_or(self.head.revision);
         let entry = LineEntry {
             run,
             since: self.services.clock.now(),
             epoch: self.epoch(run),
         };
-        self.write(
-            [
-                (self.entry_key(ticket), Some(row(&entry))),
-                (self.ticket_key(run), Some(row(&ticket))),
-            ]
-            .into(),
-        )
-        .await
+        let (entry, ticket) = (Some(row(&entry)), self.head.revision);
+        if let Some(key) = self.entry_of(run).await? {
+            return self.write([(key, entry)].into()).await;
+        }
+        self.head.waiting += 1;
+        let rows = [
+            (self.entry_key(ticket), entry),
+            (self.ticket_key(run), Some(row(&ticket))),
+        ];
+        self.write(rows.into()).await
     }
 
     /// Makes a waiting run a holder.
@@ -206,11 +248,18 @@ impl<'a> Line<'a> {
         self.write(rows).await
     }
 
-    /// Removes a run that is not active.
+    /// Removes a run that is not active, if it is there. A holder goes with the next write, which may give its place away.
     pub(super) async fn remove(&mut self, run: RunRound) -> Result<(), Error> {
+        if self.head.holders.contains(&run) {
+            self.head.holders.retain(|holder| *holder != run);
+            self.is_changed = true;
+            return Ok(());
+        }
         let rows = self.without_entry(run).await?;
-        self.head.holders.retain(|holder| *holder != run);
-        self.write(rows).await
+        if !rows.is_empty() {
+            self.write(rows).await?;
+        }
+        Ok(())
     }
 
     /// Removes the holders that have ended, in case their own nodes have not.
@@ -220,12 +269,23 @@ impl<'a> Line<'a> {
                 self.remove(holder).await?;
             }
         }
-        Ok(())
+        self.save().await
+    }
+
+    /// The first entry, whatever has become of its run.
+    pub(super) async fn front(&mut self) -> Result<Option<LineEntry>, Error> {
+        if self.head.waiting == 0 {
+            return Ok(None);
+        }
+        if self.seen.front.is_empty() {
+            self.seen.front = self.entry_rows(limits::LINE_FRONT).await?;
+        }
+        self.seen.front.values().next().map(parse).transpose()
     }
 
     /// The first run that waits. Entries before it, whose runs have ended or never came, are removed.
     pub(super) async fn first(&mut self) -> Result<Option<RunRound>, Error> {
-        while let Some(entry) = self.entries(1).await?.pop() {
+        while let Some(entry) = self.front().await? {
             let may_come = self.services.clock.now().since(entry.since) < limits::LINE_ENTRY_WAIT
                 && self
                     .epoch(entry.run)
@@ -243,23 +303,28 @@ impl<'a> Line<'a> {
         &mut self,
         run: RunRound,
     ) -> Result<BTreeMap<String, Option<Json>>, Error> {
-        let Some(ticket) = self.ticket(run).await? else {
+        let Some(key) = self.entry_of(run).await? else {
             return Ok(BTreeMap::new());
         };
         self.head.waiting -= 1;
-        Ok([(self.entry_key(ticket), None), (self.ticket_key(run), None)].into())
+        Ok([(key, None), (self.ticket_key(run), None)].into())
     }
 
-    async fn ticket(&self, run: RunRound) -> Result<Option<i64>, Error> {
-        if self.head.waiting == 0 {
+    /// The key of a run's entry.
+    async fn entry_of(&self, run: RunRound) -> Result<Option<String>, Error> {
+        for (key, entry) in self.seen.front.iter().take(self.head.waiting) {
+            if parse::<LineEntry>(entry)?.run == run {
+                return Ok(Some(key.clone()));
+            }
+        }
+        let has_seen_all = (self.head.waiting..limits::LINE_FRONT).contains(&self.seen.front.len());
+        if self.head.waiting == 0 || has_seen_all {
             return Ok(None);
         }
-        let stored = self
-            .services
-            .store
-            .row(&self.table(), &self.ticket_key(run))
-            .await?;
-        stored.as_ref().map(parse).transpose()
+        let (table, key) = (self.table(), self.ticket_key(run));
+        let stored = self.services.store.row(&table, &key).await?;
+        let ticket = stored.as_ref().map(parse).transpose()?;
+        Ok(ticket.map(|ticket| self.entry_key(ticket)))
     }
 
     async fn write(&mut self, mut rows: BTreeMap<String, Option<Json>>) -> Result<(), Error> {
@@ -269,14 +334,30 @@ impl<'a> Line<'a> {
             (self.len() > 0).then(|| row(&self.head)),
         );
         rows.insert(key.clone(), head.clone());
-        let mut expected = BTreeMap::from([(key, std::mem::replace(&mut self.stored, head))]);
+        let mut expected = BTreeMap::from([(key, std::mem::replace(&mut self.seen.head, head))]);
+        // The entries were not read at the same moment as the head.
+        let front = &mut self.seen.front;
+        expected.extend(
+            front
+                .iter()
+                .map(|(key, it)| (key.clone(), Some(it.clone()))),
+        );
+        for (key, entry) in rows.iter().filter(|(key, _)| key.starts_with(ENTRIES)) {
+            let is_next = front.len() + 1 == self.head.waiting && front.len() < limits::LINE_FRONT;
+            if front.remove(key).is_some() || is_next {
+                front.extend(entry.clone().map(|entry| (key.clone(), entry)));
+            }
+        }
         let shared = self.shared.take();
         expected.extend(shared.iter().map(|it| (head_key(it.id), it.stored.clone())));
         let write = RowWrite {
             expected,
             ..RowWrite::new(self.table(), rows)
         };
-        commit(self.services.store.as_ref(), Write::Rows(write)).await
+        commit(self.services.store.as_ref(), Write::Rows(write)).await?;
+        (self.is_guess, self.is_changed) = (false, false);
+        self.services.queues.remember(self.name.id, &self.seen);
+        Ok(())
     }
 
     fn epoch(&self, (run, _): RunRound) -> Option<u64> {
@@ -291,7 +372,7 @@ impl<'a> Line<'a> {
     }
 
     fn entry_key(&self, ticket: i64) -> String {
-        format!("entry/{}/{ticket:020}", self.name.id)
+        format!("{ENTRIES}{}/{ticket:020}", self.name.id)
     }
 
     fn ticket_key(&self, (run, round): RunRound) -> String {
@@ -321,6 +402,12 @@ pub(super) async fn all(services: &Services) -> Result<Vec<LineName>, Error> {
 
 fn table(number: u16) -> Table {
     Table::shared(format!("{LINES}{number}"))
+}
+
+fn head_of(seen: &Seen) -> Result<Head, Error> {
+    seen.head
+        .as_ref()
+        .map_or_else(|| Ok(Head::default()), parse)
 }
 
 fn head_key(line: RunId) -> String {

@@ -1,13 +1,15 @@
 //! What this node knows of its own queued runs. It can be lost: a run reports again whenever it is loaded.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use crane_core::concurrency::Claim;
-use crane_core::{Round, RunId};
+use crane_core::{Json, Round, RunId, limits};
 use tokio::sync::{Notify, OwnedMutexGuard};
 
 use super::scope::LineName;
+use crate::support::recent::Recent;
+use crate::support::term::ShardTerm;
 
 /// A run in one of its rounds: what holds a place, or waits for one.
 pub(crate) type RunRound = (RunId, Round);
@@ -22,13 +24,28 @@ pub(super) struct Need {
     pub(super) was_delayed: bool,
 }
 
+/// What the actor of a run has reported as durable. A rewind could take that back, but it also ends the term.
+#[derive(Clone, Debug)]
+pub(super) struct Reported {
+    pub(super) is_open: bool,
+    pub(super) term: Arc<ShardTerm>,
+}
+
+/// The rows of a line as this node has last read or written them.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Seen {
+    pub(super) head: Option<Json>,
+    /// Some of the entries, from the first one on.
+    pub(super) front: BTreeMap<String, Json>,
+}
+
 /// The runs of this node in one line.
 #[derive(Debug, Default)]
 pub(super) struct LocalQueue {
     /// Runs that are durable and queued.
     pub(super) queued: BTreeMap<RunRound, Need>,
-    /// Runs whose entries have to be compared with their summaries.
-    pub(super) unchecked: BTreeSet<RunRound>,
+    /// Runs whose entries have to be compared with their reports, or else their summaries.
+    pub(super) unchecked: BTreeMap<RunRound, Option<Reported>>,
     /// Wakes the keeper of the line.
     pub(super) changed: Arc<Notify>,
 }
@@ -38,11 +55,24 @@ pub(super) struct LocalQueue {
 pub(crate) struct LocalQueues {
     queues: Mutex<HashMap<RunId, LocalQueue>>,
     turns: Mutex<HashMap<RunId, Weak<tokio::sync::Mutex<()>>>>,
+    seen: Recent<Seen, { limits::REMEMBERED_LINES }>,
 }
 
 impl LocalQueues {
     pub(super) fn lock(&self) -> MutexGuard<'_, HashMap<RunId, LocalQueue>> {
         self.queues.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn remember(&self, line: RunId, seen: &Seen) {
+        if seen.head.is_some() {
+            self.seen.lock().put(line, seen.clone());
+        } else {
+            self.seen.lock().pop(&line);
+        }
+    }
+
+    pub(super) fn recall(&self, line: RunId) -> Seen {
+        self.seen.lock().get(&line).cloned().unwrap_or_default()
     }
 
     /// Lets the keeper of a line check it now.

@@ -39,6 +39,14 @@ pub const CONCURRENCY_LIMIT: usize = 1_000;
 pub const QUEUED_RUNS: usize = 10_000;
 /// After this time an entry of a line is removed if its run has not been created.
 pub const LINE_ENTRY_WAIT: Duration = Duration::from_secs(10);
+/// Entries that are read together with the head of a line.
+pub const LINE_FRONT: usize = 8;
+/// Lines whose heads and first entries a node remembers.
+pub const REMEMBERED_LINES: usize = 1_024;
+/// Runs whose states a node keeps after their actors have stopped, since it expects to need them soon.
+pub const PARKED_RUNS: usize = 128;
+/// Such a run has fewer events than this, and fewer steps.
+pub const PARKED_RUN_SIZE: usize = 64;
 /// First pause between two checks of a line without a hint; it doubles.
 pub const LINE_CHECK: Duration = Duration::from_millis(250);
 /// Longest such pause.

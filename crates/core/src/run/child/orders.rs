@@ -117,7 +117,7 @@ impl Run {
             },
             may_have_run,
             new: if may_start && (may_create && !may_have_run || may_restart || is_renewed) {
-                Some(self.new_child(step, child)?)
+                Some(self.new_child(step, child, may_create && now <= child.requested_at)?)
             } else {
                 None
             },
@@ -130,7 +130,7 @@ impl Run {
         self.maker_of(step).filter(|_| is_meant)
     }
 
-    fn new_child(&self, step: StepIndex, child: &Child) -> Option<NewChild> {
+    fn new_child(&self, step: StepIndex, child: &Child, is_first: bool) -> Option<NewChild> {
         let (plan, accepted) = (self.plan.as_ref()?, self.accepted.as_ref()?);
         let written = self
             .plan_of_slice(step)
@@ -152,6 +152,7 @@ impl Run {
             sources: child.sources.clone(),
             may_repeat: self.facts.undos.released.contains(&step),
             lineage: self.lineage_of_child(step),
+            is_first,
             labels: accepted.labels.clone(),
             worker_group: accepted.worker_group.clone(),
             priority: accepted.priority,

@@ -57,6 +57,9 @@ pub struct NewChild {
     /// Its rewind and the seed of its references. Earlier versions ignore it.
     #[serde(default, skip_serializing_if = "Lineage::is_empty")]
     pub lineage: Lineage,
+    /// Whether the parent has only just requested it, so that it is unlikely to exist.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_first: bool,
 }
 
 /// What a child that has ended needs to begin again.
