@@ -1,6 +1,8 @@
 //! The line of a thread: its order, its state, and what it keeps.
 
+mod ahead;
 mod faults;
+mod pieces;
 mod removing;
 mod replacing;
 pub(super) mod rig;

@@ -8,7 +8,7 @@ use crane_core::bulk::BulkAction;
 use crane_core::concurrency::thread::Thread;
 use crane_core::model::{Conversation, EarlierStep};
 use crane_core::run::{ChildOrder, ChildReport, Input, Signal};
-use crane_core::{Address, Limits, Run, RunCommand, RunId, Seq, ShardId, ToolName};
+use crane_core::{Address, Json, Limits, Run, RunCommand, RunId, Seq, ShardId, ToolName};
 use crane_store::double::Double;
 use crane_store::memory::MemoryStore;
 use crane_store::tables::THREADS;
@@ -32,6 +32,8 @@ use crate::tools::tasks::messages::{Entries, GivenTask, PollId, WorkerUpdate};
 pub(super) struct Faults {
     /// The writes of threads so far.
     pub(super) writes: AtomicUsize,
+    /// The bytes of their keys and values.
+    pub(super) written_bytes: AtomicUsize,
     /// Whether they fail.
     pub(super) is_failing: AtomicBool,
     /// The negative control: they expect nothing.
@@ -41,6 +43,9 @@ pub(super) struct Faults {
     pub(super) holds_append: AtomicBool,
     /// The rows of turns that were read in pages so far.
     pub(super) scanned_turns: AtomicUsize,
+    /// The reads of states so far, and whether the next one fails.
+    pub(super) state_reads: AtomicUsize,
+    pub(super) fails_state: AtomicBool,
     held: Mutex<Vec<(Write, Ack)>>,
 }
 
@@ -59,6 +64,12 @@ impl Double for Disturbed {
 
     fn rows(&self, query: RowQuery) -> BoxFuture<'_, Result<Vec<Row>, Error>> {
         Box::pin(async move {
+            if query.prefix.ends_with("/state") {
+                self.1.state_reads.fetch_add(1, SeqCst);
+                if self.1.fails_state.swap(false, SeqCst) {
+                    return Err(Error::Unavailable("away".into()));
+                }
+            }
             let rows = self.0.rows(query).await?;
             let turns = rows.iter().filter(|row| row.key.contains("/turn/"));
             self.1.scanned_turns.fetch_add(turns.count(), SeqCst);
@@ -71,6 +82,10 @@ impl Double for Disturbed {
         let is_held = match &mut write {
             Write::Rows(rows) if &*rows.table.name == THREADS => {
                 faults.writes.fetch_add(1, SeqCst);
+                for (key, value) in &rows.rows {
+                    let bytes = key.len() + value.as_ref().map_or(0, Json::size);
+                    faults.written_bytes.fetch_add(bytes, SeqCst);
+                }
                 if faults.is_failing.load(SeqCst) {
                     return ack(Err(Error::Unavailable("away".into())));
                 }
