@@ -20,6 +20,7 @@ mod files;
 mod following;
 mod growing;
 mod handover;
+mod keys;
 mod leasing;
 mod links;
 mod member;

@@ -82,6 +82,7 @@ async fn join(
         return Ok(Err(holder));
     }
     line.join(run).await?;
+    line.save().await?;
     Ok(Ok(line.len() <= claim.limit))
 }
 

@@ -253,7 +253,12 @@ impl LineKeeper {
             Box::pin(delayed::join_overdue(&self.services, line, self.line.id)).await?;
         }
         let is_open = match reported.filter(|it| it.term.may_call()) {
-            Some(reported) => reported.is_open,
+            Some(reported) if reported.is_open => true,
+            Some(reported) => {
+                // The store may have been rewound to before that end, unknown to this node.
+                line.fence.get_or_insert(reported.term.fence());
+                false
+            }
             None => state_of(&self.services, run).await? == RoundState::Open,
         };
         if !is_open {

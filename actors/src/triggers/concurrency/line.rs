@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use crane_core::{Json, RunId, Timestamp, limits};
 use crane_store::tables::LINES;
-use crane_store::{Error, RowQuery, RowWrite, Table, Write, commit};
+use crane_store::{Error, Fence, RowQuery, RowWrite, Table, Write, commit};
 use futures_util::future::try_join;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -94,6 +94,8 @@ pub(super) struct Line<'a> {
     is_changed: bool,
     /// The next write fails if this has changed.
     shared: Option<SharedHead>,
+    /// It also fails if this epoch is over.
+    pub(super) fence: Option<Fence>,
     turn: OwnedMutexGuard<()>,
 }
 
@@ -116,6 +118,7 @@ impl<'a> Line<'a> {
             is_guess: true,
             is_changed: false,
             shared: None,
+            fence: None,
             turn,
         })
     }
@@ -352,6 +355,7 @@ impl<'a> Line<'a> {
         expected.extend(shared.iter().map(|it| (head_key(it.id), it.stored.clone())));
         let write = RowWrite {
             expected,
+            fence: self.fence.take(),
             ..RowWrite::new(self.table(), rows)
         };
         commit(self.services.store.as_ref(), Write::Rows(write)).await?;

@@ -1,0 +1,98 @@
+//! What a node remembers of lines and queued runs may be out of date, and must then change nothing.
+
+use crane_core::{Json, RunCommand, RunStatus};
+use crane_store::{RowQuery, RowWrite, Table, Write, commit, tables};
+
+use super::member::with_id;
+use super::threads::rig::until;
+use super::*;
+use crate::triggers::concurrency::scope;
+
+fn with_key(tool: &str, key: &str) -> Value {
+    let mut plan = one(tool);
+    plan["concurrency"] = json!({ "key": key });
+    plan
+}
+
+/// The table, key and value of each row of all lines.
+async fn rows(node: &Node) -> Vec<(String, String, Value)> {
+    let mut all = Vec::new();
+    for number in 0..scope::TABLES {
+        let table = format!("{}{number}", tables::LINES);
+        for row in node
+            .store
+            .rows(RowQuery::shared(table.as_str()))
+            .await
+            .unwrap()
+        {
+            all.push((table.clone(), row.key, row.value.to_value()));
+        }
+    }
+    all
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_holder_that_another_node_has_added_keeps_its_place() {
+    let node = Node::start().await;
+    let other = node.submit(one("block")).await;
+    let first = node.submit(with_key("block", "k")).await;
+    until(async || node.world.calls_of("a") == 2).await;
+    let next = node.submit(with_key("echo", "k")).await;
+    // On the paused clock, this ends when the keeper is at rest.
+    tokio::time::sleep(crane_core::limits::LINE_CHECK / 2).await;
+    let (table, key, mut head) = rows(&node).await.remove(1);
+    head["holders"] = json!([[first, 1], [other, 1]]);
+    let write = RowWrite::new(
+        Table::shared(table),
+        [(key, Some(Json::from_value(&head)))].into(),
+    );
+    commit(node.store.as_ref(), Write::Rows(write))
+        .await
+        .unwrap();
+    node.runtime
+        .command(first, RunCommand::Cancel, None)
+        .await
+        .unwrap();
+    until(async || rows(&node).await[1].2["holders"] == json!([[other, 1]])).await;
+    assert_eq!(node.names(next).await, ["run_accepted"]);
+    node.world.open.add_permits(2);
+    assert_eq!(node.ended(next).await.status(), RunStatus::Completed);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repeated_request_leaves_the_lines_as_they_were() {
+    let node = Node::start().await;
+    let ended = node.submit(with_key("echo", "a")).await;
+    node.ended(ended).await;
+    let open = node.submit(with_key("block", "b")).await;
+    until(async || rows(&node).await.len() == 1).await;
+    let before = rows(&node).await;
+    for (id, key) in [(ended, "a"), (open, "b"), (open, "another")] {
+        let again = node
+            .runtime
+            .submit(with_id(id, with_key("echo", key)), false);
+        assert!(!again.await.unwrap().created);
+        assert_eq!(rows(&node).await, before, "{key}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_line_that_is_longer_than_its_remembered_front_keeps_its_order() {
+    let node = Node::start().await;
+    node.submit(with_key("block", "k")).await;
+    let mut queued = Vec::new();
+    for _ in 0..3 * crane_core::limits::LINE_FRONT {
+        queued.push(node.submit(with_key("effect", "k")).await);
+    }
+    for position in [20, 8, 7, 0] {
+        let cancel = node
+            .runtime
+            .command(queued.remove(position), RunCommand::Cancel, None);
+        cancel.await.unwrap();
+    }
+    queued.push(node.submit(with_key("effect", "k")).await);
+    node.world.open.add_permits(1);
+    until(async || rows(&node).await.is_empty()).await;
+    let called = node.world.effects().into_iter().map(|(run, ..)| run);
+    assert_eq!(Vec::from_iter(called), queued);
+}
