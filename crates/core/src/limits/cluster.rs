@@ -58,3 +58,5 @@ pub const OWNERSHIP_NAMES: usize = 4_096;
 pub const WRITER_LOAD: usize = 64;
 /// Bytes of a write that count as one more write.
 pub const WRITER_LOAD_BYTES: usize = 4 << 10;
+/// When commits to PostgreSQL take this long, a write takes a free connection rather than wait for a busy one.
+pub const SLOW_COMMIT: Duration = Duration::from_millis(4);

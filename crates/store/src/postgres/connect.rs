@@ -305,7 +305,8 @@ impl Connector {
             // Always by index, planned once: the tables may have been empty when it was.
             settings.push_str(
                 "SET plan_cache_mode = force_generic_plan; SET enable_seqscan = off; \
-                 SET enable_hashjoin = off; SET enable_mergejoin = off;",
+                 SET enable_hashjoin = off; SET enable_mergejoin = off; \
+                 SET enable_bitmapscan = off; SET enable_memoize = off;",
             );
         }
         if matches!(purpose, Purpose::Read) {

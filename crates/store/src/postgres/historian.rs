@@ -118,6 +118,10 @@ impl Jobs {
     /// A part of the work; `None` when the store is closing and nothing is left.
     async fn next(&self) -> Option<Work> {
         loop {
+            // Two statements and a commit describe one run or many, so a few are left to gather.
+            if lock(&self.inner).may_gather() {
+                tokio::time::sleep(limits::HISTORY_DELAY).await;
+            }
             let retire_at = {
                 let (mut inner, now) = (lock(&self.inner), Instant::now());
                 if !inner.closed && inner.retire_at.take_if(|due| *due <= now).is_some() {
@@ -131,10 +135,6 @@ impl Jobs {
                 retire_at
             };
             let _ = tokio::time::timeout_at(retire_at, self.wake.notified()).await;
-            // Two statements and a commit describe one run or many, so a few are left to gather.
-            if lock(&self.inner).may_gather() {
-                tokio::time::sleep(limits::HISTORY_DELAY).await;
-            }
         }
     }
 
@@ -162,7 +162,8 @@ enum Work {
 impl Inner {
     fn may_gather(&self) -> bool {
         let is_few = (1..limits::HISTORY_BATCH).contains(&self.describe.len());
-        is_few && self.requests.is_empty() && !self.closed
+        let has_other_work = !self.merge.is_empty() || !self.sweep.is_empty() || self.retire;
+        is_few && !has_other_work && self.requests.is_empty() && !self.closed
     }
 
     fn take(&mut self) -> Option<Work> {

@@ -4,28 +4,35 @@
 //! statement that had to wait for a row looks at that row, and only at it, as it is then (PostgreSQL
 //! 15, 13.2.1), so a condition that must hold *after* the wait is one on the locked row itself.
 
-/// An append in two forms, so that a batch without payloads pays nothing for them.
+/// An append in two forms, which insert the same events. PostgreSQL sets up each part of a statement every time, even
+/// one that it then skips, and that costs more than ten rows do.
 pub(crate) struct AppendSql {
-    pub(crate) plain: &'static str,
-    /// Also inserts the payloads and references of the rows that it inserts.
-    pub(crate) with_payloads: &'static str,
+    /// Takes no payloads, and answers only with the runs whose rows it has inserted.
+    pub(crate) brief: &'static str,
+    /// Also inserts the payloads and references of the rows that it inserts. Answers for each row, in order: owned,
+    /// last event stored before, inserted, stored already with the same bytes, the shard's epoch.
+    pub(crate) full: &'static str,
 }
 
 macro_rules! append {
     ($fence:literal) => {
         AppendSql {
-            plain: append!($fence, "$25, $26";),
-            with_payloads: append!($fence, "$40, $41"; "sql/append_payloads.sql", "sql/payloads_insert.sql"),
+            brief: append!($fence; "SELECT ARRAY(SELECT run_id FROM added), note_commit($25, $26)"),
+            full: append!(
+                $fence;
+                include_str!("sql/append_payloads.sql"),
+                include_str!("sql/payloads_insert.sql"),
+                include_str!("sql/append_result.sql"),
+                "(SELECT note_commit($40, $41)) FROM p, x ORDER BY i"
+            ),
         }
     };
-    ($fence:literal, $commit:literal; $($file:literal),*) => {
+    ($fence:literal; $($rest:expr),+) => {
         concat!(
             include_str!("sql/append_input.sql"),
             $fence,
             include_str!("sql/append_insert.sql"),
-            $(include_str!($file),)*
-            include_str!("sql/append_result.sql"),
-            "(SELECT note_commit(", $commit, ")) FROM looked l ORDER BY l.place"
+            $($rest),+
         )
     };
 }
@@ -35,19 +42,16 @@ macro_rules! append {
 /// * `fence` locks the rows of the shards that this incarnation still owns in the epochs named. A
 ///   takeover changes these rows, so that it waits for this statement, or this one for it; in the
 ///   second case the epoch does not match any more and nothing is inserted.
-/// * `ended` locks runs that are being reopened, since retention may be removing them.
-/// * `looked` finds each run's last event. It comes from the statement's snapshot, which is enough:
+/// * `due` has the rows to insert. It locks runs that are being reopened, since retention may be removing them.
+/// * `x` finds each run's last event. It comes from the statement's snapshot, which is enough:
 ///   only the owner of a shard appends to its runs, and it has seen the answers to all it sent, or
 ///   sends the same again, which the primary key of the journal stops.
 /// * The rows of `runs` change when a run is created, ends, changes its status or its code version, or
 ///   waits for somebody else; and with every batch while it is in doubt, so that [`MARK_CERTAIN`] sees that.
 ///
-/// Sets are asked by `IN` where it cannot become a join (in a list of columns, or behind `IS
-/// TRUE`): that is a hash table, while the planner, which does not know how many rows there are,
-/// would choose loops in loops.
-///
-/// Answers for each row, in order: owned, last event stored before, inserted, stored already with
-/// the same bytes, the shard's epoch.
+/// `p` only names the parameters. They are read by the place `i` of a row, since most rows need few of them. Sets are
+/// asked in ways that cannot become a join: the planner does not know how many rows there are, and would choose loops
+/// in loops.
 pub(crate) const APPEND: AppendSql = append!(
     "fence AS MATERIALIZED (
         SELECT s.shard, s.epoch FROM shards s
@@ -60,7 +64,7 @@ pub(crate) const APPEND: AppendSql = append!(
 #[cfg(any(test, debug_assertions))]
 pub(crate) const APPEND_UNFENCED: AppendSql = append!(
     "fence AS MATERIALIZED (
-        SELECT DISTINCT x.shard, x.epoch FROM x WHERE $13::bigint IS NOT NULL
+        SELECT unnest($1) AS shard, unnest($2) AS epoch
     ),"
 );
 

@@ -101,9 +101,10 @@ impl PostgresStore {
     fn start_workers(&self) {
         let engine = self.engine.handle();
         let mut workers = lock(&self.workers);
-        for queue in &self.queues {
+        for (number, queue) in self.queues.iter().enumerate() {
             let writer = Writer::new(Arc::clone(&self.shared), Arc::clone(queue));
-            workers.push(supervised(engine, &self.shared, "a writer", writer.run()));
+            let work = writer.run(Arc::clone(&self.lanes), number);
+            workers.push(supervised(engine, &self.shared, "a writer", work));
         }
         let historian = historian::run(Arc::clone(&self.shared));
         workers.push(supervised(engine, &self.shared, "the historian", historian));

@@ -22,6 +22,7 @@ use crane_core::{Seq, limits};
 use super::batch::{Columns, Group, Row, Verdict};
 use super::commits::Commit;
 use super::connect::{Conn, Params, Purpose, within};
+use super::lanes::Lanes;
 use super::problem::Problem;
 use super::queue::{Job, Queue, Task};
 use super::shared::{Delays, Shared};
@@ -61,8 +62,8 @@ impl Writer {
         }
     }
 
-    /// Works until the queue is closed and empty.
-    pub(crate) async fn run(mut self) {
+    /// Works until the queue is closed and empty. It is the writer with this `number` among the `lanes`.
+    pub(crate) async fn run(mut self, lanes: Arc<Lanes>, number: usize) {
         let mut jobs = Vec::new();
         while !jobs.is_empty() || !self.uploads.is_empty() || self.queue.take(&mut jobs).await {
             let mut queued: VecDeque<Job> =
@@ -70,7 +71,9 @@ impl Writer {
             while !queued.is_empty() {
                 let mut group = Group::fill(&mut queued);
                 let begun = self.shared.now();
+                lanes.begin(number, crane_system::boot_time());
                 self.carry_out(&mut group).await;
+                lanes.end(number, crane_system::boot_time());
                 let took = self.shared.now().since(begun);
                 let metrics = &self.shared.metrics;
                 metrics.append_seconds.record(took);
@@ -153,7 +156,12 @@ impl Writer {
     }
 
     async fn appends(&mut self, group: &mut Group) -> Result<(), Stop> {
-        let (rows, odd) = group.rows();
+        self.append_briefly(group).await?;
+        if group.outcomes.iter().all(Option::is_some) {
+            return Ok(());
+        }
+        let (mut rows, odd) = group.rows();
+        rows.retain(|row| row.members.iter().any(|job| group.outcomes[*job].is_none()));
         let mut settled = Vec::new();
         let mut again = Vec::new();
         if !rows.is_empty() {
@@ -184,6 +192,43 @@ impl Writer {
             };
             let outcome = self.alone(append).await?;
             group.settle(job, outcome);
+        }
+        Ok(())
+    }
+
+    /// Settles the batches that the cheaper statement inserts, which are nearly all.
+    async fn append_briefly(&mut self, group: &mut Group) -> Result<(), Stop> {
+        let has_payloads = |job| {
+            group
+                .append(job)
+                .is_some_and(|one| !one.payloads.is_empty())
+        };
+        if (0..group.len()).any(has_payloads) {
+            return Ok(());
+        }
+        let (rows, _) = group.rows();
+        if rows.is_empty() {
+            return Ok(());
+        }
+        let (statement, columns) = (
+            append_statement(self.shared.fenced).brief,
+            Columns::of(&rows),
+        );
+        let answer = self.send(statement, &columns, &[], inserted_runs).await;
+        drop(columns);
+        let inserted = match answer {
+            Ok(mut answer) => answer.pop().unwrap_or_default(),
+            Err(Stop::Refused(problem)) if problem.is_of_values() => return Ok(()),
+            Err(stop) => return Err(stop),
+        };
+        let are_all = inserted.len() == rows.len();
+        let settled: Vec<usize> = rows
+            .into_iter()
+            .filter(|row| are_all || inserted.iter().any(|run| run.0 == row.run))
+            .flat_map(|row| row.members)
+            .collect();
+        for job in settled {
+            group.settle(job, Ok(()));
         }
         Ok(())
     }
@@ -239,11 +284,24 @@ impl Writer {
         conflict(self.head(append).await?)
     }
 
-    /// Sends rows until there is an answer.
+    /// Sends rows with their payloads, and finds out what has become of each.
     async fn append(&mut self, rows: &[Row<'_>]) -> Result<Vec<Verdict>, Stop> {
         let mut columns = Columns::of(rows);
         self.cut(&mut columns.payloads).await;
-        let statement = append_statement(self.shared.fenced);
+        let statement = append_statement(self.shared.fenced).full;
+        let payloads = columns.payloads.params();
+        self.send(statement, &columns, &payloads, Verdict::read)
+            .await
+    }
+
+    /// Sends a form of the append until there is an answer.
+    async fn send<T: Send>(
+        &mut self,
+        statement: &'static str,
+        columns: &Columns<'_>,
+        payloads: Params<'_>,
+        read: fn(&tokio_postgres::Row) -> Result<T, tokio_postgres::Error>,
+    ) -> Result<Vec<T>, Stop> {
         let mut delays = Delays::new(self.shared.lease.ttl());
         loop {
             let me = match self.shared.incarnation() {
@@ -279,18 +337,11 @@ impl Writer {
                 &usages.models,
                 &columns.code_versions,
             ];
-            let answer = if columns.payloads.is_empty() {
-                self.write(statement.plain, params).await
-            } else {
-                let params = [params, &columns.payloads.params()].concat();
-                self.write(statement.with_payloads, &params).await
-            };
-            let answer = answer.and_then(|answer| {
-                let verdicts = answer.iter().map(Verdict::read);
-                Ok(verdicts.collect::<Result<Vec<_>, _>>()?)
-            });
-            if let Some(verdicts) = self.endure(answer, &mut delays).await? {
-                return Ok(verdicts);
+            let answer = self.write(statement, &[params, payloads].concat()).await;
+            let answer =
+                answer.and_then(|rows| Ok(rows.iter().map(read).collect::<Result<Vec<_>, _>>()?));
+            if let Some(rows) = self.endure(answer, &mut delays).await? {
+                return Ok(rows);
             }
         }
     }
@@ -428,6 +479,10 @@ fn fenced(append: &Append, current: Option<crane_core::Epoch>) -> Error {
         shard: append.run.shard(),
         current,
     }
+}
+
+fn inserted_runs(answer: &tokio_postgres::Row) -> Result<Vec<Uuid>, tokio_postgres::Error> {
+    answer.try_get(0)
 }
 
 fn append_statement(fenced: bool) -> sql::AppendSql {

@@ -1,49 +1,41 @@
 
-ended AS MATERIALIZED (
-    SELECT r.run_id FROM runs r
-    WHERE r.run_id IN (SELECT run_id FROM x WHERE after > 0) AND r.status >= 10
-    FOR SHARE
-), looked AS MATERIALIZED (
-    SELECT x.*,
-           (x.shard, x.epoch) IN (SELECT f.shard, f.epoch FROM fence f) AS owned,
-           coalesce((SELECT j.seq FROM journal j WHERE j.run_id = x.run_id
-                     ORDER BY j.after DESC LIMIT 1), 0) AS stored,
-           x.after = 0 AND (SELECT true FROM erased_runs m WHERE m.run_id = x.run_id) IS NULL
-               OR r.status < 10
-               OR x.run_id IN (SELECT e.run_id FROM ended e) AS is_there,
-           x.after > 0 AND (x.status >= 10 OR NOT x.is_certain OR r.certain_seq IS DISTINCT FROM r.seq
-               OR (r.status, r.round, r.completed_at, r.wake_at, r.waits)
-                  IS DISTINCT FROM (x.status, x.round, x.completed_at, x.wake_at, x.waits::jsonb)
-              ) AS differs,
-           x.after > 0 AND r.code_version IS DISTINCT FROM x.code_version AS has_new_version
-    FROM x LEFT JOIN runs r ON r.run_id = x.run_id AND x.after > 0
+due AS MATERIALIZED (
+    SELECT i, x.run_id, x.after,
+           p.status[i] >= 10 OR NOT p.is_certain[i] OR r.certain_seq IS DISTINCT FROM r.seq
+               OR (r.status, r.round, r.completed_at, r.wake_at, r.waits) IS DISTINCT FROM
+                  (p.status[i], p.round[i], p.completed_at[i], p.wake_at[i], p.waits[i]::jsonb) AS differs,
+           r.code_version IS DISTINCT FROM p.code_version[i] AS has_new_version
+    FROM p, x LEFT JOIN LATERAL (SELECT * FROM runs WHERE run_id = x.run_id OFFSET 0) r ON true
+    WHERE CASE WHEN (p.shard[i], p.epoch[i]) NOT IN (SELECT * FROM fence) OR x.stored <> x.after THEN false
+               WHEN x.after = 0 THEN (SELECT true FROM erased_runs m WHERE m.run_id = x.run_id) IS NULL
+               WHEN r.status < 10 THEN true
+               ELSE (SELECT e.status >= 10 FROM runs e WHERE e.run_id = x.run_id FOR SHARE) END
 ), added AS (
     INSERT INTO journal (run_id, after, seq, epoch, incarnation, events)
-    SELECT l.run_id, l.after, l.seq, l.epoch, $13::bigint, l.events
-    FROM looked l
-    WHERE l.owned AND l.stored = l.after AND l.is_there
+    SELECT d.run_id, d.after, p.seq[i], p.epoch[i], p.me, p.events[i] FROM p, due d
     ON CONFLICT DO NOTHING
     RETURNING run_id
 ), created AS (
     INSERT INTO runs (run_id, shard, status, round, seq, created_at, completed_at, wake_at, labels,
                       wait_kinds, waits, certain_seq, tokens, input_tokens, output_tokens, cost, plan,
                       model, models, code_version)
-    SELECT l.run_id, l.shard, l.status, l.round, l.seq, l.created_at, l.completed_at, l.wake_at,
-           coalesce(l.labels, '{}')::jsonb, l.wait_kinds, l.waits::jsonb,
-           CASE WHEN l.is_certain THEN l.seq END, l.tokens, l.input_tokens, l.output_tokens, l.cost,
-           l.plan, l.model, l.models::jsonb, l.code_version
-    FROM looked l
-    WHERE l.after = 0 AND (l.run_id IN (SELECT a.run_id FROM added a)) IS TRUE
+    SELECT d.run_id, p.shard[i], p.status[i], p.round[i], p.seq[i], p.created_at[i], p.completed_at[i],
+           p.wake_at[i], coalesce(p.labels[i], '{}')::jsonb, p.wait_kinds[i], p.waits[i]::jsonb,
+           CASE WHEN p.is_certain[i] THEN p.seq[i] END, p.tokens[i], p.input_tokens[i], p.output_tokens[i],
+           p.cost[i], p.plan[i], p.model[i], p.models[i]::jsonb, p.code_version[i]
+    FROM p, due d
+    WHERE d.after = 0 AND d.run_id = ANY (ARRAY(SELECT run_id FROM added))
 ), changed AS (
     -- A new version alone changes no column that an index has, so that no index is written for it.
     UPDATE runs r
-    SET status = l.status, round = l.round, completed_at = l.completed_at,
-        wake_at = l.wake_at, wait_kinds = l.wait_kinds, waits = l.waits::jsonb, history = NULL,
-        seq = CASE WHEN l.differs THEN l.seq ELSE r.seq END,
-        certain_seq = CASE WHEN NOT l.differs THEN r.seq WHEN l.is_certain THEN l.seq END, tokens = l.tokens,
-        input_tokens = l.input_tokens, output_tokens = l.output_tokens, cost = l.cost, plan = l.plan,
-        model = l.model, models = l.models::jsonb, code_version = l.code_version
-    FROM looked l
-    WHERE (l.differs OR l.has_new_version) AND (l.run_id IN (SELECT a.run_id FROM added a)) IS TRUE
-      AND r.run_id = l.run_id
+    SET status = p.status[i], round = p.round[i], completed_at = p.completed_at[i], wake_at = p.wake_at[i],
+        wait_kinds = p.wait_kinds[i], waits = p.waits[i]::jsonb, history = NULL,
+        seq = CASE WHEN d.differs THEN p.seq[i] ELSE r.seq END,
+        certain_seq = CASE WHEN NOT d.differs THEN r.seq WHEN p.is_certain[i] THEN p.seq[i] END,
+        tokens = p.tokens[i], input_tokens = p.input_tokens[i], output_tokens = p.output_tokens[i],
+        cost = p.cost[i], plan = p.plan[i], model = p.model[i], models = p.models[i]::jsonb,
+        code_version = p.code_version[i]
+    FROM p, due d
+    WHERE d.after > 0 AND (d.differs OR d.has_new_version) AND d.run_id = ANY (ARRAY(SELECT run_id FROM added))
+      AND r.run_id = d.run_id
 )

@@ -1,10 +1,6 @@
-SELECT l.owned,
-       l.stored,
-       l.run_id IN (SELECT a.run_id FROM added a) AS inserted,
-       CASE WHEN l.stored > l.after THEN EXISTS (
-           SELECT FROM journal j
-           WHERE j.run_id = l.run_id AND j.after = l.after AND j.seq = l.seq
-             AND j.events = l.events)
-       ELSE false END AS same,
-       CASE WHEN NOT l.owned THEN (
-           SELECT s.epoch FROM shards s WHERE s.shard = l.shard) END AS current,
+SELECT (p.shard[i], p.epoch[i]) IN (SELECT * FROM fence) AS owned,
+       x.stored,
+       x.run_id IN (SELECT run_id FROM added) AS inserted,
+       (SELECT j.seq = p.seq[i] AND j.events = p.events[i] FROM journal j
+        WHERE j.run_id = x.run_id AND j.after = x.after) IS TRUE AS same,
+       (SELECT s.epoch FROM shards s WHERE s.shard = p.shard[i]) AS current,
