@@ -14,7 +14,7 @@ mod hide;
 mod seal;
 
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -80,6 +80,8 @@ struct KeyRow {
 #[derive(Debug)]
 pub(crate) struct Links {
     key: OnceCell<Key>,
+    /// An HMAC that has taken in the key, which each request of a worker needs.
+    keyed: OnceLock<Hmac<Sha256>>,
     /// Where people reach the node, a URL without a slash at its end.
     address: watch::Sender<Option<Arc<str>>>,
     /// A call needs a link, and the address is not known yet.
@@ -90,6 +92,7 @@ impl Default for Links {
     fn default() -> Self {
         Self {
             key: OnceCell::new(),
+            keyed: OnceLock::new(),
             address: watch::Sender::new(None),
             wanted: Notify::new(),
         }
@@ -159,10 +162,9 @@ impl Links {
         store: &dyn RunStore,
         purpose: &str,
     ) -> Result<Hmac<Sha256>, Error> {
-        Ok(mac(
-            self.key.get_or_try_init(|| made(store)).await?,
-            purpose,
-        ))
+        let key = self.key.get_or_try_init(|| Box::pin(made(store))).await?;
+        let keyed = self.keyed.get_or_init(|| mac(key, ""));
+        Ok(keyed.clone().chain_update(purpose))
     }
 
     /// Stores the key that this node uses again, if a rewind has lost it.

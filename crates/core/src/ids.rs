@@ -1,6 +1,6 @@
 //! Identifiers, each a newtype with a `Display`; none is ever passed around as a bare integer.
 
-use std::fmt;
+use std::fmt::{self, Write as _};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -226,10 +226,13 @@ name! {
 impl Address {
     /// The idempotency key of this step; `turn` is the number of the call in a poll.
     pub fn idempotency_key(&self, run: RunId, turn: Option<u32>, round: Round) -> String {
-        match turn {
-            None => format!("{run}/{self}/{round}"),
-            Some(turn) => format!("{run}/{self}.{turn}/{round}"),
-        }
+        // `format!` would grow it several times. Writing to a string cannot fail.
+        let mut key = String::with_capacity(self.as_str().len() + 48);
+        let _ = match turn {
+            None => write!(key, "{run}/{self}/{round}"),
+            Some(turn) => write!(key, "{run}/{self}.{turn}/{round}"),
+        };
+        key
     }
 }
 

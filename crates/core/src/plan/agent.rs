@@ -233,12 +233,10 @@ impl Plan {
     /// The budget of a step, within that of the plan that it carries out.
     pub fn budget_of(&self, step: &Step) -> Option<Budget> {
         let of_plan = self.called_by(step).and_then(|called| called.budget);
-        step.budget
-            .as_deref()
-            .copied()
-            .into_iter()
-            .chain(of_plan)
-            .reduce(|own, other| own.within(&other))
+        match (step.budget.as_deref(), of_plan) {
+            (Some(own), Some(other)) => Some(own.within(&other)),
+            (own, other) => own.copied().or(other),
+        }
     }
 
     /// The budget of a run of this plan under these limits.

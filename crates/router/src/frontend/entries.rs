@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crane_actors::workers::messages::Entries;
-use crane_core::workflow::{Answer, Entry};
+use crane_core::workflow::{Answer, AnswerStatus, Entry};
 use crane_core::{NodeName, limits};
 use futures_util::future::join_all;
 
@@ -13,7 +13,22 @@ use super::calls::WorkCall;
 impl WorkerFrontend {
     /// Has entries decided; one answer for each, in order. An entry whose run cannot be reached or written in time gets
     /// `later`, and may have been stored or not.
-    pub async fn enter(&self, mut sent: Entries) -> Vec<Answer> {
+    pub async fn enter(&self, sent: Entries) -> Vec<Answer> {
+        let is_own = |entry: &Entry| self.owner_of(&entry.task).as_ref() == Some(self.me());
+        let count = sent.entries.len();
+        let answers = if count > 0 && sent.entries.iter().all(is_own) {
+            let answers = self.service.enter(sent).await;
+            answers.unwrap_or_else(|_| vec![Answer::later(); count])
+        } else {
+            Box::pin(self.enter_at_owners(sent)).await
+        };
+        if (answers.iter()).any(|answer| answer.status == AnswerStatus::Later) {
+            self.routing.cluster().refresh();
+        }
+        answers
+    }
+
+    async fn enter_at_owners(&self, mut sent: Entries) -> Vec<Answer> {
         let mut answers = vec![Answer::later(); sent.entries.len()];
         let mut by_node: BTreeMap<NodeName, (Vec<usize>, Vec<Entry>)> = BTreeMap::new();
         for (place, entry) in std::mem::take(&mut sent.entries).into_iter().enumerate() {
@@ -34,12 +49,6 @@ impl WorkerFrontend {
             for (place, answer) in places.into_iter().zip(given) {
                 answers[place] = answer;
             }
-        }
-        if answers
-            .iter()
-            .any(|answer| answer.status == Answer::later().status)
-        {
-            self.routing.cluster().refresh();
         }
         answers
     }

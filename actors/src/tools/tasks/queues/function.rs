@@ -1,6 +1,6 @@
 //! The functions of workflows: who may send entries for one, and the news that wakes its worker.
 
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crane_core::event::TaskLease;
@@ -18,9 +18,9 @@ type Speaker = (Option<Arc<str>>, Arc<TaskLease>, Option<Arc<str>>);
 #[derive(Debug, Default)]
 pub(super) struct News {
     /// No poll has got these.
-    fresh: HashSet<TaskId>,
+    fresh: BTreeSet<TaskId>,
     /// These are repeated in every answer, since answers may be lost.
-    told: HashSet<TaskId>,
+    told: BTreeSet<TaskId>,
 }
 
 impl News {
@@ -39,7 +39,7 @@ impl News {
 
     /// Returns the news that no poll has got.
     pub(super) fn tell(&mut self) -> Vec<TaskId> {
-        let fresh = Vec::from_iter(self.fresh.drain());
+        let fresh = Vec::from_iter(std::mem::take(&mut self.fresh));
         self.told.extend(&fresh);
         fresh
     }

@@ -45,7 +45,8 @@ impl TaskQueues {
             outdated.extend(is_outdated.then(|| (id, token.clone())));
             !is_outdated && !ending.contains(&id)
         });
-        let holding: HashMap<_, _> = holding.collect();
+        // A list tells the map its size, so that no key is hashed twice.
+        let holding: HashMap<_, _> = HashMap::from_iter(Vec::from_iter(holding));
         let mut unknown = Vec::new();
         for (&id, &token) in &holding {
             match self.tasks.get_mut(&id) {

@@ -14,7 +14,7 @@ impl Graph {
         if let Some(step) = plan.root.steps.get(step.position()) {
             return Some(Address::from(&step.id));
         }
-        let mut text = String::new();
+        let mut text = String::with_capacity(64);
         self.write_address(plan, step, false, &mut text)?;
         Some(Address::new(text))
     }

@@ -1,7 +1,5 @@
 //! The answers to the entries of a turn, and the news for the other functions. Both look only at what has changed.
 
-use std::collections::BTreeSet;
-
 use serde_json::json;
 
 use crate::ids::{Attempt, StepIndex};
@@ -123,21 +121,20 @@ impl Run {
                             .ready
                             .extend(self.recorded_call(step).map(|call| call.id.clone()));
                     }
+                    if is_known {
+                        return None;
+                    }
                     self.item(record, step, call, entry.same.contains(&step))
-                        .filter(|_| !is_known)
                 }),
             };
             bytes += item.as_ref().map_or(0, size);
             answer.record.extend(item);
         }
         answer.after = if answer.more { last } else { self.seq };
-        let started = BTreeSet::from_iter(
-            entry
-                .sent
-                .iter()
-                .filter(|step| record.running.contains(step)),
-        );
-        for step in started {
+        let mut started = entry.sent.clone();
+        started.sort_unstable();
+        started.dedup();
+        for step in started.iter().filter(|step| record.running.contains(step)) {
             answer.start.extend(self.local_start(*step));
             answer.record.extend(self.terms_of_start(*step));
             answer.record.extend(self.input_of_start(*step));

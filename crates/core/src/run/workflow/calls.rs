@@ -293,6 +293,9 @@ impl Deciding<'_> {
     }
 
     fn compile(&self, request: &Request) -> Result<Plan, String> {
+        if let Some(form) = super::form::precompiled(&request.form) {
+            return Ok(form);
+        }
         let form = Plan::load(&request.form).map_err(|findings| {
             let problems = findings.iter().map(|finding| {
                 format!(

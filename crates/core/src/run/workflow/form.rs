@@ -1,12 +1,14 @@
 //! Writes the form of a call: a plan of one step with its action and options. Equal calls must get the same text.
 
+use std::sync::LazyLock;
+
 use serde_json::{Map, Value, json};
 
 use super::request::Request;
 use crate::event::{CallKind, Guard};
 use crate::json::Json;
 use crate::limits;
-use crate::plan::LOCAL;
+use crate::plan::{LOCAL, Plan};
 use crate::workflow::Options;
 
 /// The forms of local calls without further options, which most calls have.
@@ -16,6 +18,15 @@ const REPEATABLE: &str =
     r#"{"steps":[{"id":"step","tool":":local","on_error":"continue","delivery":"at_least_once"}]}"#;
 const AT_MOST_ONCE: &str =
     r#"{"steps":[{"id":"step","tool":":local","on_error":"continue","delivery":"at_most_once"}]}"#;
+
+/// One of those three, compiled. Each run that makes such a call would otherwise compile it again.
+pub(super) fn precompiled(form: &Json) -> Option<Plan> {
+    static COMPILED: LazyLock<[Option<Plan>; 3]> = LazyLock::new(|| {
+        [REPEATABLE, AT_MOST_ONCE, PURE].map(|text| Plan::load(&Json::from_trusted(text)).ok())
+    });
+    let mut plans = COMPILED.iter().flatten();
+    plans.find(|plan| plan.source == *form).cloned()
+}
 
 /// Any text as a valid id of a step.
 pub(super) fn word(text: &str) -> String {

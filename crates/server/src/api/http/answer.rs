@@ -26,10 +26,9 @@ pub(in crate::api) fn json(
     status: StatusCode,
     value: &impl Serialize,
 ) -> Result<Response, ApiError> {
-    Ok(respond(
-        status,
-        serde_json::to_vec(value).map_err(ApiError::internal)?,
-    ))
+    let mut bytes = Vec::with_capacity(1 << 10);
+    serde_json::to_writer(&mut bytes, value).map_err(ApiError::internal)?;
+    Ok(respond(status, bytes))
 }
 
 /// Names the nodes whose runs are missing in a list, if there are any.

@@ -111,7 +111,7 @@ fn check(caller: &Caller, session: &str, entries: &[Entry]) -> Result<(), ApiErr
     let mut check = FieldCheck::default();
     check.name("session", Some(session));
     check.within("entries", Some(entries.len()), 0..=limits::REQUEST_ENTRIES);
-    let mut tasks = HashSet::new();
+    let mut tasks = HashSet::with_capacity(entries.len());
     for (place, entry) in entries.iter().enumerate() {
         permit_task(caller, &entry.task)?;
         let mut refuse = |member: &str, problem: &str| {
