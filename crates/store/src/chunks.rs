@@ -59,7 +59,7 @@ pub fn name_of(bytes: &[u8]) -> PayloadHash {
 pub fn plan_after(earlier: &[u8], value: &[u8]) -> Option<Vec<Part>> {
     let (known, mut tree) = (Tree::of(earlier).fingerprints(), Tree::of(value));
     tree.count(|fingerprint| known.binary_search(&fingerprint).is_ok().into());
-    tree.plan(value)
+    tree.plan(value).filter(|parts| parts.len() > 1)
 }
 
 /// In how many recent values each span has been. A slot has bits of a fingerprint above its count, and belongs to the
@@ -70,7 +70,12 @@ pub struct Seen(Mutex<Vec<u32>>);
 impl Seen {
     /// Notes a value and returns its parts; `None` if it is better stored whole. Takes about a millisecond for each MB.
     pub fn plan(&self, value: &[u8]) -> Option<Vec<Part>> {
-        self.counted(value)?.plan(value)
+        self.plan_piece(value).filter(|parts| parts.len() > 1)
+    }
+
+    /// The same for a piece of a value, which may be a single chunk.
+    pub(crate) fn plan_piece(&self, piece: &[u8]) -> Option<Vec<Part>> {
+        self.counted(piece)?.plan(piece)
     }
 
     /// Notes a value that is stored already.
@@ -176,7 +181,7 @@ impl Tree {
             chunk: is_chunk.then(|| name_of(&value[range.clone()])),
             range,
         };
-        (parts.len() > 1 && value.len() >= SMALLEST_VALUE && shared >= value.len() / SHARED_PART)
+        (value.len() >= SMALLEST_VALUE && shared >= value.len() / SHARED_PART)
             .then(|| parts.into_iter().map(named).collect())
     }
 
@@ -238,3 +243,6 @@ fn mix(fingerprint: u64, number: u64) -> u64 {
     let product = (fingerprint ^ number).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     product ^ (product >> 29)
 }
+
+#[cfg(test)]
+mod tests;

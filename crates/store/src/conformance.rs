@@ -8,6 +8,7 @@
 //! damaged file.
 
 mod appends;
+mod chunks;
 mod clock;
 mod digests;
 mod erasure;
@@ -29,6 +30,7 @@ use crane_core::{Epoch, RunId, Seq, ShardId};
 use futures_core::future::BoxFuture;
 
 pub use appends::*;
+pub use chunks::*;
 pub use clock::TestClock;
 pub use digests::*;
 pub use erasure::*;
@@ -68,6 +70,7 @@ macro_rules! conformance_suite {
             a_payload_goes_with_its_last_run,
             a_reopened_run_keeps_its_payloads,
             a_payload_stays_when_it_comes_during_its_removal,
+            a_payload_stays_when_a_similar_one_is_being_removed,
             a_reopened_run_outlives_its_record_in_history,
             a_file_goes_a_day_after_its_last_run,
             the_mark_of_an_erased_run_is_retired,
@@ -119,6 +122,8 @@ macro_rules! conformance_suite {
             any_range_of_a_payload_is_read,
             appends_with_payloads_keep_their_order,
             a_refused_append_leaves_no_payload,
+            similar_payloads_are_read_as_they_were_appended,
+            a_payload_outlives_similar_ones_that_are_erased,
             a_huge_run_is_loaded_wherever_it_is,
             files_are_read_as_they_were_uploaded,
             an_unfinished_upload_is_removed,

@@ -7,7 +7,7 @@
 //!                        checkpointer thread ── sled, history ─┘   reader threads ──> load
 //! ```
 //!
-//! One thread appends, one moves runs out of the journal, two read from disk, a few write large payloads
+//! One thread appends, one moves runs out of the journal, two read from disk, a few cut and write payloads
 //! before their appends are queued; nobody else touches a file, except that an upload writes its own chunks.
 //! The rows of the large table go from the journal to files of their own (`large`).
 //! A node has one of these; its directory is locked. As the copy of a replicated store it has no journal thread:

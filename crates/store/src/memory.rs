@@ -301,6 +301,10 @@ impl RunStore for MemoryStore {
         future::ready(Ok(true)).boxed()
     }
 
+    fn begin_chunks(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        future::ready(Ok(true)).boxed()
+    }
+
     fn keeps_additions(&self) -> BoxFuture<'_, Result<bool, Error>> {
         future::ready(Ok(true)).boxed()
     }

@@ -41,7 +41,7 @@ pub const MOVED_RUN_TRIES: usize = 100;
 pub const SPACE_PAUSE: Duration = Duration::from_millis(200);
 /// Files of history that a reader keeps open.
 pub const HISTORY_FILES: usize = 32;
-/// Threads of the embedded store that write payloads, each for one run at a time.
+/// Threads of the embedded store for small payloads, and as many for large ones. Each works for one run at a time.
 pub const PAYLOAD_WRITERS: usize = 4;
 /// Files of payloads that one of them has open at a time.
 pub const PAYLOAD_FILES: usize = 16;
@@ -51,6 +51,8 @@ pub const JOURNALED_PAYLOAD_BYTES: usize = 1 << 20;
 pub const UNSAVED_PAYLOAD_BYTES: usize = 16 << 20;
 /// Spans of recent large values that a store remembers, in four bytes each, to find what the next value shares with them.
 pub const SEEN_SPANS: usize = 1 << 20;
+/// The last payloads in the journal, from which a store that has just started learns such spans.
+pub const RECENT_PAYLOADS: usize = 8;
 /// Chunks and literal parts of one large value.
 pub const RECIPE_PARTS: usize = 512;
 

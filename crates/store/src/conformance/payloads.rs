@@ -22,7 +22,7 @@ pub fn sample_payload(seed: u64, bytes: usize) -> Payload {
 }
 
 impl Session {
-    async fn range(&self, payload: &Payload, range: Range<usize>) -> Option<Vec<u8>> {
+    pub(super) async fn range(&self, payload: &Payload, range: Range<usize>) -> Option<Vec<u8>> {
         let read = self.store.payload(payload.hash, range).await;
         read.expect("the payload is read")
     }

@@ -18,7 +18,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::oneshot;
 
 use super::applier::STAGING;
-use super::layout::{At, LARGE, PARTS, create_parts, create_private, remove_all, sync_dir};
+use super::layout::{
+    At, LARGE, PARTS, create_parts, create_private, is_chunked, mark_chunked, remove_all, sync_dir,
+};
 use super::snapshots::{Cursor, Snapshots};
 use super::{EmbeddedStore, Shared, export, frame, horizon, large, rebuild, segments};
 use crate::Error;
@@ -101,6 +103,9 @@ impl StoreCopy {
 
     /// Has the next start of the store in `root` install the parts that this copy has.
     pub(crate) fn accept(self, root: &Path) -> Result<(), Error> {
+        if is_chunked(&self.0) {
+            mark_chunked(root)?;
+        }
         large::prepare_copy(&self.0, root)?;
         fs::rename(&self.0, root.join(INSTALLING)).at("cannot rename", &self.0)?;
         sync_dir(root)

@@ -27,7 +27,7 @@ use std::fs::{self, File, OpenOptions, Permissions, TryLockError};
 use std::io::{self, Read as _, Seek as _, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -47,6 +47,12 @@ pub(crate) const FORMAT_1: &str = "crane store 1\n";
 pub(crate) const MIGRATING_FORMAT: &str = "crane store 2, migrating\n";
 /// What follows any version once the store is certainly rewound, so that releases which ignore the mark refuse it.
 const REWOUND: &str = ", rewound";
+/// What follows any version once values share chunks, so that releases which cannot read those refuse the store.
+const CHUNKED: &str = ", chunked";
+/// An empty file that says the same among the payloads, from where it gets into every copy.
+const CHUNKED_FILE: &str = "payloads/CHUNKED";
+/// Held while a version is read and replaced, since several threads add their marks to it.
+static MARKING: Mutex<()> = Mutex::new(());
 /// The directories with the contents of a store.
 pub(crate) const PARTS: [&str; 5] = ["journal", "snapshots", "export", "history", "payloads"];
 /// The directory of the large table.
@@ -163,8 +169,28 @@ pub(crate) fn mark_large(dir: &Path) -> Result<(), Error> {
 
 /// Whether the store in `dir` has this version.
 pub(crate) fn has_format(dir: &Path, format: &str) -> bool {
-    fs::read_to_string(dir.join(FORMAT_FILE))
-        .is_ok_and(|found| found.replace(REWOUND, "") == format)
+    fs::read_to_string(dir.join(FORMAT_FILE)).is_ok_and(|found| without_marks(&found) == format)
+}
+
+fn without_marks(format: &str) -> String {
+    format.replace(REWOUND, "").replace(CHUNKED, "")
+}
+
+/// Whether the values of the store in `dir` may share chunks.
+pub(crate) fn is_chunked(dir: &Path) -> bool {
+    dir.join(CHUNKED_FILE).exists()
+}
+
+/// Allows that for good, after it has locked out the releases without chunks.
+pub(crate) fn mark_chunked(dir: &Path) -> Result<(), Error> {
+    let _marking = super::lock(&MARKING);
+    if is_chunked(dir) {
+        return Ok(());
+    }
+    let path = dir.join(FORMAT_FILE);
+    let found = fs::read_to_string(&path).at("cannot read", &path)?;
+    replace_file(&path, &with_mark(&found, CHUNKED, true))?;
+    replace_file(&dir.join(CHUNKED_FILE), "")
 }
 
 /// Whether the version of the store in `dir` says that it was rewound.
@@ -174,6 +200,7 @@ pub(crate) fn locks_out_older(dir: &Path) -> bool {
 
 /// Makes it say that, for good.
 pub(crate) fn lock_out_older(dir: &Path) -> Result<(), Error> {
+    let _marking = super::lock(&MARKING);
     let path = dir.join(FORMAT_FILE);
     let found = fs::read_to_string(&path).at("cannot read", &path)?;
     match found.contains(REWOUND) {
@@ -199,14 +226,26 @@ pub(crate) fn format_for(dir: &Path, is_replicated: bool) -> &'static str {
 
 /// Gives the store in `dir` this version.
 pub(crate) fn set_format(dir: &Path, format: &str) -> Result<(), Error> {
+    let _marking = super::lock(&MARKING);
     put_format(dir, format, locks_out_older(dir))
 }
 
 /// The same for a directory that may have no version yet.
 pub(crate) fn put_format(dir: &Path, format: &str, is_rewound: bool) -> Result<(), Error> {
-    let is_missing = is_rewound && !format.contains(REWOUND);
-    let (version, suffix) = (format.trim_end(), if is_missing { REWOUND } else { "" });
-    replace_file(&dir.join(FORMAT_FILE), &format!("{version}{suffix}\n"))
+    let format = with_mark(format, CHUNKED, is_chunked(dir));
+    replace_file(
+        &dir.join(FORMAT_FILE),
+        &with_mark(&format, REWOUND, is_rewound),
+    )
+}
+
+fn with_mark(format: &str, mark: &str, is_wanted: bool) -> String {
+    let is_missing = is_wanted && !format.contains(mark);
+    format!(
+        "{}{}\n",
+        format.trim_end(),
+        if is_missing { mark } else { "" }
+    )
 }
 
 /// Replaces a small file atomically and durably.
@@ -450,7 +489,7 @@ fn expect_format(root: &Path, found: &str) -> Result<(), Error> {
         LARGE_FORMAT,
         LARGE_REPLICATED_FORMAT,
     ];
-    let version = &*found.replace(REWOUND, "");
+    let version = &*without_marks(found);
     if current.contains(&version) || [FORMAT_1, MIGRATING_FORMAT].contains(&version) {
         return Ok(());
     }

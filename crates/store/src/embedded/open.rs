@@ -14,6 +14,7 @@ use super::journal::Journal;
 use super::layout::{At, Layout, is_replicated, lock_out_older};
 use super::live::LiveTable;
 use super::payloads::PayloadFiles;
+use super::payloads::intake::LANES;
 use super::recovery::{self, Recovered};
 use super::rewound::{self, Note};
 use super::segments::Segments;
@@ -50,9 +51,9 @@ impl EmbeddedStore {
                 threads::writer(&shared, journal, spare_segments);
             })?;
         }
-        for number in 0..limits::PAYLOAD_WRITERS {
-            store.start(&format!("crane-payload-{number}"), |shared| {
-                threads::payload_writer(&shared)
+        for number in 0..LANES * limits::PAYLOAD_WRITERS {
+            store.start(&format!("crane-payload-{number}"), move |shared| {
+                threads::payload_writer(&shared, number % LANES)
             })?;
         }
         Ok(store)

@@ -1,32 +1,36 @@
-//! Payloads: a file for each, and an empty file for each run that names it.
+//! Payloads: a file for each, one for each chunk that they share, and an empty file for each run that names one.
 //!
 //! ```text
-//!   submit ──> intake ──> payload thread: count, write, sync, rename, reference, sync directory ──> journal
-//!          └─> journal, with small payloads ──> checkpointer: the same steps, later (see `journaled`)
+//!   submit ──> intake ──> payload thread: count, cut ──> write, sync, rename, reference, sync directory ──> journal
+//!                                                    └─> journal, if little is new ──> checkpointer: the same, later
 //!   retention, a refused append, a start ──> checkpointer: release the run's references
 //!
-//!   payloads/3/3fa9..             the payload; it has this name only when it is complete and synced
+//!   payloads/3/3fa9..             a payload or a chunk; it has this name only when it is complete and synced
+//!   payloads/3/3fa9...recipe      a payload in parts; a start counts the chunks from these files
 //!   payloads/3/3fa9...RUN.BYTES   a reference; a start counts them from the names alone
 //!   payloads/3/3fa9...RUN.new     a payload that is being written
 //! ```
 //!
-//! Architecture Invariant: a payload is in the frame of the batch that names it, or else it and its reference are
-//! durable before the journal gets that batch. The references of a run go only while it is neither in the catalog nor
-//! has an append in progress, and a payload goes with its last reference.
+//! Architecture Invariant: each file and reference that an append needs is in the append's frame, or durable before the
+//! journal gets that. The references of a run go only while it is neither in the catalog nor has an append in progress.
+//! A payload goes with its last reference, and a chunk with its last payload.
 //!
-//! A writer counts its reference before it looks at a file, and files are removed under the lock of the counts: so
+//! A writer counts what it needs before it looks at a file, and files are removed under the lock of the counts: so
 //! the payload stays, or the writer finds it gone and writes it again. Removals are not synced; a start repeats them.
 //! The reference of an append that never reached the journal stays as long as its run, if that exists.
 
+mod cutter;
 pub(crate) mod file;
 pub(crate) mod intake;
 pub(crate) mod journaled;
+pub(crate) mod recipe;
 mod references;
 pub(crate) mod saver;
 
+use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use crane_core::RunId;
 use crane_core::payload::PayloadHash;
@@ -37,12 +41,51 @@ use super::{Mutex, Shared, lock, read};
 use crate::catalog::Catalog;
 use crate::history::History;
 use crate::{Append, Error, Write};
+use cutter::Cutter;
 use intake::Intake;
 use journaled::Unsaved;
+use recipe::Contents;
 use references::References;
 
 /// Subdirectories, by the first digit of the hash: one directory of ext4 holds only some million names.
 const FOLDERS: u8 = 16;
+
+/// A file with content. Chunks sort before the recipes that name them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(crate) enum Key {
+    /// All bytes of a payload or a chunk. A payload that has both files is read from this one.
+    Whole(PayloadHash),
+    /// The recipe of a payload.
+    Recipe(PayloadHash),
+}
+
+impl Key {
+    /// The name of the payload or chunk.
+    pub(crate) fn hash(self) -> PayloadHash {
+        let (Self::Whole(hash) | Self::Recipe(hash)) = self;
+        hash
+    }
+}
+
+/// Files and references that become durable together.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Batch<'a> {
+    /// Each with the bytes of its value.
+    pub(crate) references: BTreeMap<(RunId, PayloadHash), u64>,
+    pub(crate) files: BTreeMap<Key, Cow<'a, [u8]>>,
+}
+
+impl Batch<'_> {
+    fn into_owned(self) -> Batch<'static> {
+        let files = self.files.into_iter();
+        Batch {
+            references: self.references,
+            files: files
+                .map(|(key, bytes)| (key, Cow::Owned(bytes.into_owned())))
+                .collect(),
+        }
+    }
+}
 
 /// The names of the files.
 #[derive(Debug)]
@@ -57,7 +100,15 @@ impl PayloadDir {
         self.folder(hash.0[0] / FOLDERS)
     }
 
-    /// The file of a payload.
+    /// The file with this content.
+    pub(crate) fn path(&self, key: Key) -> PathBuf {
+        match key {
+            Key::Whole(hash) => self.content(hash),
+            Key::Recipe(hash) => self.content(hash).with_extension("recipe"),
+        }
+    }
+
+    /// The file of a whole payload or of a chunk.
     pub(crate) fn content(&self, hash: PayloadHash) -> PathBuf {
         self.folder_of(hash).join(hash.to_string())
     }
@@ -67,8 +118,10 @@ impl PayloadDir {
         self.folder_of(hash).join(format!("{hash}.{run}.{bytes}"))
     }
 
-    fn unfinished(&self, hash: PayloadHash, run: RunId) -> PathBuf {
-        self.folder_of(hash).join(format!("{hash}.{run}.new"))
+    fn unfinished(&self, key: Key, run: RunId) -> PathBuf {
+        let mut path = self.path(key).into_os_string();
+        path.push(format!(".{run}.new"));
+        path.into()
     }
 }
 
@@ -83,13 +136,22 @@ pub(crate) struct PayloadFiles {
     pub(crate) unsaved: Mutex<Unsaved>,
     /// Bytes of payloads that one append may bring into the journal.
     journaled_bytes: usize,
+    cutter: Cutter,
 }
 
 impl PayloadFiles {
-    /// Counts the references in `dir`, and removes unfinished files and payloads without a reference.
-    pub(crate) fn open(dir: PathBuf, unsaved: Unsaved, segment_bytes: u64) -> Result<Self, Error> {
+    /// Counts the references in `dir` and in the journal, and removes unfinished files and those that nothing names.
+    pub(crate) fn open(
+        dir: PathBuf,
+        mut unsaved: Unsaved,
+        segment_bytes: u64,
+    ) -> Result<Self, Error> {
         let dir = PayloadDir(dir);
-        let mut references = References::default();
+        unsaved.choose_recipes(&dir);
+        let (mut references, mut files) = (References::default(), unsaved.keys());
+        for ((run, hash), bytes) in &unsaved.references {
+            references.add(*run, *hash, *bytes);
+        }
         for digit in 0..FOLDERS {
             let folder = dir.folder(digit);
             fs::create_dir_all(&folder).at("cannot create", &folder)?;
@@ -98,20 +160,50 @@ impl PayloadFiles {
                 // A killed process may have left names without a sync, and the journal's copy may go from now on.
                 sync_dir(&folder)?;
             }
-            for hash in found {
-                if !references.has(hash) {
-                    remove_all(&dir.content(hash))?;
-                }
-            }
+            files.extend(found);
         }
         sync_dir(&dir.0)?;
-        Ok(Self {
+        let journaled_bytes = journaled::limit(segment_bytes);
+        let payloads = Self {
             dir,
-            intake: Intake::default(),
+            intake: Intake::new(journaled_bytes),
             references: Mutex::new(references),
             unsaved: Mutex::new(unsaved),
-            journaled_bytes: journaled::limit(segment_bytes),
-        })
+            journaled_bytes,
+            cutter: Cutter::default(),
+        };
+        payloads.count(&files)?;
+        Ok(payloads)
+    }
+
+    /// Counts the files that a start has found, and removes those that nothing names.
+    fn count(&self, files: &[Key]) -> Result<(), Error> {
+        let mut references = lock(&self.references);
+        for key in files {
+            match *key {
+                Key::Whole(hash) => references.store_whole(hash),
+                Key::Recipe(hash) => match self.contents().recipe(hash) {
+                    Ok(Some(recipe)) => {
+                        references.store(hash, recipe.literals.end as u64, &recipe.parts)
+                    }
+                    // Whoever reads this payload gets the error, and no other payload depends on it.
+                    Ok(None) | Err(Error::Corrupt { .. }) => {}
+                    Err(error) => return Err(error),
+                },
+            }
+        }
+        let mut unnamed = files.iter().filter(|key| !references.has(key.hash()));
+        unnamed.try_for_each(|key| self.remove(*key))
+    }
+
+    fn remove(&self, key: Key) -> Result<(), Error> {
+        lock(&self.unsaved).remove(key);
+        remove_all(&self.dir.path(key))
+    }
+
+    /// Where payloads are read.
+    pub(crate) fn contents(&self) -> Contents<'_> {
+        Contents(&self.dir, &self.unsaved)
     }
 
     /// At a start: counts the payloads of the runs in history, and returns the runs that have references and do
@@ -133,8 +225,8 @@ impl PayloadFiles {
     }
 }
 
-/// Counts the references of one folder, and returns its payloads. Files with other names stay as they are.
-fn scan(folder: &Path, references: &mut References) -> Result<Vec<PayloadHash>, Error> {
+/// Counts the references of one folder, and returns its contents. Files with other names stay as they are.
+fn scan(folder: &Path, references: &mut References) -> Result<Vec<Key>, Error> {
     let mut payloads = Vec::new();
     for entry in fs::read_dir(folder).at("cannot list", folder)? {
         let name = entry.at("cannot list", folder)?.file_name();
@@ -142,11 +234,12 @@ fn scan(folder: &Path, references: &mut References) -> Result<Vec<PayloadHash>, 
         let Some(Ok(hash)) = fields.next().map(str::parse) else {
             continue;
         };
-        match (fields.next().map(str::parse), fields.next()) {
-            (None, _) => payloads.push(hash),
-            (Some(Ok(_)), Some("new")) => remove_all(&folder.join(&name))?,
-            (Some(Ok(run)), Some(bytes)) => {
-                if let Ok(bytes) = bytes.parse() {
+        match (fields.next(), fields.next()) {
+            (None, _) => payloads.push(Key::Whole(hash)),
+            (Some("recipe"), None) => payloads.push(Key::Recipe(hash)),
+            (_, Some(rest)) if rest.ends_with("new") => remove_all(&folder.join(&name))?,
+            (Some(run), Some(bytes)) => {
+                if let (Ok(run), Ok(bytes)) = (run.parse(), bytes.parse()) {
                     references.add(run, hash, bytes);
                 }
             }
@@ -157,18 +250,13 @@ fn scan(folder: &Path, references: &mut References) -> Result<Vec<PayloadHash>, 
 }
 
 /// Sends an append to the journal: directly, or through a payload thread.
-pub(crate) fn submit(shared: &Arc<Shared>, append: Append, waiter: Waiter) {
+pub(crate) fn submit(shared: &Shared, append: Append, waiter: Waiter) {
     let intake = &shared.payloads.intake;
-    if intake.has(append.run) {
+    if !append.payloads.is_empty() || intake.has(append.run) {
         return intake.push(append, waiter);
     }
-    match journaled::reserve(shared, &append, waiter) {
-        Ok(waiter) => {
-            let task = Task::Write(Write::Append(append));
-            shared.queue.push(Job { task, waiter });
-        }
-        Err(waiter) => intake.push(append, waiter),
-    }
+    let task = Task::Write(Write::Append(append));
+    shared.queue.push(Job { task, waiter });
 }
 
 /// Removes the references of a run unless it exists or is about to, and the payloads that only it has named.
@@ -178,23 +266,16 @@ pub(crate) fn release(shared: &Shared, run: RunId) -> Result<(), Error> {
     let _applying = shared.behind.as_ref().map(|behind| lock(&behind.pending));
     let mut references = lock(&payloads.references);
     // In this order: an append is in progress until its run is in the catalog.
-    let is_in_progress = payloads.intake.is_in_progress(run);
-    let catalog = read(&shared.catalog);
-    if catalog.get(run).is_some() {
+    if payloads.intake.is_in_progress(run) || read(&shared.catalog).get(run).is_some() {
         return Ok(());
     }
-    // Under this lock: a new run with the same id comes into the catalog together with its unsaved payloads.
     lock(&payloads.unsaved).forget(run);
-    drop(catalog);
-    if is_in_progress {
-        return Ok(());
-    }
-    let named: Vec<_> = references.of(run).collect();
-    for (hash, counted) in named {
-        if counted.runs == 1 {
-            remove_all(&payloads.dir.content(hash))?;
+    for (hash, size) in references.of(run) {
+        for key in references.freed_by(hash) {
+            payloads.remove(key)?;
+            references.unsynced.remove(&key);
         }
-        let path = payloads.dir.reference(hash, run, counted.bytes);
+        let path = payloads.dir.reference(hash, run, size);
         shared
             .faults
             .pass("payload.retire")

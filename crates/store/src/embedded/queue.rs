@@ -8,12 +8,13 @@
 use std::sync::{Arc, Condvar, PoisonError};
 use std::time::Duration;
 
+use super::payloads::Batch;
 use super::{Mutex, lock};
 use crane_core::RunId;
 
 use crate::erasure::Erasure;
 pub(crate) use crate::waiter::Waiter;
-use crate::{Error, RowWrite, Write};
+use crate::{Append, Error, RowWrite, Write};
 
 /// What is to be written.
 pub(crate) enum Task {
@@ -21,6 +22,8 @@ pub(crate) enum Task {
     Write(Write),
     /// The same for the large table, and whether its rows were fetched into the cache already.
     Large(RowWrite, bool),
+    /// An append, with what the store lacks of its payloads.
+    WithPayloads(Append, Box<Batch<'static>>),
     /// Retention has removed these runs.
     Retired(Vec<RunId>),
     /// Those of these runs that have ended are to be erased.

@@ -14,7 +14,6 @@ use tokio::sync::oneshot;
 
 use super::large::{LargeTable, Reach};
 use super::live::{Chunk, FROM_HISTORY, Live};
-use super::payloads::file;
 use super::queue::{Job, Task, Waiter};
 use super::snapshots::Snapshot;
 use super::{Mutex, Shared, lock, read};
@@ -106,8 +105,7 @@ pub(crate) fn run(shared: &Shared) {
                 let _ = answer.send(load(shared, run));
             }
             Request::Payload(hash, range, answer) => {
-                let path = shared.payloads.dir.content(hash);
-                let _ = answer.send(file::read(&path, hash, &range));
+                let _ = answer.send(shared.payloads.contents().read(hash, &range));
             }
             Request::Chunk(file, number, answer) => {
                 let _ = answer.send(shared.payloads.dir.read_chunk(file, number));
@@ -233,7 +231,7 @@ fn compare(shared: &Shared, append: &Append) -> Result<(), Error> {
 }
 
 fn thaw(shared: &Shared, job: Job) {
-    let Task::Write(Write::Append(append)) = &job.task else {
+    let (Task::Write(Write::Append(append)) | Task::WithPayloads(append, _)) = &job.task else {
         shared.queue.push(job);
         return;
     };

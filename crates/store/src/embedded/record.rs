@@ -7,6 +7,8 @@
 //!   rows:     an encoded write of rows
 //!   retired:  (run 16)*
 //!   payloads: run 16 | (hash 32 | text block)*         right before the append that names them
+//!   shared:   run 16 | block of (hash 32 | bytes u64)* | (0, or 1 for a recipe | name 32 | block)*
+//!                                                      the same as references, and the files that the store lacks
 //!   large:    (key block | 0, or 1 and a text block)*  rows of the large table that are deleted or set
 //!   image:    expected u64 | count u32 | summary block | labels block | events
 //! ```
@@ -15,10 +17,11 @@
 //! events, writes of rows) are the codec's; the version of this layout is the frame's.
 
 use crane_core::event::Labels;
-use crane_core::payload::{Payload, PayloadHash};
+use crane_core::payload::PayloadHash;
 use crane_core::{Epoch, RunId, Seq};
 
 use super::frame::{Fields, put_block};
+use super::payloads::{Batch, Key};
 use crate::{Append, Error, RowWrite, Summary, codec};
 
 const BOOT: u8 = 1;
@@ -27,6 +30,7 @@ const ROWS: u8 = 3;
 const RETIRED: u8 = 4;
 const PAYLOADS: u8 = 5;
 const LARGE: u8 = 6;
+const SHARED: u8 = 7;
 /// Removed runs that one record names at most.
 pub(crate) const RETIRED_AT_ONCE: usize = 16_384;
 
@@ -41,8 +45,8 @@ pub(crate) enum Record<'a> {
     Rows(&'a [u8]),
     /// Retention has removed these runs; a later run may have the id of one of them.
     Retired(Retired<'a>),
-    /// The payloads of the run's next append, each with its text.
-    Payloads(RunId, Vec<(PayloadHash, &'a [u8])>),
+    /// The payloads of the next append.
+    Payloads(Batch<'a>),
     /// A write to the large table.
     Large(LargeRows<'a>),
 }
@@ -147,16 +151,54 @@ pub(crate) fn put_append(out: &mut Vec<u8>, append: &Append) {
     });
 }
 
-/// Appends the record of the payloads of an append.
-pub(crate) fn put_payloads(out: &mut Vec<u8>, run: RunId, payloads: &[Payload]) {
-    out.push(PAYLOADS);
+/// Appends the record of the payloads of an append. Older releases can read it if all of them are in it whole.
+pub(crate) fn put_payloads(out: &mut Vec<u8>, run: RunId, batch: &Batch<'_>) {
+    let whole = batch.references.keys().map(|(_, hash)| Key::Whole(*hash));
+    let is_shared = whole.ne(batch.files.keys().copied());
+    out.push(if is_shared { SHARED } else { PAYLOADS });
     put_block(out, |out| {
         out.extend_from_slice(&run.to_bytes());
-        for Payload { hash, value } in payloads {
-            out.extend_from_slice(&hash.0);
-            put_block(out, |out| out.extend_from_slice(value.as_str().as_bytes()));
+        if is_shared {
+            put_block(out, |out| {
+                for ((_, hash), bytes) in &batch.references {
+                    out.extend_from_slice(&hash.0);
+                    out.extend_from_slice(&bytes.to_le_bytes());
+                }
+            });
+        }
+        for (key, bytes) in &batch.files {
+            if is_shared {
+                out.push(matches!(key, Key::Recipe(_)).into());
+            }
+            out.extend_from_slice(&key.hash().0);
+            put_block(out, |out| out.extend_from_slice(bytes));
         }
     });
+}
+
+/// The payloads in the body of either kind of record.
+fn payloads(mut body: Fields<'_>, is_shared: bool) -> Option<Batch<'_>> {
+    let (run, mut batch) = (RunId::from_bytes(body.array()?), Batch::default());
+    let mut named = Fields(if is_shared { body.block()? } else { &[] });
+    while !named.0.is_empty() {
+        batch
+            .references
+            .insert((run, PayloadHash(named.array()?)), named.u64()?);
+    }
+    while !body.0.is_empty() {
+        let is_recipe = is_shared && body.u8()? != 0;
+        let (hash, bytes) = (PayloadHash(body.array()?), body.block()?);
+        let key = if is_recipe {
+            Key::Recipe(hash)
+        } else {
+            Key::Whole(hash)
+        };
+        batch.files.insert(key, bytes.into());
+        if !is_shared {
+            batch.references.insert((run, hash), bytes.len() as u64);
+        }
+    }
+    Some(batch)
 }
 
 /// Appends the record of a write of rows.
@@ -233,15 +275,9 @@ fn parse<'a>(fields: &mut Fields<'a>) -> Result<Record<'a>, String> {
         ROWS => Ok(Record::Rows(body.0)),
         RETIRED if body.0.len().is_multiple_of(16) => Ok(Record::Retired(Retired(body.0))),
         RETIRED => Err(short()),
-        PAYLOADS => {
-            let run = RunId::from_bytes(body.array().ok_or_else(short)?);
-            let mut payloads = Vec::new();
-            while !body.0.is_empty() {
-                let hash = PayloadHash(body.array().ok_or_else(short)?);
-                payloads.push((hash, body.block().ok_or_else(short)?));
-            }
-            Ok(Record::Payloads(run, payloads))
-        }
+        PAYLOADS | SHARED => payloads(body, kind == SHARED)
+            .map(Record::Payloads)
+            .ok_or_else(short),
         LARGE => large_rows(body.0).map(Record::Large).ok_or_else(short),
         unknown => Err(format!("a record of unknown kind {unknown}")),
     }

@@ -307,7 +307,7 @@ impl Replay {
                     self.rows.apply(&codec::decode_row_write(bytes)?);
                 }
                 Record::Large(rows) => self.large.replay(rows, lsn),
-                Record::Payloads(run, texts) => self.unsaved.replay(&self.payloads, run, &texts),
+                Record::Payloads(batch) => self.unsaved.replay(&self.payloads, batch),
                 Record::Append(run, image) => self.append(run, &image, segment, offset)?,
             }
         }

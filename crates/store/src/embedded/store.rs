@@ -115,9 +115,9 @@ impl RunStore for EmbeddedStore {
         range: Range<usize>,
     ) -> BoxFuture<'_, Result<Option<Vec<u8>>, Error>> {
         // Memory first: a payload leaves it only when it has a file.
-        let unsaved = lock(&self.shared.payloads.unsaved).get(hash);
+        let unsaved = lock(&self.shared.payloads.unsaved).get(payloads::Key::Whole(hash));
         if let Some(value) = unsaved {
-            let bytes = value.as_str().as_bytes()[blocks::clamp(&range, value.size())].to_vec();
+            let bytes = value[blocks::clamp(&range, value.len())].to_vec();
             return Box::pin(std::future::ready(Ok(Some(bytes))));
         }
         let (answer, bytes) = oneshot::channel();
@@ -262,6 +262,10 @@ impl RunStore for EmbeddedStore {
 
     fn keeps_additions(&self) -> BoxFuture<'_, Result<bool, Error>> {
         Box::pin(std::future::ready(Ok(true)))
+    }
+
+    fn begin_chunks(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        Box::pin(async { self.mark_chunked().await.map(|()| true) })
     }
 
     fn checkpoint(&self) -> BoxFuture<'_, Result<(), Error>> {

@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod basics;
+mod chunks;
 mod crashes;
 mod damage;
 mod files;

@@ -54,8 +54,8 @@ pub(super) fn reader(shared: &Shared) {
 }
 
 /// A thread that writes payloads.
-pub(super) fn payload_writer(shared: &Arc<Shared>) {
-    if catch_unwind(AssertUnwindSafe(|| saver::run(shared))).is_err() {
+pub(super) fn payload_writer(shared: &Arc<Shared>, lane: usize) {
+    if catch_unwind(AssertUnwindSafe(|| saver::run(shared, lane))).is_err() {
         shared.fail("a payload thread panicked");
     }
 }

@@ -22,7 +22,8 @@ use super::large::LargeTable;
 use super::layout::{At, FORMAT_1, Layout, has_format, remove_all};
 use super::live::RunMap;
 use super::payloads::journaled::Unsaved;
-use super::payloads::{PayloadDir, file};
+use super::payloads::recipe::Contents;
+use super::payloads::{Key, PayloadDir};
 use super::record::{self, Image, Record};
 use super::rewound::{self, Note};
 use super::snapshots::{Cursor, Snapshots};
@@ -112,14 +113,20 @@ fn verify_contents(dir: &Path) -> Result<(Report, Rewinds), Error> {
         elsewhere.0.remove(run);
         check.known.remove(run);
     }
+    check.unsaved.choose_recipes(&dir);
+    let unsaved = super::Mutex::new(check.unsaved);
     for payload in NamedPayloads::distinct([elsewhere, check.named]) {
-        let (hash, path) = (payload.hash, dir.content(payload.hash));
-        let read = match check.unsaved.get(hash) {
-            Some(value) => Ok(Some(value.as_str().into())),
-            None => file::read(&path, hash, &(0..usize::MAX)),
+        let hash = payload.hash;
+        let (whole, recipe) = (dir.content(hash), dir.path(Key::Recipe(hash)));
+        let path = if recipe.exists() && !whole.exists() {
+            recipe
+        } else {
+            whole
         };
+        let read = Contents(&dir, &unsaved).read(hash, &(0..usize::MAX));
         let has_reference = |run| {
-            check.unsaved.has(run, hash) || dir.reference(hash, run, payload.bytes as u64).exists()
+            super::lock(&unsaved).has(run, hash)
+                || dir.reference(hash, run, payload.bytes as u64).exists()
         };
         payload.check(
             &path.to_string_lossy(),
@@ -390,10 +397,10 @@ impl Check {
                     }
                     None
                 }
-                Ok(Record::Payloads(run, texts)) => {
+                Ok(Record::Payloads(batch)) => {
                     // A start reads nothing before the cursor.
                     if self.cursor.is_none_or(|cursor| cursor.segment <= segment) {
-                        self.unsaved.replay(payloads, run, &texts);
+                        self.unsaved.replay(payloads, batch);
                     }
                     None
                 }

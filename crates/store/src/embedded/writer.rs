@@ -108,7 +108,9 @@ impl Writer {
         loop {
             let verdict = match &job.task {
                 Task::Erase(runs) => return self.erase(runs.clone(), job.waiter),
-                Task::Write(Write::Append(append)) => self.judge_append(append),
+                Task::Write(Write::Append(append)) | Task::WithPayloads(append, _) => {
+                    self.judge_append(append)
+                }
                 Task::Write(Write::Rows(write)) => {
                     self.judge_rows(write, || lock(&self.shared.rows).data.check(write))
                 }
@@ -137,7 +139,9 @@ impl Writer {
                     return Ok(());
                 }
                 Verdict::Compare => {
-                    if let Task::Write(Write::Append(append)) = job.task {
+                    if let Task::Write(Write::Append(append)) | Task::WithPayloads(append, _) =
+                        job.task
+                    {
                         let request = Request::Compare(append, job.waiter);
                         self.shared.readers.push(request);
                     }
@@ -261,9 +265,12 @@ impl Writer {
     }
 
     fn put(&mut self, job: Job) {
+        if let Task::WithPayloads(append, batch) = &job.task {
+            self.frame
+                .record_payloads(|out| record::put_payloads(out, append.run, batch));
+        }
         match &job.task {
-            Task::Write(Write::Append(append)) => {
-                journaled::put_record(&mut self.frame, append);
+            Task::Write(Write::Append(append)) | Task::WithPayloads(append, _) => {
                 self.frame.record(|out| record::put_append(out, append));
                 self.tentative.insert(append.run, append.summary.seq);
             }
@@ -292,13 +299,14 @@ impl Writer {
         self.changing.clear();
         for job in std::mem::take(&mut self.accepted) {
             match &job.task {
-                Task::Write(Write::Append(append))
+                Task::Write(Write::Append(append)) | Task::WithPayloads(append, _)
                     if append.expected == Seq(0) || refused.contains_key(&append.run) =>
                 {
                     refused.insert(append.run, append.expected);
                     job.waiter.tell(Err(error.clone()));
                 }
                 Task::Write(_)
+                | Task::WithPayloads(..)
                 | Task::Large(..)
                 | Task::Retired(_)
                 | Task::Erase(_)
@@ -381,11 +389,13 @@ impl Writer {
         let (mut row_writes, mut large_writes, mut erased) = (Vec::new(), Vec::new(), None);
         {
             let mut catalog = write(&shared.catalog);
-            for job in self.accepted.drain(..) {
+            for mut job in self.accepted.drain(..) {
+                if let Task::WithPayloads(append, batch) = &mut job.task {
+                    journaled::publish(&shared, append, std::mem::take(&mut **batch));
+                }
                 waiters.push(job.waiter);
                 match job.task {
-                    Task::Write(Write::Append(append)) => {
-                        journaled::publish(&shared, &append);
+                    Task::Write(Write::Append(append)) | Task::WithPayloads(append, _) => {
                         let (run, summary) = (append.run, append.summary);
                         catalog.live(run, &summary, append.labels.as_deref());
                         if summary.status.is_ended() {

@@ -1,4 +1,4 @@
-//! The file of one payload.
+//! The file of one payload, recipe or chunk.
 //!
 //! ```text
 //!   magic 8 | bytes of the payload u64 | (block | crc32c u32)*        little endian
@@ -10,7 +10,7 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use crane_core::payload::{Payload, PayloadHash};
+use crane_core::payload::PayloadHash;
 
 use crate::Error;
 use crate::blocks::{self, BLOCK_BYTES, Block};
@@ -21,12 +21,7 @@ const MAGIC: [u8; 8] = *b"CRANEPL1";
 const HEADER: usize = 16;
 const CHECKSUM: usize = 4;
 
-/// Writes the file of a payload, and returns it unsynced.
-pub(crate) fn write(path: &Path, payload: &Payload) -> io::Result<File> {
-    write_bytes(path, &payload.hash, payload.value.as_str().as_bytes())
-}
-
-/// The same for any bytes that are read under `hash`.
+/// Writes the file of bytes that are read under `hash`, and returns it unsynced.
 pub(crate) fn write_bytes(path: &Path, hash: &PayloadHash, bytes: &[u8]) -> io::Result<File> {
     let mut out = BufWriter::with_capacity(BLOCK_BYTES, File::create(path)?);
     out.write_all(&MAGIC)?;
@@ -55,6 +50,15 @@ pub(crate) fn read(
 /// Whether the file of a payload exists and has no damage.
 pub(crate) fn is_valid(path: &Path, hash: PayloadHash) -> bool {
     each_block(path, hash, &(0..usize::MAX), |_| ()).unwrap_or(false)
+}
+
+/// Whether the file exists, has no damage, and has these bytes.
+pub(super) fn has(path: &Path, hash: PayloadHash, bytes: &[u8]) -> bool {
+    let mut rest = Some(bytes);
+    let exists = each_block(path, hash, &(0..usize::MAX), |block| {
+        rest = rest.and_then(|rest| rest.strip_prefix(block.data));
+    });
+    exists.unwrap_or(false) && rest.is_some_and(<[u8]>::is_empty)
 }
 
 /// Checks the blocks of a range and hands them to `visit`; returns whether the file exists.
@@ -109,7 +113,8 @@ fn read_header(file: &File, path: &Path) -> Result<usize, Error> {
         .ok_or_else(|| damaged(path, 0, "its size differs from that in its header"))
 }
 
-fn damaged(path: &Path, offset: u64, detail: &str) -> Error {
+/// The error for damage in a file.
+pub(super) fn damaged(path: &Path, offset: u64, detail: &str) -> Error {
     Error::Corrupt {
         file: path.display().to_string(),
         offset,

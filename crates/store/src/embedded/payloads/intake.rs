@@ -1,7 +1,7 @@
-//! The queue in front of the payload threads: appends with large payloads, and those of the same runs behind them.
+//! The queue in front of the payload threads: appends with payloads, and those of the same runs behind them.
 //!
 //! One thread at a time works for a run, so that its appends reach the journal in order. The queue is bounded by
-//! its callers, as that of the journal is.
+//! its callers, as that of the journal is. Each lane has threads of its own, so small payloads never wait for large ones.
 
 use std::collections::VecDeque;
 use std::collections::hash_map::Entry;
@@ -15,6 +15,9 @@ use crate::embedded::live::RunMap;
 use crate::embedded::lock;
 use crate::embedded::queue::{Job, Queue, Waiter};
 
+/// One lane is for the appends whose payloads fit into the journal, and one for the others.
+pub(crate) const LANES: usize = 2;
+
 /// An append that waits for a payload thread.
 pub(crate) struct QueuedAppend {
     pub(crate) append: Append,
@@ -27,8 +30,8 @@ pub(crate) struct QueuedAppend {
 struct Inner {
     /// A run is here until its last append was passed on.
     queued: RunMap<VecDeque<QueuedAppend>>,
-    /// Those of them for which no thread works.
-    ready: VecDeque<RunId>,
+    /// Those of them for which no thread works, by the lane of their next append.
+    ready: [VecDeque<RunId>; LANES],
     /// Appends that a thread has taken and whose outcome is unknown.
     in_progress: RunMap<usize>,
     closing: bool,
@@ -41,11 +44,28 @@ pub(crate) struct Intake {
     inner: Mutex<Inner>,
     /// Whether any run is queued; saves all other appends the lock.
     is_busy: AtomicBool,
-    wake: Condvar,
+    /// The most bytes of payloads in the first lane.
+    small_bytes: usize,
+    wake: [Condvar; LANES],
     closed: Condvar,
 }
 
 impl Intake {
+    /// An empty queue, whose first lane takes appends with up to so many bytes of payloads.
+    pub(crate) fn new(small_bytes: usize) -> Self {
+        Self {
+            small_bytes,
+            ..Self::default()
+        }
+    }
+
+    /// Offers the next append of a run to the threads of its lane.
+    fn offer(&self, ready: &mut [VecDeque<RunId>; LANES], next: &Append) {
+        let lane = usize::from(next.payload_bytes() > self.small_bytes);
+        ready[lane].push_back(next.run);
+        self.wake[lane].notify_one();
+    }
+
     /// Whether the run has an append here, which its next one must follow.
     pub(crate) fn has(&self, run: RunId) -> bool {
         self.is_busy.load(Ordering::Acquire) && lock(&self.inner).queued.contains_key(&run)
@@ -55,7 +75,7 @@ impl Intake {
     pub(crate) fn push(&self, append: Append, waiter: Waiter) {
         let inner = &mut *lock(&self.inner);
         let queued = inner.queued.entry(append.run).or_insert_with(|| {
-            inner.ready.push_back(append.run);
+            self.offer(&mut inner.ready, &append);
             VecDeque::new()
         });
         queued.push_back(QueuedAppend {
@@ -64,15 +84,16 @@ impl Intake {
             is_late: inner.closing,
         });
         self.is_busy.store(true, Ordering::Release);
-        self.wake.notify_one();
     }
 
     /// Waits for an append, which is in progress from then on; `None` when the store is gone.
-    pub(crate) fn take(&self) -> Option<QueuedAppend> {
-        let is_idle = |inner: &mut Inner| inner.ready.is_empty() && !inner.ended;
-        let woken = self.wake.wait_while(lock(&self.inner), is_idle);
+    pub(crate) fn take(&self, lane: usize) -> Option<QueuedAppend> {
+        let is_idle = |inner: &mut Inner| inner.ready[lane].is_empty() && !inner.ended;
+        let woken = self.wake[lane].wait_while(lock(&self.inner), is_idle);
         let mut inner = woken.unwrap_or_else(PoisonError::into_inner);
-        let run = inner.ready.pop_front()?;
+        // When the store is gone, the threads of the other lane may have left.
+        let own = inner.ready[lane].pop_front();
+        let run = own.or_else(|| inner.ready.iter_mut().find_map(VecDeque::pop_front))?;
         *inner.in_progress.entry(run).or_default() += 1;
         let mut next = inner.queued.get_mut(&run)?.pop_front()?;
         next.is_late |= inner.ended;
@@ -81,13 +102,13 @@ impl Intake {
 
     /// Gives the journal the append that was taken, unless it was refused, and lets the run's next one follow.
     pub(crate) fn pass_on(&self, run: RunId, mut job: Option<Job>, journal: &Queue) {
-        let mut inner = lock(&self.inner);
+        let inner = &mut *lock(&self.inner);
         // Nobody takes it from the queue of a store that is gone; dropping it answers its caller.
         if let Some(job) = job.take_if(|_| !inner.ended) {
             journal.push(job);
         }
-        if inner.queued.get(&run).is_some_and(|next| !next.is_empty()) {
-            inner.ready.push_back(run);
+        if let Some(next) = inner.queued.get(&run).and_then(VecDeque::front) {
+            self.offer(&mut inner.ready, &next.append);
         } else {
             inner.queued.remove(&run);
         }
@@ -130,7 +151,7 @@ impl Intake {
         inner.closing = true;
         inner.ended = true;
         self.closed.notify_all();
-        self.wake.notify_all();
+        self.wake.iter().for_each(Condvar::notify_all);
     }
 
     /// Waits a moment for disk space; returns whether the store is closing.

@@ -1,88 +1,120 @@
-//! Small payloads go into the journal with their append, so that one sync makes both durable.
+//! What is new in the payloads of an append goes into the journal with it if it is small, so that one sync makes both
+//! durable.
 //!
 //! ```text
-//!   submit ──> journal: payloads, append ──> memory, where they are read ──> checkpointer: files ──> out of memory
-//!   a start ──> those of the journal that lack a file ──> memory
+//!   payload thread ──> journal: batch, append ──> memory, where it is read ──> checkpointer: files ──> out of memory
+//!   a start ──> what the journal has and the directory lacks ──> memory
 //! ```
 //!
-//! Architecture Invariant: the cursor passes a record of payloads only when their files and references are durable, or
-//! their run is gone.
+//! Architecture Invariant: the cursor passes a record of payloads only when each of its files and references is durable
+//! or unused. A file may outlive the run that has brought it, since later records rely on it.
 
-use std::collections::BTreeMap;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crane_core::payload::{Payload, PayloadHash};
-use crane_core::{Json, RunId, limits};
+use crane_core::payload::PayloadHash;
+use crane_core::{RunId, limits};
 
+use super::recipe::Recipe;
 use super::references::keys_of;
-use super::{PayloadDir, saver};
-use crate::embedded::frame::Builder;
+use super::{Batch, Key, PayloadDir, file, saver};
 use crate::embedded::queue::Waiter;
-use crate::embedded::{Shared, lock, record};
+use crate::embedded::{Shared, lock};
 use crate::{Append, Error};
 
 /// The payloads of one append take at most this part of a segment.
 const SEGMENT_PARTS: u64 = 16;
 
-/// The payloads that are durable in the journal, and whose file or reference is not written yet.
+/// The files and references that are durable in the journal, and not written yet.
 #[derive(Debug, Default)]
 pub(crate) struct Unsaved {
-    named: BTreeMap<(RunId, PayloadHash), Json>,
-    /// Their bytes, and those of the payloads that are on their way to the journal.
+    pub(super) references: BTreeMap<(RunId, PayloadHash), u64>,
+    files: BTreeMap<Key, Arc<Vec<u8>>>,
+    /// Their bytes, and those of the files that are on their way to the journal.
     bytes: usize,
+    /// The last payloads that a start has met, until the first value is cut.
+    pub(super) recent: VecDeque<PayloadHash>,
 }
 
 impl Unsaved {
-    /// Takes from a record of the journal what is missing in `dir`.
-    pub(crate) fn replay(
-        &mut self,
-        dir: &PayloadDir,
-        run: RunId,
-        payloads: &[(PayloadHash, &[u8])],
-    ) {
-        for (hash, text) in payloads {
-            let reference = dir.reference(*hash, run, text.len() as u64);
-            if !(reference.exists() && dir.content(*hash).exists()) {
-                let text = String::from_utf8_lossy(text).into_owned();
-                self.add(run, *hash, Json::from_string(text));
+    /// Takes from a record of the journal what may be missing in `dir`.
+    pub(crate) fn replay(&mut self, dir: &PayloadDir, mut batch: Batch<'_>) {
+        for (_, hash) in batch.references.keys() {
+            self.recent.push_front(*hash);
+            self.recent.truncate(limits::RECENT_PAYLOADS);
+        }
+        batch
+            .references
+            .retain(|(run, hash), bytes| !dir.reference(*hash, *run, *bytes).exists());
+        // References are written last. Until then, the record may have been meant to repair a file.
+        let was_saved = batch.references.is_empty();
+        batch.files.retain(|key, bytes| match key {
+            Key::Whole(hash) => !(was_saved && dir.content(*hash).exists()),
+            Key::Recipe(hash) => !file::has(&dir.path(*key), *hash, bytes),
+        });
+        self.add(batch);
+    }
+
+    /// Ends a replay. A payload that was removed and came again may have one recipe in the journal and another in its
+    /// file, and either may be the old one, whose chunks are gone. The file counts if all its chunks are there.
+    pub(crate) fn choose_recipes(&mut self, dir: &PayloadDir) {
+        for key in self.keys() {
+            let exists =
+                |name| self.files.contains_key(&Key::Whole(name)) || dir.content(name).exists();
+            if let Key::Recipe(hash) = key
+                && let Some(recipe) = Recipe::in_file(dir, hash)
+                && recipe
+                    .parts
+                    .iter()
+                    .filter_map(|part| part.chunk)
+                    .all(exists)
+                && file::is_valid(&dir.path(key), hash)
+            {
+                self.remove(key);
             }
         }
     }
 
-    /// The payload with this hash. A search is enough, since there are few.
-    pub(crate) fn get(&self, hash: PayloadHash) -> Option<Json> {
-        let found = self.named.iter().find(|((_, other), _)| *other == hash);
-        found.map(|(_, value)| value.clone())
+    /// The bytes of a file.
+    pub(crate) fn get(&self, key: Key) -> Option<Arc<Vec<u8>>> {
+        self.files.get(&key).cloned()
+    }
+
+    /// All files.
+    pub(super) fn keys(&self) -> Vec<Key> {
+        self.files.keys().copied().collect()
     }
 
     /// Whether the reference of this run is still to be written.
     pub(crate) fn has(&self, run: RunId, hash: PayloadHash) -> bool {
-        self.named.contains_key(&(run, hash))
+        self.references.contains_key(&(run, hash))
     }
 
-    /// Forgets the payloads of a run that is gone.
+    /// Forgets the references of a run that is gone.
     pub(crate) fn forget(&mut self, run: RunId) {
-        for (_, value) in self.named.extract_if(keys_of(run), |_, _| true) {
-            self.bytes -= value.size();
-        }
+        self.references
+            .extract_if(keys_of(run), |_, _| true)
+            .for_each(drop);
     }
 
     /// Forgets those of all runs that are gone.
     pub(crate) fn forget_all(&mut self, is_gone: impl Fn(RunId) -> bool) {
-        for (_, value) in self.named.extract_if(.., |(run, _), _| is_gone(*run)) {
-            self.bytes -= value.size();
+        self.references.retain(|(run, _), _| !is_gone(*run));
+    }
+
+    fn add(&mut self, batch: Batch<'_>) {
+        self.references.extend(batch.references);
+        for (key, bytes) in batch.files {
+            self.remove(key);
+            self.bytes += bytes.len();
+            self.files.insert(key, Arc::new(bytes.into_owned()));
         }
     }
 
-    fn add(&mut self, run: RunId, hash: PayloadHash, value: Json) {
-        self.remove(run, hash);
-        self.bytes += value.size();
-        self.named.insert((run, hash), value);
-    }
-
-    fn remove(&mut self, run: RunId, hash: PayloadHash) {
-        let removed = self.named.remove(&(run, hash));
-        self.bytes -= removed.map_or(0, |value| value.size());
+    /// Forgets a file.
+    pub(super) fn remove(&mut self, key: Key) {
+        self.bytes -= self.files.remove(&key).map_or(0, |bytes| bytes.len());
     }
 }
 
@@ -92,17 +124,15 @@ pub(super) fn limit(segment_bytes: u64) -> usize {
     part.min(limits::JOURNALED_PAYLOAD_BYTES)
 }
 
-/// Keeps room in memory for the payloads of an append until its outcome is known. The waiter comes back as the error if
-/// they need their files first.
+/// Keeps room in memory for a batch until the outcome of its append is known. The waiter comes back as the error if the
+/// batch needs its files first.
 pub(super) fn reserve(
     shared: &Arc<Shared>,
-    append: &Append,
+    batch: &Batch<'_>,
     waiter: Waiter,
 ) -> Result<Waiter, Waiter> {
-    if append.payloads.is_empty() {
-        return Ok(waiter);
-    }
-    let (bytes, mut unsaved) = (append.payload_bytes(), lock(&shared.payloads.unsaved));
+    let bytes: usize = batch.files.values().map(|bytes| bytes.len()).sum();
+    let mut unsaved = lock(&shared.payloads.unsaved);
     if bytes > shared.payloads.journaled_bytes
         || unsaved.bytes + bytes > limits::UNSAVED_PAYLOAD_BYTES
     {
@@ -116,37 +146,33 @@ pub(super) fn reserve(
     })))
 }
 
-/// Adds to a frame the payloads of an append, unless a payload thread has taken them.
-pub(crate) fn put_record(frame: &mut Builder, append: &Append) {
-    if !append.payloads.is_empty() {
-        frame.record_payloads(|out| record::put_payloads(out, append.run, &append.payloads));
-    }
-}
-
-/// Makes them readable once the frame is durable. The caller holds the catalog for writing, and adds the run.
-pub(crate) fn publish(shared: &Shared, append: &Append) {
-    if append.payloads.is_empty() {
-        return;
-    }
-    for Payload { hash, value } in &append.payloads {
-        lock(&shared.payloads.unsaved).add(append.run, *hash, value.clone());
-    }
+/// Makes a batch readable once its frame is durable, before its append is.
+pub(crate) fn publish(shared: &Shared, append: &Append, batch: Batch<'_>) {
+    lock(&shared.payloads.unsaved).add(batch);
     saver::count_saved(shared, append);
 }
 
-/// Writes the files of all payloads that are only in the journal, on the checkpointer's thread.
+/// Writes all files and references that are only in the journal, on the checkpointer's thread.
 pub(crate) fn save_all(shared: &Shared) -> Result<(), Error> {
-    let all = lock(&shared.payloads.unsaved).named.clone();
-    let all = all.into_iter();
-    let all = Vec::from_iter(all.map(|((run, hash), value)| (run, Payload { hash, value })));
-    if all.is_empty() {
+    let unsaved = lock(&shared.payloads.unsaved);
+    let (references, all) = (unsaved.references.clone(), unsaved.files.clone());
+    drop(unsaved);
+    if references.is_empty() && all.is_empty() {
         return Ok(());
     }
+    let files = all
+        .iter()
+        .map(|(key, bytes)| (*key, Cow::Borrowed(bytes.as_slice())))
+        .collect();
+    let batch = Batch { references, files };
     // No run has this id, so no payload thread writes to the same unfinished files.
-    saver::save(shared, RunId::from_bytes([0; 16]), &all)?;
+    saver::save(shared, RunId::from_bytes([0; 16]), &batch)?;
     let mut unsaved = lock(&shared.payloads.unsaved);
-    for (run, payload) in &all {
-        unsaved.remove(*run, payload.hash);
+    unsaved
+        .references
+        .retain(|named, _| !batch.references.contains_key(named));
+    for key in all.keys() {
+        unsaved.remove(*key);
     }
     Ok(())
 }

@@ -1,47 +1,73 @@
-//! A payload thread: makes the payloads of an append durable, then passes the append on to the journal.
+//! A payload thread: passes an append on to the journal with what is new in its payloads, or makes that durable first.
 //!
 //! A full disk means what it means to the journal: a new run is refused, and an accepted one waits. Any other error
 //! stops the store.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crane_core::payload::Payload;
 use crane_core::{RunId, Seq, limits};
 
-use super::file;
 use super::intake::QueuedAppend;
+use super::{Batch, Key, cutter, file, journaled};
 use crate::embedded::layout::{At, is_no_space, remove_all, sync_dir};
 use crate::embedded::queue::{Job, Task, Waiter};
 use crate::embedded::{Shared, lock, read};
 use crate::metrics::Trouble;
 use crate::{Append, Error, Write};
 
-/// Works until the store is gone.
-pub(crate) fn run(shared: &Arc<Shared>) {
+/// Works in a lane until the store is gone.
+pub(crate) fn run(shared: &Arc<Shared>, lane: usize) {
     let intake = &shared.payloads.intake;
     while let Some(QueuedAppend {
-        mut append,
+        append,
         waiter,
         is_late,
-    }) = intake.take()
+    }) = intake.take(lane)
     {
         let run = append.run;
         let waiter = settling(Arc::clone(shared), run, waiter);
-        let saved = match is_late {
-            true => Err(shared.stopped()),
-            false => save_when_there_is_space(shared, &append),
+        let (task, waiter) = match is_late {
+            true => (Err(shared.stopped()), waiter),
+            false => prepare(shared, append, waiter),
         };
-        append.payloads = Vec::new();
-        let task = Task::Write(Write::Append(append));
-        match saved {
-            Ok(()) => intake.pass_on(run, Some(Job { task, waiter }), &shared.queue),
+        match task {
+            Ok(task) => intake.pass_on(run, Some(Job { task, waiter }), &shared.queue),
             Err(error) => {
                 waiter.tell(Err(error));
                 intake.pass_on(run, None, &shared.queue);
             }
+        }
+    }
+}
+
+/// What the journal has to write for an append, and who waits for that.
+fn prepare(
+    shared: &Arc<Shared>,
+    mut append: Append,
+    waiter: Waiter,
+) -> (Result<Task, Error>, Waiter) {
+    // The journal refuses another epoch.
+    if append.payloads.is_empty() || append.fence.epoch != shared.epoch {
+        return (Ok(Task::Write(Write::Append(append))), waiter);
+    }
+    if let Err(error) = shared.still_open() {
+        return (Err(error), waiter);
+    }
+    let mut batch = cutter::cut(shared, &append);
+    cutter::drop_stored(shared, &mut batch);
+    match journaled::reserve(shared, &batch, waiter) {
+        Ok(waiter) => {
+            let batch = Box::new(batch.into_owned());
+            (Ok(Task::WithPayloads(append, batch)), waiter)
+        }
+        Err(waiter) => {
+            let saved = save_when_there_is_space(shared, &append, &batch);
+            drop(batch);
+            append.payloads = Vec::new();
+            (saved.map(|()| Task::Write(Write::Append(append))), waiter)
         }
     }
 }
@@ -62,21 +88,19 @@ fn settling(shared: Arc<Shared>, run: RunId, waiter: Waiter) -> Waiter {
     }))
 }
 
-fn save_when_there_is_space(shared: &Shared, append: &Append) -> Result<(), Error> {
-    // The journal refuses another epoch.
-    if append.payloads.is_empty() || append.fence.epoch != shared.epoch {
-        return Ok(());
-    }
+fn save_when_there_is_space(
+    shared: &Shared,
+    append: &Append,
+    batch: &Batch<'_>,
+) -> Result<(), Error> {
     let is_new = append.expected == Seq(0) && read(&shared.catalog).get(append.run).is_none();
-    let named = append.payloads.iter();
-    let named = Vec::from_iter(named.map(|payload| (append.run, payload.clone())));
     let mut waiting = None;
     let error = loop {
         shared.still_open()?;
         if is_new && let Some(error) = shared.disk.refusing() {
             return Err(error);
         }
-        let Err(error) = save(shared, append.run, &named) else {
+        let Err(error) = save(shared, append.run, batch) else {
             count_saved(shared, append);
             return Ok(());
         };
@@ -93,39 +117,29 @@ fn save_when_there_is_space(shared: &Shared, append: &Append) -> Result<(), Erro
     Err(shared.stopped())
 }
 
-/// Makes payloads and the references of their runs durable. May be repeated after an error. `writer` is in the names of
+/// Makes a batch durable, all of which is counted. May be repeated after an error. `writer` is in the names of
 /// unfinished files, and only one thread at a time may use it.
-pub(super) fn save(
-    shared: &Shared,
-    writer: RunId,
-    named: &[(RunId, Payload)],
-) -> Result<(), Error> {
-    let dir = &shared.payloads.dir;
-    let payloads: BTreeMap<_, _> = named
-        .iter()
-        .map(|(_, payload)| (payload.hash, payload))
-        .collect();
-    let mut references = lock(&shared.payloads.references);
-    for (run, payload) in named {
-        references.add(*run, payload.hash, payload.value.size() as u64);
-    }
-    shared.metrics.storage_payloads.set(references.bytes as f64);
-    drop(references);
+pub(super) fn save(shared: &Shared, writer: RunId, batch: &Batch<'_>) -> Result<(), Error> {
+    let (dir, references) = (&shared.payloads.dir, &shared.payloads.references);
     // A damaged file is replaced: this run must not rely on it, and the others get their payload back.
-    let is_missing = |payload: &&Payload| !file::is_valid(&dir.content(payload.hash), payload.hash);
-    let missing: Vec<&Payload> = payloads.values().copied().filter(is_missing).collect();
+    let files = batch.files.iter().map(|(key, bytes)| (*key, &bytes[..]));
+    let missing =
+        Vec::from_iter(files.filter(|(key, bytes)| !file::has(&dir.path(*key), key.hash(), bytes)));
+    lock(references)
+        .unsynced
+        .extend(missing.iter().map(|(key, _)| *key));
     for some in missing.chunks(limits::PAYLOAD_FILES) {
         let written = write_files(shared, writer, some);
         if written.as_ref().is_err_and(is_no_space) {
-            for payload in some {
+            for (key, _) in some {
                 // The journal needs this space more. What stays is removed by the next start.
-                let _ = remove_all(&dir.unfinished(payload.hash, writer));
+                let _ = remove_all(&dir.unfinished(*key, writer));
             }
         }
         written?;
     }
-    for (run, payload) in named {
-        let path = dir.reference(payload.hash, *run, payload.value.size() as u64);
+    for ((run, hash), bytes) in &batch.references {
+        let path = dir.reference(*hash, *run, *bytes);
         shared
             .faults
             .pass("payload.reference")
@@ -137,7 +151,9 @@ pub(super) fn save(
         .hit("payload.directory_sync")
         .at("cannot sync", &dir.0)?
     {
-        let folders: BTreeSet<_> = payloads.keys().map(|hash| dir.folder_of(*hash)).collect();
+        let named = batch.references.keys().map(|(_, hash)| *hash);
+        let all = named.chain(batch.files.keys().copied().map(Key::hash));
+        let folders: BTreeSet<_> = all.map(|hash| dir.folder_of(hash)).collect();
         for folder in folders {
             // Even for want of space: a second sync may succeed without writing anything.
             sync_dir(&folder).map_err(|error| Error::Fatal(error.to_string().into()))?;
@@ -147,6 +163,9 @@ pub(super) fn save(
             .pass("payload.directory_synced")
             .at("cannot sync", &dir.0)?;
     }
+    lock(references)
+        .unsynced
+        .retain(|key| !batch.files.contains_key(key));
     shared.disk.look_again();
     Ok(())
 }
@@ -155,20 +174,20 @@ pub(super) fn save(
 /// directories that must be synced before the journal gets the append.
 pub(crate) fn write_unsynced(shared: &Shared, append: &Append) -> Result<Vec<PathBuf>, Error> {
     let (dir, run) = (&shared.payloads.dir, append.run);
-    let mut unsynced = Vec::new();
-    for payload in &append.payloads {
-        let (hash, bytes) = (payload.hash, payload.value.size() as u64);
-        lock(&shared.payloads.references).add(run, hash, bytes);
-        let content = dir.content(hash);
-        if !file::is_valid(&content, hash) {
-            let path = dir.unfinished(hash, run);
-            file::write(&path, payload).at("cannot write", &path)?;
+    let (batch, mut unsynced) = (cutter::cut(shared, append), Vec::new());
+    for (key, bytes) in batch.files {
+        let (content, hash) = (dir.path(key), key.hash());
+        if !file::has(&content, hash, &bytes) {
+            let path = dir.unfinished(key, run);
+            file::write_bytes(&path, &hash, &bytes).at("cannot write", &path)?;
             fs::rename(&path, &content).at("cannot rename", &path)?;
         }
-        let reference = dir.reference(hash, run, bytes);
-        File::create(&reference).at("cannot create", &reference)?;
         // Also a file that was there: a process that was killed may have left it without a sync.
         unsynced.extend([content, dir.folder_of(hash)]);
+    }
+    for ((_, hash), bytes) in batch.references {
+        let reference = dir.reference(hash, run, bytes);
+        File::create(&reference).at("cannot create", &reference)?;
     }
     count_saved(shared, append);
     shared.disk.look_again();
@@ -183,14 +202,14 @@ pub(super) fn count_saved(shared: &Shared, append: &Append) {
 }
 
 /// Writes all files before it syncs the first, so that they share commits of the file system.
-fn write_files(shared: &Shared, writer: RunId, payloads: &[&Payload]) -> Result<(), Error> {
+fn write_files(shared: &Shared, writer: RunId, files: &[(Key, &[u8])]) -> Result<(), Error> {
     let (dir, faults) = (&shared.payloads.dir, &shared.faults);
-    let mut written = Vec::with_capacity(payloads.len());
-    for payload in payloads {
-        let path = dir.unfinished(payload.hash, writer);
+    let mut written = Vec::with_capacity(files.len());
+    for (key, bytes) in files {
+        let path = dir.unfinished(*key, writer);
         faults.pass("payload.write").at("cannot write", &path)?;
-        let file = file::write(&path, payload).at("cannot write", &path)?;
-        written.push((file, path, payload.hash));
+        let file = file::write_bytes(&path, &key.hash(), bytes).at("cannot write", &path)?;
+        written.push((file, path, *key));
     }
     if faults.hit("payload.sync").at("cannot sync", &dir.0)? {
         for (file, path, _) in &written {
@@ -198,8 +217,8 @@ fn write_files(shared: &Shared, writer: RunId, payloads: &[&Payload]) -> Result<
         }
         faults.pass("payload.synced").at("cannot sync", &dir.0)?;
     }
-    for (_, path, hash) in written {
-        fs::rename(&path, dir.content(hash)).at("cannot rename", &path)?;
+    for (_, path, key) in written {
+        fs::rename(&path, dir.path(key)).at("cannot rename", &path)?;
     }
     Ok(())
 }

@@ -8,6 +8,7 @@
 //!
 //! The negative control switches the journal's fdatasync off: then b must lose something.
 
+mod chats;
 mod model;
 mod power;
 mod script;

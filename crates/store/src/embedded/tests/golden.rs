@@ -7,8 +7,10 @@
 use crane_core::{Epoch, RunId};
 
 use super::kit::{ModelRun, row_write};
+use crate::chunks::{Part, name_of};
 use crate::conformance::sample_payload;
 use crate::embedded::frame::{self, Builder, Fields};
+use crate::embedded::payloads::{Batch, Key, recipe};
 use crate::embedded::record::{self, Record};
 use crate::embedded::snapshots::Cursor;
 
@@ -94,19 +96,42 @@ fn the_record_of_retired_runs_keeps_its_bytes() {
 fn the_record_of_payloads_keeps_its_bytes_and_its_kind_of_frame() {
     let (run, payload) = (RunId::from_bytes([7; 16]), sample_payload(1, 4));
     let mut builder = Builder::default();
-    builder.record_payloads(|out| record::put_payloads(out, run, std::slice::from_ref(&payload)));
+    let batch = Batch {
+        references: [((run, payload.hash), 4)].into(),
+        files: [(Key::Whole(payload.hash), b"\"00\"".to_vec().into())].into(),
+    };
+    builder.record_payloads(|out| record::put_payloads(out, run, &batch));
     let bytes = builder.finish(0x0102_0304_0506_0708, 0x0A0B_0C0D);
     let (id, hash) = ("07".repeat(16), payload.hash);
     let record = format!("0538000000{id}{hash}0400000022303022");
     assert_eq!(hex(&bytes[..4]), "c1fe0102");
     assert_eq!(hex(&bytes[frame::HEADER..]), record);
     read(&hex(bytes), |record| match record {
-        Record::Payloads(id, texts) => {
-            assert_eq!((id, texts), (run, vec![(hash, &b"\"00\""[..])]));
+        Record::Payloads(found) => {
+            assert!(found.references == batch.references && found.files.iter().eq(&batch.files));
             Some(())
         }
         _ => None,
     });
+}
+
+#[test]
+fn a_recipe_and_its_record_keep_their_bytes() {
+    let (run, hash) = (RunId::from_bytes([7; 16]), sample_payload(1, 4).hash);
+    let (id, name) = ("07".repeat(16), name_of(b"\"00"));
+    let parts = [(0..3, Some(name)), (3..4, None)].map(|(range, chunk)| Part { range, chunk });
+    let batch = Batch {
+        references: [((run, hash), 4)].into(),
+        files: [(Key::Recipe(hash), recipe::encode(&parts, b"\"00\"").into())].into(),
+    };
+    let mut bytes = Vec::new();
+    record::put_payloads(&mut bytes, run, &batch);
+    let recipe = format!("2a0000000300000001{name}010000000022");
+    let references = format!("28000000{hash}0400000000000000");
+    assert_eq!(
+        hex(&bytes),
+        format!("0790000000{id}{references}01{hash}2f000000{recipe}")
+    );
 }
 
 #[test]

@@ -99,7 +99,7 @@ async fn refuses_a_damaged_block_until_a_run_brings_it_again() {
 fn a_file_keeps_its_form_and_any_flipped_bit_is_noticed() {
     let (dir, payload) = (tempfile::tempdir().unwrap(), sample_payload(1, 4));
     let path = dir.path().join("payload");
-    file::write(&path, &payload).unwrap();
+    file::write_bytes(&path, &payload.hash, payload.value.as_str().as_bytes()).unwrap();
     let good = fs::read(&path).unwrap();
     assert_eq!(&good[..20], b"CRANEPL1\x04\0\0\0\0\0\0\0\"00\"");
     assert_eq!(good[20..], [107, 208, 121, 107]);

@@ -135,6 +135,10 @@ impl RunStore for SharedStore {
         future::ok(true).boxed()
     }
 
+    fn begin_chunks(&self) -> Answer<'_, bool> {
+        future::ok(true).boxed()
+    }
+
     fn keeps_additions(&self) -> Answer<'_, bool> {
         future::ok(true).boxed()
     }

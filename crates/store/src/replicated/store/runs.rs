@@ -81,6 +81,11 @@ impl ReplicatedStore {
 
 impl RunStore for ReplicatedStore {
     fn submit(&self, write: Write, ack: Ack) {
+        if matches!(&write, Write::Append(append) if !append.payloads.is_empty())
+            && self.shared.local().is_ok_and(|local| local.wants_chunks())
+        {
+            self.want_chunks();
+        }
         let is_large = matches!(&write, Write::Rows(write) if write.table.is_large());
         let job = Job::Write(write, Waiter::new(ack));
         if is_large && !self.shared.is_known_upgraded() {

@@ -154,6 +154,19 @@ pub(super) async fn examine(image: &Path, model: &Model, clock: &TestClock) -> V
 /// Plays the script against a store that fails as planned. Returns whether the point was passed
 /// that often, and what is wrong afterwards.
 pub(super) async fn fail(plan: Plan, seed: u64, mortal: bool) -> (bool, Vec<String>) {
+    let script = async |store: &EmbeddedStore, model: &mut Model, clock: &TestClock| {
+        play(store, model, clock, seed).await
+    };
+    fail_in(plan, mortal, None, script).await
+}
+
+/// The same for any script, which may need larger segments.
+pub(super) async fn fail_in(
+    plan: Plan,
+    mortal: bool,
+    segment_bytes: Option<u64>,
+    script: impl AsyncFnOnce(&EmbeddedStore, &mut Model, &TestClock) -> bool,
+) -> (bool, Vec<String>) {
     let dir = memory_dir();
     let data = dir.path().join("data");
     let clock = TestClock::default();
@@ -162,8 +175,10 @@ pub(super) async fn fail(plan: Plan, seed: u64, mortal: bool) -> (bool, Vec<Stri
         mortal,
         ..Model::default()
     };
-    if let Ok(store) = EmbeddedStore::open(options(&data, &clock, watched.faults.clone()))
-        && play(&store, &mut model, &clock, seed).await
+    let mut options = options(&data, &clock, watched.faults.clone());
+    options.segment_bytes = segment_bytes.unwrap_or(options.segment_bytes);
+    if let Ok(store) = EmbeddedStore::open(options)
+        && script(&store, &mut model, &clock).await
     {
         // A failure on the way out is as good as any.
         let _ = store.close().await;
