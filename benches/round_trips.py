@@ -143,7 +143,9 @@ def main() -> None:
         members(settings=distance.config + 'cluster.lease = "20s"', names=["n0"]) as [node],
     ):
         wait_for_owners([node.start().ready()])
-        with Process(node.folder, sys.executable, __file__, "--worker", variables={"CRANE_SERVER": node.url}) as process:
+        with Process(
+            node.folder, sys.executable, __file__, "--worker", variables={"CRANE_SERVER": node.url}
+        ) as process:
             eventually(lambda: node.api("GET", "/workers"), lambda: process.log)
             for unit in arguments.units or units:
                 if unit == "key_rate":

@@ -36,6 +36,9 @@ class Distance(Relay):
         self.database_url = database.url.replace(f":{database.port}/", f":{self.port}/") + "?sslmode=disable"
         self.config = database.config.replace(database.url, self.database_url)
 
+    def __enter__(self) -> "Distance":
+        return self
+
     def _serve(self, client: socket.socket) -> None:
         unanswered = deque[Statement]()
         requests: SimpleQueue[tuple[float, bytes] | None] = SimpleQueue()
