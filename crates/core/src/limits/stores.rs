@@ -53,6 +53,8 @@ pub const UNSAVED_PAYLOAD_BYTES: usize = 16 << 20;
 pub const SEEN_SPANS: usize = 1 << 20;
 /// The last payloads in the journal, from which a store that has just started learns such spans.
 pub const RECENT_PAYLOADS: usize = 8;
+/// Bytes of each of them, since the first append with a payload waits while they are read.
+pub const RECENT_PAYLOAD_BYTES: usize = 4 << 20;
 /// Chunks and literal parts of one large value.
 pub const RECIPE_PARTS: usize = 512;
 

@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, clippy::disallowed_methods)]
 
+mod chunks;
 mod copies;
 mod erasure;
 mod files;

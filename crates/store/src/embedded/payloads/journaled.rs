@@ -19,6 +19,7 @@ use crane_core::{RunId, limits};
 use super::recipe::Recipe;
 use super::references::keys_of;
 use super::{Batch, Key, PayloadDir, file, saver};
+use crate::chunks::SMALLEST_VALUE;
 use crate::embedded::queue::Waiter;
 use crate::embedded::{Shared, lock};
 use crate::{Append, Error};
@@ -40,7 +41,12 @@ pub(crate) struct Unsaved {
 impl Unsaved {
     /// Takes from a record of the journal what may be missing in `dir`.
     pub(crate) fn replay(&mut self, dir: &PayloadDir, mut batch: Batch<'_>) {
-        for (_, hash) in batch.references.keys() {
+        let sizes = SMALLEST_VALUE as u64..=limits::RECENT_PAYLOAD_BYTES as u64;
+        for ((_, hash), _) in batch
+            .references
+            .iter()
+            .filter(|(_, bytes)| sizes.contains(*bytes))
+        {
             self.recent.push_front(*hash);
             self.recent.truncate(limits::RECENT_PAYLOADS);
         }
