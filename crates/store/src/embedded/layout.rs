@@ -470,7 +470,7 @@ fn check_format(root: &Path, faults: &Faults) -> Result<(), Error> {
         Ok(found) => expect_format(root, &found),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             // Renamed into place, so that a crash never leaves half a version.
-            let fresh = write_beside(&path, FORMAT)?;
+            let fresh = write_beside(&path, &with_mark(FORMAT, CHUNKED, is_chunked(root)))?;
             faults.pass("open.format").at("cannot rename", &fresh)?;
             fs::rename(&fresh, &path).at("cannot rename", &fresh)?;
             sync_dir(root)
