@@ -45,18 +45,24 @@ WHERE r.named;
 -- the same places.
 CREATE FUNCTION hold_chunks(places int[], hashes bytea[], contents bytea[]) RETURNS bigint[] LANGUAGE plpgsql AS $$
 DECLARE
-    place int;
-    held  bigint;
-    ids   bigint[];
+    place      int;
+    held       bigint;
+    is_damaged boolean;
+    ids        bigint[];
 BEGIN
     FOR place IN SELECT p FROM unnest(places) p WHERE p IS NOT NULL GROUP BY p ORDER BY hashes[p] LOOP
         LOOP
-            SELECT c.id INTO held FROM payload_chunks c WHERE c.hash = hashes[place] FOR KEY SHARE;
+            SELECT c.id, c.data <> contents[place] INTO held, is_damaged
+                FROM payload_chunks c WHERE c.hash = hashes[place] FOR KEY SHARE;
             EXIT WHEN FOUND;
             INSERT INTO payload_chunks (hash, data) VALUES (hashes[place], contents[place])
                 ON CONFLICT DO NOTHING RETURNING id INTO held;
             EXIT WHEN FOUND;
         END LOOP;
+        -- Otherwise the damage would spread to all later versions of a value.
+        IF is_damaged THEN
+            UPDATE payload_chunks c SET data = contents[place] WHERE c.id = held;
+        END IF;
         ids[place] := held;
     END LOOP;
     RETURN ids;

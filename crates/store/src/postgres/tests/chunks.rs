@@ -94,6 +94,14 @@ async fn a_further_version_costs_little_and_all_bytes_go_with_the_last() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
+async fn a_writer_repairs_a_damaged_chunk_that_it_needs() {
+    let fixture = Fixture::with(2, SMALL).await;
+    fixture.database.sql("UPDATE payload_chunks SET data = ''");
+    fixture.write(3, &version(3, SMALL)).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_checker_finds_a_damaged_or_missing_chunk() {
     let fixture = Fixture::with(2, SMALL).await;
     for (damage, runs) in [
