@@ -107,6 +107,8 @@ class Customer:
         self.ended = self.run(*steps, input={"text": self.at("input")}, final_goal=self.at("goal"))
         score = {"value": 1, "comment": self.at("score-comment")}
         self.node.api("PUT", f"/runs/{self.ended}/scores/{self.at('score')}", score)
+        # A long run gets a digest.
+        self.run({**echo(1), "for_each": [0] * 32}, input={"text": self.at("input")}, final_goal=self.at("goal"))
         start(self.node, self.name, "completed", echo(1), key=self.at("idempotency-key"))
         submit(self.node, "/runs", {"prompt": f"add a todo to call {self.at('prompt')}", "labels": self.labels})
 
