@@ -190,13 +190,16 @@ class EntrySender:
         """Takes the lock."""
         try:
             self._host.batch(self._read_direct, direct, proceeds=True)
+            if self._waiting:
+                self.flush()
         except Exception as error:
             self._host.fail(error)
 
     def _read_direct(self, direct: _Direct) -> None:
         if direct in self._watched:
             self._receive(direct)
-            if self._waiting:
+            # While the node has another request to work on, what waits goes with the entries that these answers bring.
+            if self._waiting and not any(other.batch for other in self._watched):
                 self._use_direct()
 
     def _receive(self, direct: _Direct) -> None:
