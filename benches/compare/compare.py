@@ -2,6 +2,7 @@
 
 import argparse
 import datetime
+import itertools
 import json
 import os
 import re
@@ -13,6 +14,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 from statistics import median
+from typing import Any
 
 from quick import scaled
 
@@ -29,10 +31,10 @@ CAVEAT = """\
 Setups with bold text are handicapped: those systems can be much faster in other setups."""
 
 
-def measure(system, rounds, options):
+def measure(system, program, rounds, options):
     """Runs measure.py in a new directory, and ends all that it has started."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("CRANE_")}
-    environment |= {"CRANE_BIN": str(options.program.resolve()), "TMPDIR": str(options.dir.resolve())}
+    environment |= {"CRANE_BIN": str(program.resolve()), "TMPDIR": str(options.dir.resolve())}
     environment["PYTHONPATH"] += f":{HERE}"
     command = [sys.executable, "-m", "measure", system, *map(str, (rounds, options.seconds, options.clients))]
     with tempfile.TemporaryDirectory(dir=options.dir) as folder, open(f"{folder}/log", "w") as log:
@@ -88,6 +90,20 @@ def table(rows, options, busy):
     return "\n".join(lines)
 
 
+def ratios(rows: dict[tuple[str, Path], dict[str, Any]]) -> str:
+    """Sets each build against Restate, and PostgreSQL against the embedded store of the same build."""
+    lines: list[str] = []
+    for ((system, program), row), ((base, its_program), other) in itertools.product(rows.items(), repeat=2):
+        if (system, base) == ("crane", "restate") or (system, base, program) == (
+            "crane_postgres",
+            "crane",
+            its_program,
+        ):
+            rate, latency = (median(row[key]) / median(other[key]) for key in ("rate", "chain"))
+            lines.append(f"{system} ({program}) against {base}: {rate:.2f} of the rate, {latency:.2f} of the latency")
+    return "\n".join(lines)
+
+
 def write(document: str, mark: str, text: str) -> None:
     path = HERE.parents[1] / document
     new, count = re.subn(rf"(?s)(?<=<!-- {mark} -->\n).*?(?=<!-- /{mark} -->)", f"\n{text}\n\n", path.read_text())
@@ -102,6 +118,7 @@ def main():
     parser.add_argument("--write", action="store_true", help="put the table into docs/comparison.md")
     parser.add_argument("--first", choices=OTHERS + KEYED, default="crane", help="the first row (crane)")
     parser.add_argument("--against", nargs="*", choices=OTHERS + KEYED, default=OTHERS, help="other systems")
+    parser.add_argument("--builds", nargs="+", type=Path, default=[], metavar="PROGRAM", help="further builds of crane")
     parser.add_argument("--transactions", action="store_true", help="compare the transactions of Crane and DBOS")
     parser.add_argument("--rounds", type=int, default=scaled(9), help="for each workload (9)")
     parser.add_argument("--seconds", type=float, default=scaled(1.5), help="of a round; half for latencies (1.5)")
@@ -109,17 +126,21 @@ def main():
     parser.add_argument("--dir", type=Path, default="/var/tmp", help="on the disk to measure (/var/tmp)")
     options = parser.parse_args()
 
+    systems = TRANSACTIONS if options.transactions else [options.first, *options.against]
+    setups = [(system, options.program) for system in systems] + [(systems[0], build) for build in options.builds]
     rows, busy = {}, 0
     for left in range(options.rounds, 0, -ROUNDS_A_TURN):
-        for system in TRANSACTIONS if options.transactions else [options.first, *options.against]:
+        for system, program in dict.fromkeys(setups):
             busy, began = max(busy, busy_cores()), time.monotonic()
-            figures = measure(system, min(left, ROUNDS_A_TURN), options)
+            figures = measure(system, program, min(left, ROUNDS_A_TURN), options)
+            if program != options.program:
+                figures["name"] += f", `{program}`"
             for key in ("chain", "fan", "rate"):
-                figures[key] += rows.get(system, {}).get(key, [])
-            rows[system] = figures
+                figures[key] += rows.get((system, program), {}).get(key, [])
+            rows[system, program] = figures
             print(f"{system}: measured in {time.monotonic() - began:.0f}s", file=sys.stderr)
     text = table(list(rows.values()), options, busy)
-    print(text)
+    print(text, ratios(rows), sep="\n\n")
     if options.write:
         write("docs/comparison.md", "transactions" if options.transactions else "compare", text)
 
