@@ -202,6 +202,15 @@ def wake_and_release(node: Node, _: Any) -> None:
     end_functions(node, ["order"], 4, "x" * 20_000)
 
 
+def continue_diaries(node: Node, _: Any) -> None:
+    with serve(node, "chunked/diary.py"):
+        first, second = open_runs(node)
+        for run in (first, second):
+            post(node, run, "signals/go")
+            later = node.api("POST", "/runs", {"workflow": "diary", "input": {"book": run["input"]["book"]}})
+            assert node.until(later["run_id"], "completed", "failed")["result"] == 160
+
+
 CONTINUATIONS: dict[str, Callable[[Node, Any], None]] = {
     **dict.fromkeys(
         ["cluster", "console", "doubts", "loops-and-waits", "receipts", "schedules", "workers"], signal_runs
@@ -211,6 +220,7 @@ CONTINUATIONS: dict[str, Callable[[Node, Any], None]] = {
     "168b84c5": continue_workflows_and_threads,
     "applications": continue_agents_and_functions,
     "chats": approve_refunds,
+    "chunked": continue_diaries,
     "customers": approve_as_finance,
     "effects": pay_and_look_up,
     "notes": roll_back,

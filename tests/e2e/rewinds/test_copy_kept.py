@@ -25,7 +25,7 @@ NAMES = sorted(path.name.removesuffix(".tar.gz") for path in STORES.glob("*.tar.
 AGE = 2 * 24 * 3600
 """How many seconds old a store is when it opens, as in tests/it/upgrade/archive.rs."""
 SETTINGS = {"customers": 'tenants.label = "customer"\nsecrets.SIGNING = {env = "GH", hooks = ["first", "second"]}'}
-MODELS = {"applications": "m", "168b84c5": "m", "40949179": "fast"}
+MODELS = {"applications": "m", "chunked": "m", "168b84c5": "m", "40949179": "fast"}
 VARYING = {
     "applications": ["suspected", "waited_ms"],
     "format-1": ["suspected", "waited_ms", "duration_ms", "time", "p50_ms", "p95_ms"],

@@ -33,7 +33,8 @@ def test_its_store_goes_on_growing_and_is_then_refused(store: str) -> None:
         book.grow(4, 1_000)
         before = site.space()["payloads"]
         book.grow(4, 1_000)
-        assert site.space()["payloads"] - before < 200_000
+        # The state and the argument may each be stored once more, in larger chunks. Whole copies take 1.8 MB.
+        assert site.space()["payloads"] - before < 600_000
         assert_refuses(site.nodes[0])
         book.check()
         site.verify()

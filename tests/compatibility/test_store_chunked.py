@@ -1,0 +1,24 @@
+"""The threads of tests/stores/chunked.tar.gz, whose values share chunks, complete their turns and go on growing."""
+
+from pathlib import Path
+
+import stores
+from kit import Model
+
+APPLICATION = (Path(__file__).parent / "chunked/diary.py").read_text()
+
+
+def test_waiting_turns_replay_their_values_and_hand_on_their_states(tmp_path: Path) -> None:
+    with (
+        Model(lambda _: "Paid again") as model,
+        stores.node("chunked", tmp_path, model.config(), CRANE_CODE_VERSION="v1") as node,
+        stores.worker(node, APPLICATION) as worker,
+    ):
+        client, waits = worker.client, worker.client.waits(kind="signal")
+        assert len(waits) == 2
+        for wait in waits:
+            assert len(client.thread("diary", client.get(wait.run_id).input["book"]).get().state) == 120
+            client.signal(wait.run_id, "go", {})
+            assert worker.finish(wait.run_id).result == 140
+        for book in ("first", "second"):
+            assert worker.finish(client.submit(workflow="diary", input={"book": book}).run_id).result == 160
