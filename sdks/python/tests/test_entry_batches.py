@@ -36,6 +36,7 @@ def test_waiting_entry_joins_the_next_ones_unless_the_node_would_be_idle(
     host = Mock(lock=threading.Lock(), batch=batch)
     sender: Any = EntrySender(host, Mock(), "session")
     answered, other = Mock(batch=None), Mock(batch=["earlier"] if is_other_busy else None)
-    vars(sender).update(_watched=[answered, other], _waiting={"waiting": None}, _receive=Mock(), _send_on=send_on)
+    sender._watched, sender._waiting = [answered, other], {"waiting": None}
+    sender._receive, sender._send_on = Mock(), send_on
     sender._on_readable(answered)
     assert (sent, host.fail.called) == (requests, False)
