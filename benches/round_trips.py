@@ -152,8 +152,9 @@ def main() -> None:
                     rate = median(key_rate(node, distance) for _ in rounds)
                     print(json.dumps({"unit": unit, "runs_a_second": round(rate, 1)}), flush=True)
                     continue
-                # The first run opens connections and prepares statements.
-                round_trips(node, distance, 0.01, unit)
+                # Each connection prepares a statement when it first meets it.
+                for _ in range(math.ceil(4 * SHARE)):
+                    round_trips(node, distance, 0.01, unit)
                 trips = median(round_trips(node, distance, arguments.delay, unit) for _ in rounds)
                 print(json.dumps({"unit": unit, "round_trips": round(trips, 1)}), flush=True)
                 if arguments.timeline:
