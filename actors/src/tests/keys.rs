@@ -31,15 +31,14 @@ async fn rows(node: &Node) -> Vec<(String, String, Value)> {
     all
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn a_holder_that_another_node_has_added_keeps_its_place() {
     let node = Node::start().await;
-    let other = node.submit(one("block")).await;
     let first = node.submit(with_key("block", "k")).await;
-    until(async || node.world.calls_of("a") == 2).await;
+    node.world.wait_begun().await;
     let next = node.submit(with_key("echo", "k")).await;
-    // On the paused clock, this ends when the keeper is at rest.
-    tokio::time::sleep(crane_core::limits::LINE_CHECK / 2).await;
+    let other = node.submit(one("block")).await;
+    node.world.wait_begun().await;
     let (table, key, mut head) = rows(&node).await.remove(1);
     head["holders"] = json!([[first, 1], [other, 1]]);
     let write = RowWrite::new(
@@ -59,12 +58,13 @@ async fn a_holder_that_another_node_has_added_keeps_its_place() {
     assert_eq!(node.ended(next).await.status(), RunStatus::Completed);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn a_repeated_request_leaves_the_lines_as_they_were() {
     let node = Node::start().await;
     let ended = node.submit(with_key("echo", "a")).await;
     node.ended(ended).await;
     let open = node.submit(with_key("block", "b")).await;
+    node.world.wait_begun().await;
     until(async || rows(&node).await.len() == 1).await;
     let before = rows(&node).await;
     for (id, key) in [(ended, "a"), (open, "b"), (open, "another")] {
@@ -76,7 +76,7 @@ async fn a_repeated_request_leaves_the_lines_as_they_were() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn a_line_that_is_longer_than_its_remembered_front_keeps_its_order() {
     let node = Node::start().await;
     node.submit(with_key("block", "k")).await;
