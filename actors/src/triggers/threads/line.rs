@@ -202,12 +202,12 @@ impl<'a> Line<'a> {
     /// Stages a row with data of users, or its deletion. Files are kept for as long as such a row names them.
     pub(super) async fn set(&mut self, key: String, value: Option<Json>) -> Result<(), Error> {
         let files = |row: Option<&Json>| row.map(|row| files_in(row.as_str())).unwrap_or_default();
-        let old = match self.head.has_files {
+        let old = match self.head.extras.has_files {
             true => files(self.text(&key).await?.as_ref()),
             false => BTreeSet::new(),
         };
         let new = files(value.as_ref());
-        self.head.has_files |= !new.is_empty();
+        self.head.extras.has_files |= !new.is_empty();
         for file in old.symmetric_difference(&new) {
             let claim = new.contains(file).then(Json::null);
             self.released.extend(claim.is_none().then_some(*file));
@@ -245,7 +245,7 @@ impl<'a> Line<'a> {
         };
         let (change, has_pieces) =
             Box::pin(state::change(self.services, self.id, old, new)).await?;
-        self.head.has_pieces = has_pieces;
+        self.head.extras.has_pieces = has_pieces;
         self.staged.remove(&key);
         self.staged.extend(change);
         Ok(())

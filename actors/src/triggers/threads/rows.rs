@@ -76,7 +76,18 @@ pub(super) struct Head {
     #[serde(skip_serializing_if = "is_default")]
     pub(super) open: usize,
     pub(super) has_state: bool,
-    /// Whether that state is in pieces.
+    #[serde(flatten)]
+    pub(super) extras: Extras,
+    /// The job that erases it. This counts until that job has ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) erasing: Option<RunId>,
+}
+
+/// The kinds of rows that most threads lack, and that a change then need not look for.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Extras {
+    /// Whether its state is in pieces.
     #[serde(skip_serializing_if = "is_default")]
     pub(super) has_pieces: bool,
     /// Whether any of its rows has ever named a file.
@@ -85,9 +96,6 @@ pub(super) struct Head {
     /// Whether it has ever had a row `sent`.
     #[serde(skip_serializing_if = "is_default")]
     pub(super) has_sent: bool,
-    /// The job that erases it. This counts until that job has ended.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) erasing: Option<RunId>,
 }
 
 impl Head {

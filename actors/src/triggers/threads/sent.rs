@@ -102,7 +102,7 @@ impl Line<'_> {
     pub(super) async fn note_sent(&mut self, number: u64, turn: &Turn) -> Result<(), Error> {
         for id in turn.sent() {
             self.make_room().await?;
-            self.head.has_sent = true;
+            self.head.extras.has_sent = true;
             self.put(self.sent_key(id), &number)?;
         }
         Ok(())
@@ -110,7 +110,7 @@ impl Line<'_> {
 
     /// Takes that back for a turn that is being deleted, unless a later turn has the same id.
     pub(super) async fn forget_sent(&mut self, number: u64) -> Result<(), Error> {
-        if !self.head.has_sent {
+        if !self.head.extras.has_sent {
             return Ok(());
         }
         let turn: Option<Turn> = self.get(&Numbered::Turn.key(self.id, number)).await?;

@@ -22,7 +22,7 @@ pub(super) async fn read(services: &Services, line: RunId) -> Result<Option<Json
 
 /// Whether the stored rows must be known to give the thread with this head another state. A small one just overwrites.
 pub(super) fn needs_old(head: &Head, new: Option<&Json>) -> bool {
-    head.has_pieces || head.has_state && new.is_some_and(|new| new.size() >= SMALLEST_VALUE)
+    head.extras.has_pieces || head.has_state && new.is_some_and(|new| new.size() >= SMALLEST_VALUE)
 }
 
 /// The change from the rows `old` to another state, and whether that is then in pieces.
