@@ -73,7 +73,10 @@ impl Fixture {
 #[ignore = "needs PostgreSQL"]
 async fn a_further_version_costs_little_and_all_bytes_go_with_the_last() {
     for bytes in [2 * BLOCK_BYTES, limits::STATEMENT_PAYLOAD_BYTES + SMALL] {
-        let fixture = Fixture::with(2, bytes).await;
+        let fixture = Fixture::with(1, bytes).await;
+        // The unchanged start of an upload would not open the gate, and be stored whole once more.
+        assert!(fixture.store.begin_chunks().await.unwrap());
+        fixture.write(2, &version(2, bytes)).await;
         let (before, third) = (fixture.count(BYTES), version(3, bytes));
         // The repeat and the other run bring other recipes.
         for run in [3, 3, 4] {
