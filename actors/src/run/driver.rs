@@ -463,7 +463,7 @@ impl RunState {
     /// Tells the run's thread and concurrency keys that it is queued or has ended.
     fn report_to_keepers(&self) {
         threads::keeper::report(&self.services, &self.shards, &self.run);
-        concurrency::keeper::report(&self.services, &self.shards, &self.run);
+        concurrency::keeper::report(&self.services, &self.shards, &self.run, &self.term);
     }
 
     fn stop(&mut self) {

@@ -77,6 +77,34 @@ async fn a_repeated_request_leaves_the_lines_as_they_were() {
 }
 
 #[tokio::test]
+async fn a_stray_entry_neither_blocks_a_line_nor_gets_its_run_cancelled() {
+    let node = Node::start().await;
+    let holder = node.submit(with_key("block", "k")).await;
+    node.world.wait_begun().await;
+    let other = node.submit(one("block")).await;
+    node.world.wait_begun().await;
+    let (table, key, mut head) = rows(&node).await.remove(0);
+    head["waiting"] = json!(1);
+    let line = key.trim_start_matches("head/").to_owned();
+    let entry = json!({ "run": [other, 1], "since": crane_core::Timestamp(0) });
+    let stray = [
+        (key, head),
+        (format!("entry/{line}/{:020}", 0), entry),
+        (format!("ticket/{line}/{other}/1"), json!(0)),
+    ];
+    let stray = stray.map(|(key, value)| (key, Some(Json::from_value(&value))));
+    let write = Write::Rows(RowWrite::new(Table::shared(table), stray.into()));
+    commit(node.store.as_ref(), write).await.unwrap();
+    let mut plan = with_key("echo", "k");
+    plan["concurrency"]["overflow"] = json!("cancel_running");
+    let newer = node.submit(plan).await;
+    assert_eq!(node.ended(holder).await.status(), RunStatus::Cancelled);
+    assert_eq!(node.ended(newer).await.status(), RunStatus::Completed);
+    node.world.open.add_permits(2);
+    assert_eq!(node.ended(other).await.status(), RunStatus::Completed);
+}
+
+#[tokio::test]
 async fn a_line_that_is_longer_than_its_remembered_front_keeps_its_order() {
     let node = Node::start().await;
     node.submit(with_key("block", "k")).await;

@@ -79,7 +79,9 @@ async fn join(
     }
     line.inherit(claim.limit).await?;
     if let Some(holder) = occupied.or(occupant(&mut line, run, claim).await?) {
-        return Ok(Err(holder));
+        // The run of a repeated request may have come and left between the two reads above.
+        let is_new = state_of(services, run).await? == RoundState::Missing;
+        return Ok(if is_new { Err(holder) } else { Ok(false) });
     }
     line.join(run).await?;
     line.save().await?;
@@ -111,12 +113,7 @@ pub(crate) async fn withdraw(services: &Services, run: RunRound, lines: &[LineNa
 /// Removes the entries that a repeated request has made for a stored run, unless that run needs them.
 pub(crate) async fn retract(services: &Services, run: &Run, mut lines: Vec<LineName>) {
     if run.round == Round(1) && !run.status().is_ended() {
-        let scope = Scope::of(services, run.accepted.as_deref().map(|it| &it.labels));
-        for (own, then) in run.claims(run.round).map(|claim| scope.lines(claim)) {
-            lines.retain(|line| {
-                line.id != own.id && then.as_ref().is_none_or(|it| it.id != line.id)
-            });
-        }
+        lines.retain(|line| !line.is_claimed_by(services, run));
     }
     leave_all(services, (run.id, Round(1)), &lines, true).await;
 }

@@ -19,10 +19,11 @@ use crate::mail::runs::Hint;
 use crate::mail::shards::Shards;
 use crate::support::background::background;
 use crate::support::supervised::{Supervisor, fail_point};
+use crate::support::term::ShardTerm;
 use crate::triggers::services::Services;
 
-/// Reports a run that is queued or has ended; that must be durable.
-pub(crate) fn report(services: &Arc<Services>, shards: &Arc<Shards>, run: &Run) {
+/// Reports a run that is queued or has ended; that must be durable in this term.
+pub(crate) fn report(services: &Arc<Services>, shards: &Arc<Shards>, run: &Run, term: &Arc<ShardTerm>) {
     let queued = run.queued_for();
     let labels = run.accepted.as_deref().map(|accepted| &accepted.labels);
     for claim in run
@@ -31,10 +32,10 @@ pub(crate) fn report(services: &Arc<Services>, shards: &Arc<Shards>, run: &Run) 
     {
         let (line, then) = Scope::of(services, labels).lines(claim);
         let is_open = !run.status().is_ended();
-        let term = services.terms.get(run.id.shard());
+        let term = term.clone();
         let news = (
             (run.id, run.round),
-            term.map(|term| Reported { is_open, term }),
+            Some(Reported { is_open, term }),
         );
         if let Some(then) = then.as_ref().filter(|_| !is_open) {
             tell(services, shards, then, news.clone(), None);
@@ -180,6 +181,7 @@ impl LineKeeper {
         }
         if is_timer {
             line.remove_ended().await?;
+            Box::pin(self.remove_stray(&mut line)).await?;
             if line.head.waiting == 0 {
                 // Their entries have expired just before they became durable.
                 self.local(|it| {
@@ -235,6 +237,26 @@ impl LineKeeper {
         Ok(false)
     }
 
+    /// Whether this run has no key of the line. A request with its id and another key has then made the entry.
+    async fn is_stray(&self, (id, round): RunRound) -> Result<bool, Error> {
+        let image = self.services.store.load(id).await?;
+        let run = image.and_then(|image| self.services.fold(&image).ok());
+        Ok(run.is_some_and(|run| run.round == round && !self.line.is_claimed_by(&self.services, &run)))
+    }
+
+    /// Removes a stray entry that keeps the runs of this node from a free place.
+    async fn remove_stray(&self, line: &mut Line<'_>) -> Result<(), Error> {
+        let has_room = |need: &Need| line.head.holders.len() < need.claim.limit;
+        if self.local(|queue| queue.queued.values().any(has_room))
+            && let Some(first) = line.front().await?
+            && self.claim(first.run).is_none()
+            && self.is_stray(first.run).await?
+        {
+            line.remove(first.run).await?;
+        }
+        Ok(())
+    }
+
     fn hint(&self, to: Option<RunRound>) {
         if let Some((run, _)) = to {
             self.services.hint(run.shard(), Hint::Line(self.line.id));
@@ -252,11 +274,13 @@ impl LineKeeper {
             line.save().await?;
             Box::pin(delayed::join_overdue(&self.services, line, self.line.id)).await?;
         }
-        let is_open = match reported.filter(|it| it.term.may_call()) {
+        // A write has only one fence.
+        let fits = |it: &Reported| it.is_open || line.fence.is_none_or(|own| own == it.term.fence());
+        let is_open = match reported.filter(|it| it.term.may_call() && fits(it)) {
             Some(reported) if reported.is_open => true,
             Some(reported) => {
                 // The store may have been rewound to before that end, unknown to this node.
-                line.fence.get_or_insert(reported.term.fence());
+                line.fence = Some(reported.term.fence());
                 false
             }
             None => state_of(&self.services, run).await? == RoundState::Open,
@@ -366,6 +390,7 @@ impl LineKeeper {
         for run in runs.into_iter().rev() {
             if !self.cancelled.contains(&run)
                 && state_of(&self.services, run).await? == RoundState::Open
+                && !self.is_stray(run).await?
                 && port.cancel(run.0).await.is_ok()
             {
                 tracing::info!(run = %run.0, "a newer run with the same concurrency key or schedule has cancelled this run");

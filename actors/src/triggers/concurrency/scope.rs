@@ -7,10 +7,10 @@
 //!
 //! Architecture Invariant: while the line of a tenant exists, all its runs that are active with the key hold a place there.
 
-use crane_core::RunId;
 use crane_core::concurrency::Claim;
 use crane_core::event::Labels;
 use crane_core::tenant::{self, Tenant};
+use crane_core::{Run, RunId};
 
 use crate::triggers::services::Services;
 
@@ -33,6 +33,13 @@ impl LineName {
             table: id.shard().0 % TABLES,
             within: None,
         }
+    }
+
+    /// Whether a key of the run's current round counts in this line.
+    pub(super) fn is_claimed_by(&self, services: &Services, run: &Run) -> bool {
+        let scope = Scope::of(services, run.accepted.as_deref().map(|it| &it.labels));
+        let mut lines = run.claims(run.round).map(|claim| scope.lines(claim));
+        lines.any(|(own, then)| own.id == self.id || then.is_some_and(|it| it.id == self.id))
     }
 
     /// It is in the table of the shared line, so that one write can depend on both heads.
