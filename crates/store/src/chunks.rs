@@ -34,7 +34,11 @@ const GROUP_ODDS: u64 = 10;
 /// The levels above the leaves.
 const LEVELS: usize = 3;
 /// A span that has been in so many values is likely to stay.
-const SETTLED: u32 = 7;
+const SETTLED: usize = 7;
+/// A larger span needs one value for so many of its bytes. If it does not stay, no value has wasted more on it.
+const SETTLING_BYTES: usize = 4 << 10;
+/// The highest count, and its bits in a slot.
+const MOST_COUNTED: u32 = 0x3ff;
 /// A recipe is worth its cost if at least one byte in so many is in a chunk.
 const SHARED_PART: usize = 4;
 
@@ -93,14 +97,14 @@ impl Seen {
         }
         let find = |slots: &[u32], fingerprint: u64| {
             let slot = (fingerprint >> 32) as usize % slots.len();
-            let tag = u32::try_from(fingerprint & 0xffff_ff00).unwrap_or_default();
+            let tag = u32::try_from(fingerprint & u64::from(!MOST_COUNTED)).unwrap_or_default();
             let count = slots[slot] ^ tag;
-            (slot, tag, if count <= SETTLED { count } else { 0 })
+            (slot, tag, if count <= MOST_COUNTED { count } else { 0 })
         };
         tree.count(|fingerprint| find(&slots, fingerprint).2);
         for fingerprint in fingerprints {
             let (slot, tag, count) = find(&slots, fingerprint);
-            slots[slot] = tag | SETTLED.min(count + 1);
+            slots[slot] = tag | MOST_COUNTED.min(count + 1);
         }
         Some(tree)
     }
@@ -194,8 +198,9 @@ impl Tree {
         parts: &mut Vec<(Range<usize>, bool)>,
     ) {
         for span in spans {
-            // A young span around older ones may last only for the few values of one turn. The older ones are stored.
-            if span.count < span.highest && level > lowest {
+            // A young span around older ones may last only for the values of one turn. The older ones are stored.
+            let is_young = (span.count as usize) < SETTLED.max(span.bytes.len() / SETTLING_BYTES);
+            if is_young && span.count < span.highest && level > lowest {
                 let children = &self.0[level - 1][span.children.clone()];
                 self.split(level - 1, children, lowest, parts);
             } else if let (0, Some((literal, false))) = (span.count, parts.last_mut()) {

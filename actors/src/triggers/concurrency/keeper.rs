@@ -23,7 +23,12 @@ use crate::support::term::ShardTerm;
 use crate::triggers::services::Services;
 
 /// Reports a run that is queued or has ended; that must be durable in this term.
-pub(crate) fn report(services: &Arc<Services>, shards: &Arc<Shards>, run: &Run, term: &Arc<ShardTerm>) {
+pub(crate) fn report(
+    services: &Arc<Services>,
+    shards: &Arc<Shards>,
+    run: &Run,
+    term: &Arc<ShardTerm>,
+) {
     let queued = run.queued_for();
     let labels = run.accepted.as_deref().map(|accepted| &accepted.labels);
     for claim in run
@@ -33,10 +38,7 @@ pub(crate) fn report(services: &Arc<Services>, shards: &Arc<Shards>, run: &Run, 
         let (line, then) = Scope::of(services, labels).lines(claim);
         let is_open = !run.status().is_ended();
         let term = term.clone();
-        let news = (
-            (run.id, run.round),
-            Some(Reported { is_open, term }),
-        );
+        let news = ((run.id, run.round), Some(Reported { is_open, term }));
         if let Some(then) = then.as_ref().filter(|_| !is_open) {
             tell(services, shards, then, news.clone(), None);
         }
@@ -241,7 +243,9 @@ impl LineKeeper {
     async fn is_stray(&self, (id, round): RunRound) -> Result<bool, Error> {
         let image = self.services.store.load(id).await?;
         let run = image.and_then(|image| self.services.fold(&image).ok());
-        Ok(run.is_some_and(|run| run.round == round && !self.line.is_claimed_by(&self.services, &run)))
+        Ok(run.is_some_and(|run| {
+            run.round == round && !self.line.is_claimed_by(&self.services, &run)
+        }))
     }
 
     /// Removes a stray entry that keeps the runs of this node from a free place.
@@ -275,7 +279,8 @@ impl LineKeeper {
             Box::pin(delayed::join_overdue(&self.services, line, self.line.id)).await?;
         }
         // A write has only one fence.
-        let fits = |it: &Reported| it.is_open || line.fence.is_none_or(|own| own == it.term.fence());
+        let fits =
+            |it: &Reported| it.is_open || line.fence.is_none_or(|own| own == it.term.fence());
         let is_open = match reported.filter(|it| it.term.may_call() && fits(it)) {
             Some(reported) if reported.is_open => true,
             Some(reported) => {

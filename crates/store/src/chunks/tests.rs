@@ -58,6 +58,26 @@ fn two_values_of_a_turn_with_the_same_new_end_make_no_large_chunk_of_it() {
 }
 
 #[test]
+fn many_values_of_a_turn_make_no_large_chunk_of_their_end() {
+    let (seen, mut chunks, mut bytes) = (Seen::default(), HashSet::new(), 0);
+    for turn in 430..436 {
+        let history = sample_chat(0..turn).value;
+        for call in 0..9 {
+            let text = format!("{call}{}", history.as_str());
+            for part in seen.plan(text.as_bytes()).into_iter().flatten() {
+                let is_new = part.chunk.is_none_or(|name| chunks.insert(name));
+                bytes += if is_new && turn > 431 {
+                    part.range.len()
+                } else {
+                    0
+                };
+            }
+        }
+    }
+    assert!(bytes / 4 < 45_000, "{} bytes a turn", bytes / 4);
+}
+
+#[test]
 fn a_value_that_shares_little_is_stored_whole() {
     let [old, other, similar] = [0..40, 36..80, 0..41].map(|numbers| sample_chat(numbers).value);
     let plan = |new: &str| plan_after(old.as_str().as_bytes(), new.as_bytes());
