@@ -27,6 +27,7 @@ mod member;
 mod models;
 mod operating;
 mod owning;
+mod parked;
 mod plans;
 mod quick_steps;
 mod shared;

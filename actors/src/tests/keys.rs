@@ -124,3 +124,29 @@ async fn a_line_that_is_longer_than_its_remembered_front_keeps_its_order() {
     let called = node.world.effects().into_iter().map(|(run, ..)| run);
     assert_eq!(Vec::from_iter(called), queued);
 }
+
+/// A head and its entries are read at different moments, so an equal head does not vouch for them.
+#[tokio::test]
+async fn the_stored_entries_prevail_over_the_remembered_ones() {
+    let node = Node::start().await;
+    node.submit(with_key("block", "k")).await;
+    node.world.wait_begun().await;
+    let second = node.submit(with_key("effect", "k")).await;
+    let third = node.submit(with_key("effect", "k")).await;
+    for _ in 0..100 {
+        // Lets the keeper finish its reads.
+        tokio::task::yield_now().await;
+    }
+    // Two entries, the head, and two tickets.
+    let line = rows(&node).await;
+    let swapped = [(0_usize, 1_usize), (1, 0), (3, 4), (4, 3)]
+        .map(|(to, from)| (line[to].1.clone(), Some(Json::from_value(&line[from].2))));
+    let write = RowWrite::new(Table::shared(line[0].0.clone()), swapped.into());
+    commit(node.store.as_ref(), Write::Rows(write))
+        .await
+        .unwrap();
+    node.world.open.add_permits(1);
+    until(async || rows(&node).await.is_empty()).await;
+    let called = node.world.effects().into_iter().map(|(run, ..)| run);
+    assert_eq!(Vec::from_iter(called), [third, second]);
+}

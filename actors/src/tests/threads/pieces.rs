@@ -3,6 +3,8 @@
 use std::sync::atomic::Ordering::SeqCst;
 
 use crane_core::payload::PayloadHash;
+use crane_store::tables::THREADS;
+use crane_store::{RowQuery, RunStore as _};
 use serde_json::{Value, json};
 
 use super::removing::{DAY, erase, file};
@@ -102,4 +104,19 @@ async fn an_edit_that_fails_restores_the_state_before_the_edited_turn() {
     rig.submit(edit).await.unwrap();
     rig.next().await.fail().await;
     assert!(rig.state().await == json!(state));
+}
+
+#[tokio::test]
+async fn a_shortened_state_leaves_none_of_its_former_text() {
+    let rig = Rig::start().await;
+    let state = rig.fill(100).await;
+    rig.set(&state[..30]).await;
+    let prefix = format!("of/{}/state", thread().line());
+    let query = RowQuery::page(THREADS, &prefix, None, usize::MAX);
+    let rows = rig.node.store.rows(query).await.unwrap();
+    assert!(rows.len() > 1);
+    for gone in &state[30..100] {
+        let word = &gone.as_str().unwrap()[..32];
+        assert!(!rows.iter().any(|row| row.value.as_str().contains(word)));
+    }
 }

@@ -8,6 +8,7 @@ mod basics;
 mod chunks;
 mod crashes;
 mod damage;
+mod digests;
 mod files;
 mod golden;
 mod journaled;

@@ -3,6 +3,8 @@
 use std::fs;
 use std::ops::Range;
 use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::{Arc, Barrier};
 
 use super::kit::{copy, memory_dir, payload_files, run_id, tight_options};
 use super::payloads::{create, has};
@@ -236,4 +238,41 @@ async fn a_scrub_leaves_no_chunk_of_erased_turns_and_copies_keep_the_mark() {
         assert!(layout::is_chunked(&dir) && format(&dir) == "crane store 2, chunked\n");
         assert!(has(&open(&dir), &sample_chat(0..last)).await);
     }
+}
+
+#[tokio::test]
+async fn a_writer_does_not_rely_on_a_name_that_another_has_yet_to_sync() {
+    let (dir, chat) = (memory_dir(), sample_chat(0..100));
+    let shared = Arc::new((AtomicUsize::new(0), Barrier::new(2)));
+    let (inner, (syncs, resume)) = (Arc::clone(&shared), &*shared);
+    let mut options = options(dir.path());
+    options.faults = Faults::new(move |point| {
+        if point == "payload.directory_sync" && inner.0.fetch_add(1, SeqCst) == 0 {
+            inner.1.wait();
+        }
+        Order::Continue
+    });
+    let store = EmbeddedStore::open(options).unwrap();
+    let second = async {
+        while syncs.load(SeqCst) == 0 {
+            tokio::task::yield_now().await;
+        }
+        let created = create(&store, 2, &chat, false).await;
+        let seen = syncs.load(SeqCst);
+        resume.wait();
+        created.and(Ok(seen))
+    };
+    let (first, seen) = tokio::join!(create(&store, 1, &chat, false), second);
+    first.unwrap();
+    assert_eq!(seen.unwrap(), 2);
+}
+
+#[tokio::test]
+async fn a_copy_that_was_interrupted_before_its_version_gets_the_mark() {
+    let dir = memory_dir();
+    talk(&open(dir.path()), 20..23).await;
+    let path = dir.path().join("FORMAT");
+    fs::remove_file(&path).unwrap();
+    drop(open(dir.path()));
+    assert!(fs::read_to_string(path).unwrap().contains("chunked"));
 }

@@ -3,6 +3,7 @@
 use super::kit::{Site, THREE, eventually, join, open, take_over};
 use crate::conformance::sample_chat;
 use crate::embedded::layout::is_chunked;
+use crate::embedded::lock;
 use crate::embedded::tests::kit::{ModelRun, payload_files};
 use crate::{RunStore as _, Write, commit};
 
@@ -43,4 +44,22 @@ async fn every_member_gets_a_chat_in_chunks_by_the_log_or_by_a_copy() {
                 .contains("chunked")
         );
     }
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_chat_is_stored_whole_while_a_member_cannot_read_chunks() {
+    let site = Site::small();
+    let stores = site.start_all(&THREE).await;
+    lock(&stores[2].shared.hello).keeps_additions = false;
+    let mut run = ModelRun::new(1);
+    let epoch = take_over(&stores[0]).await[usize::from(run.run.shard().0)].epoch;
+    for turn in 30..34 {
+        let append = run.next_with(epoch, 1, Some(&sample_chat(0..turn)), false);
+        commit(&stores[0], Write::Append(append)).await.unwrap();
+    }
+    let dir = site.dir(stores[0].name().as_str());
+    assert!(!is_chunked(&dir));
+    // Each value and its reference.
+    assert_eq!(payload_files(&dir).len(), 8);
 }
