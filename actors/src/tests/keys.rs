@@ -79,6 +79,7 @@ async fn a_repeated_request_leaves_the_lines_as_they_were() {
 #[tokio::test]
 async fn a_stray_entry_neither_blocks_a_line_nor_gets_its_run_cancelled() {
     let node = Node::start().await;
+    let _port = super::task_panics::connect(&node);
     let holder = node.submit(with_key("block", "k")).await;
     node.world.wait_begun().await;
     let other = node.submit(one("block")).await;
@@ -98,6 +99,7 @@ async fn a_stray_entry_neither_blocks_a_line_nor_gets_its_run_cancelled() {
     let mut plan = with_key("echo", "k");
     plan["concurrency"]["overflow"] = json!("cancel_running");
     let newer = node.submit(plan).await;
+    until(async || rows(&node).await.is_empty()).await;
     assert_eq!(node.ended(holder).await.status(), RunStatus::Cancelled);
     assert_eq!(node.ended(newer).await.status(), RunStatus::Completed);
     node.world.open.add_permits(2);

@@ -21,7 +21,7 @@ use crate::triggers::concurrency::scope;
 use crate::triggers::notify::subscription::Draft;
 
 /// Lets the node reach its own runs, for as long as the result lives.
-fn connect(node: &Node) -> (Arc<Runtime>, Arc<dyn Runs>) {
+pub(super) fn connect(node: &Node) -> (Arc<Runtime>, Arc<dyn Runs>) {
     let runtime = Arc::new(node.runtime.clone());
     let port: Arc<dyn Runs> = Arc::new(Port(Arc::downgrade(&runtime)));
     runtime.connect(&port);

@@ -64,6 +64,10 @@ pub trait Double: fmt::Debug + Send + Sync + 'static {
         self.inner().acquire(shards)
     }
 
+    fn begin_chunks(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        self.inner().begin_chunks()
+    }
+
     fn probe(&self) -> BoxFuture<'static, Result<(), Error>> {
         self.inner().probe()
     }
@@ -201,7 +205,7 @@ impl<D: Double> RunStore for D {
     }
 
     fn begin_chunks(&self) -> BoxFuture<'_, Result<bool, Error>> {
-        self.inner().begin_chunks()
+        Double::begin_chunks(self)
     }
 
     fn checkpoint(&self) -> BoxFuture<'_, Result<(), Error>> {

@@ -62,6 +62,16 @@ async fn a_turn_writes_little_of_a_long_state_wherever_it_adds_to_it() {
 }
 
 #[tokio::test]
+async fn a_state_stays_whole_beside_an_older_node() {
+    let rig = Rig::start().await;
+    for (messages, is_mixed) in [(30, true), (31, true), (32, false)] {
+        rig.faults.has_older_node.store(is_mixed, SeqCst);
+        rig.set(&Vec::from_iter((0..messages).map(message))).await;
+        assert_eq!(rig.state_rows().await == 1, is_mixed);
+    }
+}
+
+#[tokio::test]
 async fn a_small_state_or_an_unrelated_one_leaves_no_piece() {
     for messages in [100..101, 100..130] {
         let rig = Rig::start().await;

@@ -34,7 +34,9 @@ pub(super) struct Faults {
     pub(super) writes: AtomicUsize,
     /// The bytes of their keys and values.
     pub(super) written_bytes: AtomicUsize,
-    /// Whether they fail.
+    /// Whether an older node keeps the store from sharing chunks.
+    pub(super) has_older_node: AtomicBool,
+    /// Whether the writes fail.
     pub(super) is_failing: AtomicBool,
     /// The negative control: they expect nothing.
     pub(super) is_unconditional: AtomicBool,
@@ -60,6 +62,10 @@ impl std::fmt::Debug for Disturbed {
 impl Double for Disturbed {
     fn inner(&self) -> &dyn RunStore {
         &*self.0
+    }
+
+    fn begin_chunks(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        Box::pin(std::future::ready(Ok(!self.1.has_older_node.load(SeqCst))))
     }
 
     fn rows(&self, query: RowQuery) -> BoxFuture<'_, Result<Vec<Row>, Error>> {
