@@ -55,7 +55,6 @@ def test_stop_closes_an_open_approval(shop, model, client, agent):
     eventually(lambda: chat.statuses() == ["cancelled"])
     page.resume().settle()
     assert (page.look()["status"], page.look()["approvals"], script.effects) == ("stopped", [], ["get_order"])
-    assert page.outcomes() == [{"item": "teapot"}, "denied"]
 
 
 def test_stop_cancels_only_the_turn_that_it_names(shop, model, agent):

@@ -4,7 +4,7 @@ use serde_json::{Map, Value, json};
 
 use super::ids;
 use super::message::CallState;
-use super::progress::{has_asked, is_dormant};
+use super::progress::is_dormant;
 use super::sight::Sight;
 use super::values::{ProxiedReply, Values, Wanted, conversation_of, is_conversation};
 use crate::ids::StepIndex;
@@ -13,7 +13,7 @@ use crate::limits::{ANSWER_CALLS, CHAT_VALUE_BYTES};
 use crate::model::ToolCall;
 use crate::model::conversation::arguments;
 use crate::run::values::hide;
-use crate::run::{Phase, Run, StepStatus};
+use crate::run::{Run, StepStatus};
 use crate::tool::{ErrorKind, ToolError};
 
 /// What stands in place of a large value.
@@ -122,15 +122,8 @@ impl ShownCall {
         // The steps inside of a call that was stopped may have had their effects.
         let is_cut_off = state.status == StepStatus::Running
             || state.status == StepStatus::Cancelled && run.last_attempt(step).0 > 0;
-        let is_stopped_at_approval = || {
-            matches!(run.phase, Phase::Cancelling | Phase::Cancelled)
-                && state.status == StepStatus::Cancelled
-                && has_asked(sight, run, step)
-                && !run.is_call_approved(step)
-        };
         let no_result = match (state.is_unanswered || is_cut_off) && !run.is_wait(step) {
             true => CallState::Unanswered,
-            false if is_stopped_at_approval() => CallState::Denied,
             false => CallState::Failed,
         };
         match state.status {

@@ -119,7 +119,7 @@ pub enum CallState {
     },
     /// It has this output, which is never a reference.
     Done(Json),
-    /// An approval that the page might have given was refused, its time was over, or its turn was stopped.
+    /// An approval that the page might have given was refused, or its time was over.
     Denied,
     /// It has ended with an error, or without having begun.
     Failed,
