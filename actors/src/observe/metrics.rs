@@ -223,6 +223,7 @@ impl RuntimeMetrics {
             counter!("crane_schedule_skipped_total", "reason" => reason).increment(0);
         }
         crate::support::supervised::failures().increment(0);
+        counter!("crane_run_digest_misses_total").increment(0);
         describe();
         let plain = |metric: &'static str| {
             let counter = counter!(metric);
