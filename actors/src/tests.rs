@@ -20,7 +20,7 @@ mod files;
 mod following;
 mod growing;
 mod handover;
-mod keys;
+pub(crate) mod keys;
 mod leasing;
 mod links;
 mod member;

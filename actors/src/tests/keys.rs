@@ -1,14 +1,27 @@
 //! What a node remembers of lines and queued runs may be out of date, and must then change nothing.
 
-use crane_core::{Json, RunCommand, RunStatus};
+use crane_core::{Json, Round, RunCommand, RunStatus};
 use crane_store::{RowQuery, RowWrite, Table, Write, commit, tables};
 
 use super::member::with_id;
+use super::threads::delayed;
 use super::threads::rig::until;
 use super::*;
+use crate::triggers::concurrency::local::RunRound;
 use crate::triggers::concurrency::scope;
 
-fn with_key(tool: &str, key: &str) -> Value {
+/// A node, and two runs without keys that stay open, in the order of their ids.
+pub(crate) async fn open_runs() -> (Runtime, [RunRound; 2]) {
+    let node = Node::start().await;
+    let mut runs = [
+        node.submit(one("block")).await,
+        node.submit(one("block")).await,
+    ];
+    runs.sort_unstable();
+    (node.runtime, runs.map(|run| (run, Round(1))))
+}
+
+pub(super) fn with_key(tool: &str, key: &str) -> Value {
     let mut plan = one(tool);
     plan["concurrency"] = json!({ "key": key });
     plan
@@ -66,8 +79,10 @@ async fn a_repeated_request_leaves_the_lines_as_they_were() {
     let open = node.submit(with_key("block", "b")).await;
     node.world.wait_begun().await;
     until(async || rows(&node).await.len() == 1).await;
+    let later = delayed(request(with_key("echo", "c")));
+    let later = node.runtime.submit(later, false).await.unwrap().run.id;
     let before = rows(&node).await;
-    for (id, key) in [(ended, "a"), (open, "b"), (open, "another")] {
+    for (id, key) in [(ended, "a"), (open, "b"), (open, "another"), (later, "c")] {
         let again = node
             .runtime
             .submit(with_id(id, with_key("echo", key)), false);

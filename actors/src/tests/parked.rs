@@ -1,8 +1,11 @@
 //! A parked run is handed out only while it must equal the stored one.
 
+use crane_core::run::Input;
 use crane_core::{Epoch, limits};
 use crane_store::Fence;
 
+use super::keys::with_key;
+use super::threads::rig::until;
 use super::*;
 use crate::mail::parked::ParkedRuns;
 use crate::support::term::ShardTerm;
@@ -58,4 +61,32 @@ async fn an_ended_run_is_kept_only_for_its_parent_and_not_for_long() {
     tokio::time::pause();
     tokio::time::advance(limits::PASSIVATE_AFTER).await;
     assert!(parked.take_ended(ended.id).is_none());
+}
+
+#[tokio::test]
+async fn a_queued_run_is_parked_only_if_it_is_new_and_its_actor_has_written() {
+    let node = Node::start().await;
+    let parts = node.runtime.task_service().0;
+    node.submit(with_key("block", "k")).await;
+    node.world.wait_begun().await;
+    let id = node.submit(with_key("echo", "k")).await;
+    let is_parked = async || {
+        until(async || parts.services.terms.loads().values().sum::<u32>() == 1).await;
+        parts.shards.parked.take_open(id).is_some()
+    };
+    assert!(is_parked().await);
+
+    parts
+        .shards
+        .ask(id, Input::TimerFired)
+        .await
+        .unwrap()
+        .unwrap();
+    assert!(!is_parked().await, "this actor has only read it");
+
+    node.runtime.cancel(id).await.unwrap();
+    node.ended(id).await;
+    let retried = node.runtime.retry(id, Box::default()).await.unwrap();
+    assert!(retried.is_queued());
+    assert!(!is_parked().await, "a later round may owe orders");
 }

@@ -23,7 +23,7 @@ fn column(rows: &[Value], name: &str) -> Value {
     rows.iter().map(|row| row[name].clone()).collect()
 }
 
-fn delayed(request: Request) -> Request {
+pub(super) fn delayed(request: Request) -> Request {
     let terms = Terms {
         delay: Some(Duration::from_secs(3600)),
         ..Terms::default()

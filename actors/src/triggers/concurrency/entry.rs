@@ -112,7 +112,11 @@ pub(crate) async fn withdraw(services: &Services, run: RunRound, lines: &[LineNa
 
 /// Removes the entries that a repeated request has made for a stored run, unless that run needs them.
 pub(crate) async fn retract(services: &Services, run: &Run, mut lines: Vec<LineName>) {
-    if run.round == Round(1) && !run.status().is_ended() {
+    // A delayed run would hold up the line until it is due.
+    let is_due = run
+        .delayed_until()
+        .is_none_or(|at| at <= services.clock.now());
+    if run.round == Round(1) && !run.status().is_ended() && is_due {
         lines.retain(|line| !line.is_claimed_by(services, run));
     }
     leave_all(services, (run.id, Round(1)), &lines, true).await;

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crane_core::Run;
 use crane_core::concurrency::Claim;
 use crane_core::run::Input;
 use crane_core::tenant::Tenant;
-use crane_store::Error;
+use crane_core::{Round, Run};
 use crane_store::rows::Conflicts;
+use crane_store::{Error, RunImage};
 
 use super::backoff::Backoff;
 use super::delayed;
@@ -65,18 +65,7 @@ fn tell(
 ) {
     let mut queues = services.queues.lock();
     let queue = queues.entry(line.id).or_insert_with(|| {
-        background(
-            LineKeeper {
-                services: services.clone(),
-                shards: shards.clone(),
-                line: line.clone(),
-                cancelled: BTreeSet::new(),
-                owes_hint: false,
-                checking: BTreeMap::new(),
-                backoff: Backoff::new(),
-            }
-            .run(),
-        );
+        background(LineKeeper::new(services, shards, line).run());
         LocalQueue::default()
     });
     queue.queued.extend(need.map(|need| (run, need)));
@@ -112,6 +101,18 @@ struct LineKeeper {
 }
 
 impl LineKeeper {
+    fn new(services: &Arc<Services>, shards: &Arc<Shards>, line: &LineName) -> Self {
+        Self {
+            services: services.clone(),
+            shards: shards.clone(),
+            line: line.clone(),
+            cancelled: BTreeSet::new(),
+            owes_hint: false,
+            checking: BTreeMap::new(),
+            backoff: Backoff::new(),
+        }
+    }
+
     async fn run(mut self) {
         let mut supervisor = Supervisor::new("key keeper");
         while supervisor.needs_restart(Box::pin(self.keep())).await {
@@ -240,12 +241,9 @@ impl LineKeeper {
     }
 
     /// Whether this run has no key of the line. A request with its id and another key has then made the entry.
-    async fn is_stray(&self, (id, round): RunRound) -> Result<bool, Error> {
-        let image = self.services.store.load(id).await?;
-        let run = image.and_then(|image| self.services.fold(&image).ok());
-        Ok(run.is_some_and(|run| {
-            run.round == round && !self.line.is_claimed_by(&self.services, &run)
-        }))
+    fn is_stray(&self, image: &RunImage, round: Round) -> bool {
+        let run = self.services.fold(image);
+        run.is_ok_and(|run| run.round == round && !self.line.is_claimed_by(&self.services, &run))
     }
 
     /// Removes a stray entry that keeps the runs of this node from a free place.
@@ -254,7 +252,8 @@ impl LineKeeper {
         if self.local(|queue| queue.queued.values().any(has_room))
             && let Some(first) = line.front().await?
             && self.claim(first.run).is_none()
-            && self.is_stray(first.run).await?
+            && let Some(image) = self.services.store.load(first.run.0).await?
+            && self.is_stray(&image, first.run.1)
         {
             line.remove(first.run).await?;
         }
@@ -394,8 +393,9 @@ impl LineKeeper {
         // Holders last, so that no run starts only to be cancelled.
         for run in runs.into_iter().rev() {
             if !self.cancelled.contains(&run)
-                && state_of(&self.services, run).await? == RoundState::Open
-                && !self.is_stray(run).await?
+                && let Some(image) = self.services.store.load(run.0).await?
+                && RoundState::of(&image.summary, run.1) == RoundState::Open
+                && !self.is_stray(&image, run.1)
                 && port.cancel(run.0).await.is_ok()
             {
                 tracing::info!(run = %run.0, "a newer run with the same concurrency key or schedule has cancelled this run");
@@ -405,3 +405,6 @@ impl LineKeeper {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -9,11 +9,12 @@
 //! Every change is one write, and fails with [`Error::RowChanged`] unless the head and the first entries are as this
 //! node has last seen them. So a write needs no read before it.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use crane_core::{Json, RunId, Timestamp, limits};
+use crane_core::{Json, Round, RunId, Timestamp, limits};
 use crane_store::tables::LINES;
-use crane_store::{Error, Fence, RowQuery, RowWrite, Table, Write, commit};
+use crane_store::{Error, Fence, RowQuery, RowWrite, Summary, Table, Write, commit};
 use futures_util::future::try_join;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -55,24 +56,22 @@ pub(in crate::triggers) enum RoundState {
     Ended,
 }
 
+impl RoundState {
+    pub(super) fn of(summary: &Summary, round: Round) -> Self {
+        match summary.round.cmp(&round) {
+            Ordering::Less => Self::Missing,
+            Ordering::Equal if !summary.status.is_ended() => Self::Open,
+            Ordering::Equal | Ordering::Greater => Self::Ended,
+        }
+    }
+}
+
 pub(in crate::triggers) async fn state_of(
     services: &Services,
     (run, round): RunRound,
 ) -> Result<RoundState, Error> {
-    Ok(
-        match services
-            .store
-            .summary(run)
-            .await?
-            .filter(|summary| summary.round >= round)
-        {
-            None => RoundState::Missing,
-            Some(summary) if summary.round == round && !summary.status.is_ended() => {
-                RoundState::Open
-            }
-            Some(_) => RoundState::Ended,
-        },
-    )
+    let summary = services.store.summary(run).await?;
+    Ok(summary.map_or(RoundState::Missing, |it| RoundState::of(&it, round)))
 }
 
 /// The head of the shared line, as a line of a tenant that does not exist yet has read it.
@@ -315,13 +314,17 @@ impl<'a> Line<'a> {
 
     /// The key of a run's entry.
     async fn entry_of(&self, run: RunRound) -> Result<Option<String>, Error> {
-        for (key, entry) in self.seen.front.iter().take(self.head.waiting) {
+        if self.head.waiting == 0 {
+            return Ok(None);
+        }
+        for (key, entry) in &self.seen.front {
             if parse::<LineEntry>(entry)?.run == run {
                 return Ok(Some(key.clone()));
             }
         }
+        // The front may be older than the head, so a full one may lack entries however few are left.
         let has_seen_all = (self.head.waiting..limits::LINE_FRONT).contains(&self.seen.front.len());
-        if self.head.waiting == 0 || has_seen_all {
+        if has_seen_all {
             return Ok(None);
         }
         let (table, key) = (self.table(), self.ticket_key(run));
@@ -426,3 +429,6 @@ pub(super) fn parse<T: DeserializeOwned>(row: &Json) -> Result<T, Error> {
     serde_json::from_str(row.as_str())
         .map_err(|error| Error::Fatal(format!("invalid row of a concurrency key: {error}").into()))
 }
+
+#[cfg(test)]
+mod tests;
