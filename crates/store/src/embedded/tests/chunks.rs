@@ -180,6 +180,29 @@ async fn a_start_passes_over_an_old_recipe_of_a_payload_that_came_again() {
     }
 }
 
+/// The list of chunks is in the first block, and the damage in the second.
+#[tokio::test]
+async fn a_start_mends_a_long_recipe_from_the_journal() {
+    let (dir, chat) = (memory_dir(), sample_chat(0..500));
+    let open = || {
+        EmbeddedStore::open(Options {
+            segment_bytes: 16 << 20,
+            ..options(dir.path())
+        })
+    };
+    let store = open().unwrap();
+    talk(&store, 200..201).await;
+    create(&store, 1, &chat, false).await.unwrap();
+    store.checkpoint().await.unwrap();
+    let path = store.shared.payloads.dir.path(Key::Recipe(chat.hash));
+    drop(store);
+    let mut bytes = fs::read(&path).unwrap();
+    bytes[crate::blocks::BLOCK_BYTES + 100] ^= 1;
+    fs::write(&path, bytes).unwrap();
+    fs::remove_dir_all(dir.path().join("snapshots")).unwrap();
+    assert!(has(&open().unwrap(), &chat).await);
+}
+
 #[tokio::test]
 async fn damage_to_a_chunk_or_a_recipe_is_found_and_mended_by_the_next_run_with_the_value() {
     let (dir, chat) = (memory_dir(), sample_chat(0..31));
