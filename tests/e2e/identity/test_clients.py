@@ -11,6 +11,7 @@ from pathlib import Path
 import crane
 import pytest
 from kit import Process, eventually, npm, program
+from providers import Mock
 from sites import static
 
 HERE = Path(__file__).parent
@@ -85,6 +86,36 @@ def give_work(site):
     runs = [site.submit("root", workflow=name, input={"number": 1}) for name in ("in_python", "in_typescript")]
     runs.append(site.submit("root", plan=plan))
     return lambda: [site.when("root", run, "completed", "failed")["result"] for run in runs]
+
+
+@pytest.mark.parametrize("until", ["asked to wait", pytest.param("connected", marks=pytest.mark.long)])
+def test_workers_wait_for_a_key_that_the_node_may_not_fetch_yet(start_site, stack, tmp_path_factory, until):
+    provider = Mock(stack)
+    site = start_site(static("root") + provider.settings("services", 'roles.work = ["services"]'))
+    for status in (200, 200, 401):
+        token = provider.token("shop", groups=["services"])
+        assert site.get(token, "/me").status_code == status
+        if status == 200:
+            provider.rotate()
+    variables = (f"CRANE_SERVER={site.url}", f"CRANE_TOKEN={token}")
+    commands = [
+        (sys.executable, HERE / "clients_worker.py"),
+        (*NODE, "worker"),
+        (program(), "work", "--tool", "in_command", "--", "cat"),
+    ]
+    workers = [Process(tmp_path_factory.mktemp("client"), "env", *variables, *command) for command in commands]
+
+    def is_reached():
+        assert all(one.process.poll() is None for one in workers), [one.log for one in workers]
+        if until == "connected":
+            return len(site.get("root", "/workers").json()) == 3
+        return all(re.search(r"\b503\b", one.log) for one in workers)
+
+    try:
+        eventually(is_reached, lambda: [one.log for one in workers])
+    finally:
+        for one in workers:
+            one.kill()
 
 
 def test_workers_and_streams_go_on_with_the_next_token_in_the_file(site, oidc, service, renew, start, workers):

@@ -129,7 +129,18 @@ impl Access {
 impl Unverified {
     /// The rest of [`Access::check`].
     pub(in crate::api) async fn verify(self, issuers: &Issuers) -> Result<Admitted, ApiError> {
-        let verified = issuers.verify(&self.token).await?;
+        let is_of_worker = matches!(
+            self.route.need,
+            Need::Role(Role::Work) | Need::RoleOrWork(_)
+        );
+        let verified = issuers.verify(&self.token).await.map_err(|error| {
+            // A worker exits if its first token is refused, so it waits for the verdict of the next fetch of keys.
+            let is_refusal = error.error_type == ErrorType::Unauthorized;
+            match is_of_worker && is_refusal && error.retry_after.is_some() {
+                true => ApiError::new(ErrorType::Unavailable, error.detail.clone()),
+                false => error,
+            }
+        })?;
         Admitted::of(&verified.known, Some(verified.expiry), self.route)
     }
 }

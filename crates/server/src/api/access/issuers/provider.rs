@@ -118,7 +118,8 @@ impl Provider {
             .ok_or_else(|| self.unavailable(&state))
     }
 
-    /// The key that has signed a token. If none has, the keys are fetched anew, at most once a minute.
+    /// The key that has signed a token. If none has, the keys are fetched anew, at most once a minute. A refusal
+    /// without a fetch has `retry_after`.
     pub(super) async fn signer(&self, token: &[u8], header: &Header) -> Result<Signer, ApiError> {
         let before = self.state.borrow().clone();
         if let Some(found) = before.signer(token, header) {
@@ -142,14 +143,18 @@ impl Provider {
         }
         let published = after.published.as_ref();
         let is_named = published.is_some_and(|published| published.keys.has_key_of(header));
-        Err(match after.failure {
+        let mut error = match after.failure {
             _ if is_named => refuse("the signature of the token is wrong"),
             Some(_) => self.unavailable(&after),
             None => refuse(format!(
                 "no key of the issuer {} has signed the token; a new key works within a minute",
                 self.name
             )),
-        })
+        };
+        if old == new {
+            error.retry_after = Some(limits::ISSUER_RETRY.as_secs());
+        }
+        Err(error)
     }
 
     async fn when(&self, holds: impl FnMut(&State) -> bool) -> State {
