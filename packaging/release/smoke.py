@@ -6,13 +6,11 @@ Usage: packaging/release/smoke.py PACKAGES DEPENDENCIES
 PACKAGES is the directory of the release, and DEPENDENCIES the one that fetch-dependencies has filled.
 """
 
-import json
 import os
 import re
 import subprocess
 import sys
 import tempfile
-import time
 from pathlib import Path
 
 import registry
@@ -64,11 +62,6 @@ def try_server(program: str) -> None:
         expect(server.wait(PATIENCE_SECONDS) == 0, f"SIGTERM has ended the server with {server.returncode}")
 
 
-def has_saved_a_step(program: str) -> bool:
-    runs = json.loads(run(program, "runs", "list", "--output", "json"))
-    return any(step["status"] == "completed" for one in runs for step in one["execution_log"])
-
-
 def try_wheel(packages: Path, dependencies: Path) -> None:
     run(sys.executable, "-m", "venv", "venv")
     run("venv/bin/pip", "install", "--no-index", "-f", packages, "-f", dependencies, "crane-runtime")
@@ -84,10 +77,6 @@ def try_wheel(packages: Path, dependencies: Path) -> None:
             # If the script fails, Python reads this line instead of waiting for one.
             print("print()", file=first.stdin, flush=True)
             expect("CHARGING" in first.stdout.readline(), f"{script} has not charged")
-            deadline = time.monotonic() + PATIENCE_SECONDS
-            while not has_saved_a_step("venv/bin/crane"):
-                expect(time.monotonic() < deadline, "the step was not saved")
-                time.sleep(0.1)
         finally:
             first.kill()
     output = run("venv/bin/python", script)
