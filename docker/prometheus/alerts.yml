@@ -395,7 +395,7 @@ groups:
           summary: "a call on {{ $labels.instance }} has an unknown outcome ({{ $labels.kind }})"
           description: "It may have had its effect. A person has to check that."
           command: "crane runs list --unknown-outcomes"
-          runbook_url: "docs/alerts-outages.md#craneoutcomeisunknown"
+          runbook_url: "docs/alerts.md#craneoutcomeisunknown"
 
       - alert: CraneOutcomeQuestions
         expr: max by (job) (crane_waits{kind="outcome"}) > 0
@@ -405,7 +405,7 @@ groups:
           summary: "calls of {{ $labels.job }} are in doubt"
           description: "Their runs wait until a person says whether they have had their effect."
           command: "crane waits --kind outcome"
-          runbook_url: "docs/alerts-outages.md#craneoutcomequestions"
+          runbook_url: "docs/alerts.md#craneoutcomequestions"
 
       - alert: CraneStoreIsRewound
         expr: max by (job, extent) (crane_store_rewound) > 0
@@ -414,7 +414,7 @@ groups:
           summary: "the store of {{ $labels.job }} is marked as rewound ({{ $labels.extent }})"
           description: "Its runs may have come further than it has recorded."
           command: "crane store rewound --list"
-          runbook_url: "docs/alerts-outages.md#cranestoreisrewound"
+          runbook_url: "docs/alerts.md#cranestoreisrewound"
 
       - alert: CraneRunIsHeld
         expr: max by (job) (crane_waits{kind="diverged"}) > 0
@@ -424,7 +424,7 @@ groups:
           summary: "runs of {{ $labels.job }} are held"
           description: "Their code does not make the calls that they have recorded."
           command: "crane runs list --waiting-for diverged"
-          runbook_url: "docs/alerts-outages.md#cranerunisheld"
+          runbook_url: "docs/alerts.md#cranerunisheld"
 
       # A connection that closes at the wrong moment causes one harmless delivery, so this waits for
       # more.
@@ -436,7 +436,7 @@ groups:
           summary: "{{ $labels.instance }} keeps delivering tasks of {{ $labels.tool }} again"
           description: "Responses to workers are lost, or workers forget their tasks."
           command: "crane workers"
-          runbook_url: "docs/alerts-outages.md#cranetasksaregivenagain"
+          runbook_url: "docs/alerts.md#cranetasksaregivenagain"
 
       - alert: CraneStoreIsUnavailable
         expr: crane_store_unavailable_seconds > 5
@@ -445,7 +445,7 @@ groups:
           summary: "the store does not respond to {{ $labels.instance }}"
           description: "The database or the disk is down or stalled, or the node has no quorum."
           command: "crane health --server http://{{ $labels.instance }}"
-          runbook_url: "docs/alerts-outages.md#cranestoreisunavailable"
+          runbook_url: "docs/alerts.md#cranestoreisunavailable"
 
       - alert: CraneLeaseWasLost
         expr: >-
@@ -456,7 +456,7 @@ groups:
           summary: "{{ $labels.instance }} has lost its lease"
           description: "Its runs were interrupted, and steps may have been repeated."
           command: "journalctl --unit crane --grep lease"
-          runbook_url: "docs/alerts-outages.md#craneleasewaslost"
+          runbook_url: "docs/alerts.md#craneleasewaslost"
 
       # Both ends must report the link, which a node that is dead or frozen does not.
       - alert: CraneNetworkIsPartitioned
@@ -466,7 +466,7 @@ groups:
           summary: "the nodes {{ $labels.link }} are running, but cannot reach each other"
           description: "Requests and results may not get to the owners of their runs."
           command: "crane cluster status"
-          runbook_url: "docs/alerts-outages.md#cranenetworkispartitioned"
+          runbook_url: "docs/alerts.md#cranenetworkispartitioned"
 
       - alert: CraneClockIsWrong
         expr: abs(crane_clock_offset_seconds) > 5
@@ -476,7 +476,7 @@ groups:
           summary: "the clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}"
           description: "The clocks of the node's machine and of the store differ."
           command: "timedatectl"
-          runbook_url: "docs/alerts-outages.md#craneclockiswrong"
+          runbook_url: "docs/alerts.md#craneclockiswrong"
 
       - alert: CraneStandbyIsAsynchronous
         expr: >-
@@ -488,7 +488,7 @@ groups:
           summary: "the database of {{ $labels.job }} has only asynchronous standbys"
           description: "A failover can lose runs, and repeat calls that are at most once."
           command: "crane check"
-          runbook_url: "docs/alerts-outages.md#cranestandbyisasynchronous"
+          runbook_url: "docs/alerts.md#cranestandbyisasynchronous"
 
   - name: crane-cluster
     rules:

@@ -350,15 +350,12 @@ fn every_alert_has_a_description_a_command_and_a_runbook() {
         let url = url.split('"').next().unwrap();
         names.insert((name.to_owned(), url.to_owned()));
     }
-    let mut runbooks = BTreeSet::new();
-    for page in ["docs/alerts.md", "docs/alerts-outages.md"] {
-        for name in read(page)
-            .lines()
-            .filter_map(|line| line.strip_prefix("### "))
-        {
-            runbooks.insert((name.to_owned(), format!("{page}#{}", name.to_lowercase())));
-        }
-    }
+    let page = "docs/alerts.md";
+    let runbooks: BTreeSet<_> = read(page)
+        .lines()
+        .filter_map(|line| line.strip_prefix("### "))
+        .map(|name| (name.to_owned(), format!("{page}#{}", name.to_lowercase())))
+        .collect();
     assert_eq!(runbooks, names);
 }
 
