@@ -1,13 +1,12 @@
 // prints: cancelled room 7 in Lisbon
 // prints: visa has expired
-import { current, Permanent, RunFailed, step, tool, workflow } from 'crane-runtime'
+import { current, Permanent, RunFailed, step, workflow } from 'crane-runtime'
 import { z } from 'zod'
 
 class Declined extends Permanent {}
 
-const unbook = tool('unbook', {
-  input: z.object({ city: z.string(), output: z.string().optional() }),
-  run: ({ city, output }) => console.log(`cancelled ${output} in ${city}`),
+const unbook = step('unbook', ({ city, output }: { city: string; output?: string }) => {
+  console.log(`cancelled ${output} in ${city}`)
 })
 
 function reserve({ city }: { city: string }) {

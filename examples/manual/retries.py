@@ -7,7 +7,7 @@ class Declined(crane.Permanent):  # never retried
     pass
 
 
-@crane.tool
+@crane.step
 def unbook(city: str, output: str | None = None) -> None:  # the call's arguments, and its result
     print(f"cancelled {output} in {city}")
 
