@@ -8,6 +8,7 @@ from fakes import model, web
 # The prompts of examples/manual that make the model call a tool, whose result is then its answer.
 CALLS = {
     "Where is order 7?": {"find_order": {"order": 7}},
+    "Refund order 7": {"request_refund": {"order": 7}},
     "What is 17 * 23?": {"calculator": {"expression": "17 * 23"}},
 }
 # And those that have an answer of their own. FIRST stands for the first message of the conversation.

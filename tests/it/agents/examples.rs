@@ -82,7 +82,7 @@ fn support_refunds_after_an_approval() {
 fn every_plan_of_the_document_is_valid() {
     let home = Home::new();
     let document = [
-        "docs/agents.md",
+        "docs/agent-reference.md",
         "docs/budgets.md",
         "docs/models.md",
         "docs/plans.md",
