@@ -215,3 +215,24 @@ def test_refuses_with_advice(office: Office, place: str, fields: dict[str, Any],
     }
     with pytest.raises((TypeError, ValueError), match=advice):
         uses[place](approve=Approve(**fields))
+
+
+def test_approvers_may_stand_beside_a_computed_approve(office: Office):
+    finance = {"groups": ["finance"]}
+    assert office.pay("once", approve=False, approvers=finance).result() == 7
+    run = office.pay("once", approve=True, approvers=finance)
+    office.server.approve(run, by="ada", groups=["finance"])
+    assert (run.result(), office.bank.approvers) == (7, [None, "ada"])
+
+
+def test_kit_uses_the_token_of_its_worker():
+    config = '[api]\ntokens = ["blake3:a146f925b22f0602b21c74bb6e1baafa3cfc2596832eeb67d8212a581c41cfe9"]'
+    worker = crane.Worker(token="abcdefabcdefabcdefabcdefabcdefab12")
+
+    @worker.workflow
+    def guarded(ctx: crane.sync.Flow) -> bool:
+        return bool(ctx.approve("Go on?"))
+
+    with crane.testing.server(worker, config=config) as server:
+        server.approve(run := guarded.start())
+        assert run.result()

@@ -152,7 +152,7 @@ MISTAKES: dict[str, Callable[[Any], object]] = {
     r'use @crane.step\(name="pay"\)': lambda _: step("pay"),
     'unknown option "retries" of @crane.step; use .*retry': lambda _: step(retries=2),
     'cannot ignore "y" of step "plain"; its parameters are x': lambda _: step(plain, ignore=["y"]),
-    'invalid undo "plain" of step "plain"; decorate it with @worker.tool': lambda _: step(plain, undo=step(plain)),
+    'invalid undo "plain" of step "plain"; make @crane.step its outermost': lambda _: step(plain, undo=plain),
     'invalid if_changed "skip"': lambda _: step(plain, if_changed="skip"),
     'invalid duration "5 sec"': lambda _: step(plain, timeout="5 sec"),
     'unknown option "attempts" of the retry': lambda _: step(plain, retry={"attempts": 2}),
@@ -272,3 +272,15 @@ def test_a_key_that_spells_a_parameter_warns(line: str, caplog: pytest.LogCaptur
         settings: Any = {line: {"key": key}}
         crane.Worker().workflow(**settings)(chat)
     assert [message.split('"')[3] for message in caplog.messages] == ["user", "a/{user}", "input.user"]
+
+
+@pytest.mark.parametrize(("setting", "more"), [("thread", {}), ("concurrency", {"limit": 1})])
+def test_key_may_name_a_parameter(setting: str, more: dict[str, int]):
+    def visit(customer: str) -> None:
+        pass
+
+    worker: Any = crane.Worker()
+    with pytest.raises(TypeError, match=r"one of its parameters \(customer\)"):
+        worker.workflow(visit, **{setting: "costumer"})
+    worker.workflow(visit, **{setting: "customer"})
+    assert worker.workflows["visit"].declaration["workflow"][setting] == {"key": "${input.customer}", **more}

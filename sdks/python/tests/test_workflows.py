@@ -258,7 +258,7 @@ ADVICE: dict[str, Callable[[crane.Flow], Awaitable[object]]] = {
     "is a call of double that is not awaited": lambda _: double(double(1)),  # pyright: ignore
     "has a default but no timeout": lambda ctx: ctx.signal("paid", default=None),
     "ctx.llm has no prompt": lambda ctx: ctx.llm("What is 2 + 2?"),
-    "decorate it with @worker.tool": lambda ctx: ctx.agent("a", prompt="x", tools=[nap]),  # pyright: ignore
+    "or @crane.tool its outermost": lambda ctx: ctx.agent("a", prompt="x", tools=[nap.function]),  # pyright: ignore
     'the undo "shout" needs "text"': lambda _: double.options(undo=shout)(1),
     r'argument "n" of step "double" .*ignore=\["n"\]': lambda _: double(threading.Lock()),  # pyright: ignore
 }

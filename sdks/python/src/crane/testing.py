@@ -125,8 +125,8 @@ class Server:
         self._add_stubs(_targets(step, "lose the answer of") * times, None)
 
     def client(self) -> sync.Client:
-        """Returns a synchronous client of this server."""
-        return sync.Client(self.url, proxy="")
+        """Returns a synchronous client of this server, with CRANE_TOKEN or else the token of its worker."""
+        return sync.Client(self.url, self._workers_token(), proxy="")
 
     def skip(self, run: RunRef, *, timeout: float = 10) -> None:
         """Ends the run's next timer: its delay, a sleep, the timeout of a wait, or the pause before an attempt.
@@ -219,6 +219,12 @@ class Server:
                 self._process.kill()
             self._process = None
 
+    def _workers_token(self) -> str | None:
+        """`None` leaves the choice to the environment, which may have a token with more roles."""
+        if os.environ.get("CRANE_TOKEN") or os.environ.get("CRANE_TOKEN_FILE"):
+            return None
+        return next((service.worker.token for service in self.services if service.worker.token), None)
+
     def _add_stubs(self, targets: list[Target], function: Callable[..., Any] | None) -> None:
         for target in targets:
             stubs.append(stub := Stub(key_of(target), lambda: _is_in_run_of(self.url), function))
@@ -227,7 +233,7 @@ class Server:
     def _decide(self, run: RunRef, verb: str, comment: str | None, person: dict[str, object]) -> None:
         wait = self.question(run)
         target = f"{path('runs', wait.run_id, 'steps', wait.step, verb)}?{urlencode({'since': wait.since.isoformat()})}"
-        with closing(Destination(self.url, self._token if person else None, "").blocking) as transport:
+        with closing(Destination(self.url, self._token if person else self._workers_token(), "").blocking) as transport:
             finish(transport.request("POST", target, encode(present(comment=comment, **person)), repeat="always"))
 
     def _until(self, attempt: Callable[[sync.Client, str], bool], run: RunRef, what: str, timeout: float) -> None:

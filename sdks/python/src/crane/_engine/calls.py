@@ -42,6 +42,8 @@ def prepare(
         input, _ = parameters.encode({name: one for name, one in arguments.items() if not context_member(one)}, advice)
     if check:
         check(given, input)
+    if form.undo:
+        form.serve_undo(scope)
     identity = digest(scope.id, form.stem, hashed)
     approve = form.question and form.question.option(scope, identity, {**parameters.defaults, **given})
     call_id_in = parameters.context_of(given) if form.names_call_id else None

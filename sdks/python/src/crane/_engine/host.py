@@ -87,6 +87,8 @@ class Hosting:
     """Returns the worker's present setting."""
     burst: Callable[[], Future[None] | None] = lambda: None
     """In tests, returns what the turns of threads have to wait for before they begin."""
+    serve_step: Callable[[Any, Attempt], None] = lambda _step, _attempt: None
+    """Has a step served as a tool, before a call names it as its undo or gives it to an agent."""
 
 
 class Host:

@@ -12,6 +12,7 @@ from .approvals import Approve, Question
 
 if TYPE_CHECKING:
     from .identity import Parameters
+    from .scope import Scope
 
 Kind = Literal["step", "tool", "workflow", "plan", "wait"]
 IfChanged = Literal["hold", "repeat", "keep"]
@@ -23,12 +24,16 @@ _SAFEGUARDS = ("approve", "approvers", "idempotent", "reconcile")
 
 
 class Undo(Protocol):
-    """A function with `@crane.tool`."""
+    """A function with `@crane.step` or `@crane.tool`."""
+
+    def for_agent(self) -> dict[str, Any]: ...
+
+
+class _UndoTarget(Protocol):
+    """A tool, or a step as one. A step also has `retry`, and `serve` to have it declared."""
 
     name: str
     parameters: "Parameters"
-
-    def as_undo(self, /, **input: object) -> dict[str, Any]: ...
 
 
 class Retry(TypedDict, total=False):
@@ -58,8 +63,8 @@ class SharedOptions(TypedDict, total=False):
     timeout: Duration
     """How long an attempt may take."""
     undo: Undo
-    """The tool that takes the call back if the run fails or is cancelled. It gets the call's arguments of the same
-    names, and `output` and `key` if it has such parameters."""
+    """The step or tool that takes the call back if the run fails or is cancelled. It gets the call's arguments of the
+    same names, and `output` and `key` if it has such parameters."""
     budget: Mapping[str, float | str]
     """What a call of a workflow, a plan or a model may use, such as `{"usd": 1}`. A step's covers no call inside."""
 
@@ -122,6 +127,9 @@ def merged(options: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, 
     """The options of a call. `None` resets one, but takes no safeguard from a call with `Approve` or `reconcile`."""
     kept = _SAFEGUARDS if options.get("reconcile") or isinstance(options.get("approve"), Approve) else ()
     both = {**options, **{name: one for name, one in changes.items() if one is not None or name not in kept}}
+    # As in `options(approve=cents > LIMIT, approvers=...)`, for an amount below the limit.
+    if changes.get("approve") is False and changes.get("approvers") is not None:
+        checked_approvers(both.pop("approvers"), "a call")
     if isinstance(earlier := options.get("approve"), Approve):
         if isinstance(later := both["approve"], Approve):
             given = present(**vars(later)) | {"not_submitter": earlier.not_submitter or later.not_submitter}
@@ -142,7 +150,7 @@ class Form:
         self.what = f'{kind} "{target}"'
         self.target = target
         self.name: str | None = given.pop("name", None)
-        self.undo: Undo | None = _checked_undo(given.pop("undo", None), self.what)
+        self.undo: _UndoTarget | None = _checked_undo(given.pop("undo", None), self.what)
         self.is_local = kind == "step"
         self.is_wait = kind == "wait"
         self.may_ask = kind == "workflow" or (self.is_wait and target in ("approval", "ask"))
@@ -211,7 +219,12 @@ class Form:
             head = encode(self._head | {"options": self.written | more})[1:-1]
         return b'%b,"%b":%b' % (head, field, content) if head else b'"%b":%b' % (field, content)
 
-    def _undo(self, tool: Undo, arguments: Mapping[str, Any]) -> dict[str, object]:
+    def serve_undo(self, scope: "Scope") -> None:
+        """Precedes a call, since the node refuses an undo that it does not know."""
+        if serve := getattr(self.undo, "serve", None):
+            serve(scope)
+
+    def _undo(self, tool: _UndoTarget, arguments: Mapping[str, Any]) -> dict[str, object]:
         wanted = tool.parameters
         input = {name: value for name, value in arguments.items() if name in wanted.names}
         added = [name for name in ("output", "key") if name in wanted.names and name not in input]
@@ -220,7 +233,7 @@ class Form:
                 f'the undo "{tool.name}" needs "{missing[0]}", which the call of {self.what} does not have; an undo '
                 f'gets the arguments of the same names ({", ".join(arguments) or "none"}), "output" and "key"'
             )
-        return {"tool": tool.name, "input": input, "with": added}
+        return {"tool": tool.name, "input": input, "with": added, **present(retry=getattr(tool, "retry", None))}
 
 
 def form_of(callee: Any) -> Form | None:
@@ -258,10 +271,13 @@ def checked_approvers(approvers: Any, what: str, approve: object = True) -> dict
 
 
 def _checked_undo(undo: Any, what: str) -> Any:
+    step, code = getattr(undo, "__crane_step__", (None, None))
+    if step and code is getattr(undo, "__code__", None):
+        return step.to_undo()
     if undo is not None and not hasattr(undo, "as_undo"):
         name = getattr(undo, "__name__", undo)
         raise TypeError(
-            f'invalid undo "{name}" of {what}; decorate it with @worker.tool, '
+            f'invalid undo "{name}" of {what}; make @crane.step its outermost decorator, '
             "since an undo runs when the workflow's function has ended"
         )
     return undo

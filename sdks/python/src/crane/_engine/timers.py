@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 LONGEST_SECONDS = 3600.0
 """A timer that is further away does not keep a function in memory."""
 
-_ADVICE = "use ctx.sleep, or the `timeout` of a wait or a step"
+_ADVICE = "use ctx.sleep, or the `timeout` of a wait, of a step, or of the crane.Approve that a step waits for"
 _TIMED = {function.__code__.co_filename for function in (asyncio.sleep, asyncio.wait, asyncio.wait_for)}
 # The name and the place of the user's code behind a task of nothing but asyncio, such as `create_task(sleep(5))`.
 _makers: "weakref.WeakKeyDictionary[Any, tuple[str, str]]" = weakref.WeakKeyDictionary()

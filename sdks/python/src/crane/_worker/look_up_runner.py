@@ -67,6 +67,11 @@ class LookUpRunner:
         look_ups.listeners.append(self._announce)
         self._announce()
 
+    def add(self, tool: Tool[..., Any]) -> None:
+        """Also serves the look-up of this tool."""
+        self._served = {**self._served, tool.name: tool}
+        self._announce()
+
     def drain(self) -> None:
         """Takes no more tasks."""
         with self._lock:

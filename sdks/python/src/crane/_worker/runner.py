@@ -6,7 +6,8 @@ import inspect
 import logging
 import math
 import time
-from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from collections import ChainMap
+from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from types import TracebackType
@@ -71,7 +72,7 @@ class Runner:
 
     def __init__(
         self,
-        tools: Mapping[str, Tool[..., Any]],
+        tools: ChainMap[str, Tool[..., Any]],
         nodes: Nodes,
         ledger: Ledger,
         threads: ThreadPool,
@@ -81,7 +82,7 @@ class Runner:
         self.ledger = ledger
         self.look_ups: LookUpRunner | None = None
         """Set before `serve`, unless this is a replay worker."""
-        self._tools = tools
+        self._tools = tools.new_child()
         self._around = around_step
         self._nodes = nodes
         self._threads = threads
@@ -134,6 +135,15 @@ class Runner:
             await self._close(0 if hurry.done() else deadline)
         if self._failure.done():
             raise self._failure.result()
+
+    def add(self, tool: Tool[..., Any], schema: str) -> None:
+        """Also takes the tasks of a tool that was declared after the session began. Any thread may call it."""
+        self._tools[tool.name] = tool
+        others = [one for one in cast(Any, self.ledger.identity["tools"]) if one["name"] != tool.name]
+        self.ledger.identity = self.ledger.identity | {"tools": [*others, {"name": tool.name, "schema": schema}]}
+        self.report()
+        if self.look_ups:
+            self.look_ups.add(tool)
 
     def retire(self) -> None:
         """Takes no more tasks, and ends after the running ones, however long those take."""

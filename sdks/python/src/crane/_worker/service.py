@@ -39,6 +39,7 @@ from .._workflow.tool import PROTECTIONS, Tool
 from . import unserved
 from .look_up_runner import LookUpRunner
 from .runner import Runner
+from .served_steps import ServedSteps
 
 if TYPE_CHECKING:
     from .worker import Worker
@@ -369,23 +370,26 @@ class Service:
         if not takes_new_runs:
             # Only then, since a node of an earlier release refuses the member.
             identity["new_runs"] = False
-        hosting = None
+        hosting, served = None, {**self._tools, **self.workflows}
+        steps = ServedSteps(served, nodes, takes_new_runs, lambda tool, schema: runner.add(tool, schema))
         if self.workflows:
             # A version that is on its way out holds no run, so that each can be moved to another.
             stays = Limits(worker.max_stay if takes_new_runs else 0, worker.stay_memory)
             # A task that arrives before the next session has begun gets the new code, too.
             workflows = ChainMap(worker.workflows, self.workflows)
             settings = (self.replays, self._note, self._shown, stays, self._around_step, lambda: self.burst)
-            hosting = Hosting(workflows, worker.workflow_slots, *settings)
+            hosting = Hosting(workflows, worker.workflow_slots, *settings, steps.use)
             self._patches.enter_context(applied(When.WORKFLOWS))
         slots = 0 if self._replay_group else worker.slots
         ledger = Ledger(identity, slots, worker.workflow_slots if hosting else None, self.version)
         runner = Runner(ChainMap(worker.tools, self._tools), nodes, ledger, threads, hosting, self._around_step)
         if not self._replay_group:
             own = Ledger(present(worker=worker.label, session=destination.new_session(), group=group or None), slots)
-            served = {**self._tools, **self.workflows}
             runner.look_ups = LookUpRunner(served, nodes, own, threads, self._around_step, runner.fail)
         self._runners[runner] = asyncio.ensure_future(runner.serve(stop, hurry, self.grace, is_quiet=self.is_implicit))
+        if hosting and not self._replay_group:
+            watching = asyncio.ensure_future(steps.watch(threads))
+            self._runners[runner].add_done_callback(lambda _: watching.cancel())
         # A task that is cancelled before its first turn would not close its session.
         await asyncio.sleep(0)
         if not self.is_implicit:

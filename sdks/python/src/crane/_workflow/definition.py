@@ -11,6 +11,7 @@ from .._engine.recorded_outputs import Returns
 from .._engine.warnings import Kind, log
 from .._serialization.values import Duration, present
 from .._support import frames
+from .._support.callables import Described
 from . import flow, sync_flow
 from .tool import Tool
 
@@ -72,10 +73,12 @@ class WorkflowSettings(TypedDict, total=False):
     """When runs start: a cron pattern, or a schedule as in plans, such as `{"every": "15m"}`."""
     hook: Hook
     """Lets a signed webhook start runs: `{"verify": "stripe", "secrets": ["STRIPE"]}`."""
-    concurrency: Mapping[str, Any]
-    """How many runs with one key may be active, as in plans: `{"key": "${input.customer}", "limit": 1}`."""
-    thread: ThreadSettings
-    """Makes its runs the turns of threads: `{"key": "${input.customer}"}`. It excludes `concurrency`."""
+    concurrency: str | Mapping[str, Any]
+    """The name of a parameter, such as "customer": runs with the same value take turns. The long form is
+    `{"key": "${input.customer}", "limit": 1}`."""
+    thread: str | ThreadSettings
+    """The name of a parameter, such as "customer": runs with the same value are the turns of one thread. The long form
+    is `{"key": "${input.customer}"}`. A workflow cannot have both `thread` and `concurrency`."""
     budget: Mapping[str, float | str]
     """What a run may use, such as `{"usd": 1}`."""
     timeout: Duration
@@ -102,6 +105,9 @@ class Definition(Tool[..., Any]):
             own["schedule"] = with_durations(schedule, "every", "jitter", "catch_up_window")
         if "budget" in own:
             own["budget"] = with_durations(own["budget"], "time")
+        for setting, more in (("thread", {}), ("concurrency", {"limit": 1})):
+            if isinstance(own.get(setting), str):
+                own[setting] = {"key": _key_of(function, setting, own[setting]), **more}
         if "thread" in own:
             own["thread"] = _checked_thread(own["thread"])
         super().__init__(function, name, outer | {"workflow": own})
@@ -144,6 +150,17 @@ class Definition(Tool[..., Any]):
 
     def _problems(self) -> list[str]:
         return [] if self.is_unbound_method else super()._problems()
+
+
+def _key_of(function: Callable[..., Any], setting: str, parameter: str) -> str:
+    """The expression for the value of a parameter."""
+    known = [one.name for one in Described(function).parameters if one.name != "ctx"]
+    if parameter not in known:
+        raise TypeError(
+            f'invalid {setting} {parameter!r} of a workflow; use {{"key": "${{input.NAME}}"}}, or the name of one of '
+            f"its parameters ({', '.join(known) or 'it has none'})"
+        )
+    return f"${{input.{parameter}}}"
 
 
 def _checked_thread(thread: Any) -> dict[str, Any]:

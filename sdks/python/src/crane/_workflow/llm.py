@@ -12,13 +12,15 @@ from .._engine.scope import Scope
 from .._engine.turn import ThreadName, state_of
 from .._serialization.values import present
 from .remote import named, only_started
+from .step import StepFunction, step_of
+from .step_tools import agent_entry
 from .tool import Tool, with_approval
 
 if TYPE_CHECKING:
     from .files import File
 
-AgentTool = Tool[..., Any] | str | Mapping[str, Any]
-"""A `@worker.tool`, the name of any tool, a pattern such as "orders.*", or an entry from `for_agent`."""
+AgentTool = StepFunction[..., Any] | Tool[..., Any] | str | Mapping[str, Any]
+"""A step, a tool, the name of any tool, a pattern such as "orders.*", or an entry from `for_agent`."""
 
 
 class LlmInput(TypedDict, total=False):
@@ -72,18 +74,20 @@ def model_call(scope: Scope, tool: str, name: str, output: Any, given: Mapping[s
     if given.get("prompt") is None and not given.get("messages"):
         raise TypeError(f'ctx.{tool} has no prompt; its first argument names the call: ctx.{tool}("NAME", prompt=...)')
     options = {key: value for key, value in given.items() if key not in AgentInput.__annotations__}
-    input = model_input(given, output)
+    input = model_input(given, output, scope)
     if "steer" in input:
         state_of(scope.attempt, "steer=True")
     if input.get("continue") == "thread":
         state_of(scope.attempt, "continue_=ctx.thread").leave_to_agent(scope)
-    call = named(scope, "tool", tool, input, output, options | {"name": name})
+    # As for any call of a step, an edit of its `retry` holds no run.
+    compared = input | {"tools": [*map(_without_retry, cast(Any, input["tools"]))]} if "tools" in input else None
+    call = named(scope, "tool", tool, input, output, options | {"name": name}, compared)
     if output is str:
         call.returns = _Text(call.form.what, None)
     return call
 
 
-def model_input(given: Mapping[str, Any], output: Any) -> dict[str, object]:
+def model_input(given: Mapping[str, Any], output: Any, scope: Scope | None = None) -> dict[str, object]:
     """The input of `llm` or `agent`, from keywords that may also have options."""
     input = present(**{key.rstrip("_"): value for key, value in given.items() if key in AgentInput.__annotations__})
     if isinstance(input.get("continue"), ThreadName):
@@ -91,15 +95,30 @@ def model_input(given: Mapping[str, Any], output: Any) -> dict[str, object]:
     if not input.get("steer", True):
         del input["steer"]
     if "tools" in input:
-        input["tools"] = [_entry(one) for one in given["tools"]]
+        input["tools"] = [_entry(one, scope) for one in given["tools"]]
     if output is not str:
         input["schema"] = output_of(output).adapter.json_schema()
     return input
 
 
-def _entry(tool: object) -> object:
+def _without_retry(entry: Any) -> object:
+    if isinstance(entry, str) or "retry" not in entry:
+        return entry
+    return _shortest({name: value for name, value in entry.items() if name != "retry"})
+
+
+def _shortest(entry: dict[str, Any]) -> object:
+    return entry["name"] if entry.keys() == {"name"} else entry
+
+
+def _entry(tool: object, scope: Scope | None) -> object:
     if isinstance(tool, str):
         return tool
+    settings: dict[str, Any] = dict(cast(Any, tool)) if isinstance(tool, Mapping) else {"name": tool}
+    if step := step_of(settings.pop("name", None)):
+        if not scope:
+            raise TypeError(f"the agent of a plan cannot call {step.source.what}; decorate it with @crane.tool instead")
+        return _shortest(agent_entry(step, settings, scope))
     if isinstance(tool, Mapping):
         entry = with_durations(cast(Mapping[str, Any], tool), "timeout", "approve_timeout")
         return with_approval(entry | {"name": entry["name"].name} if isinstance(entry.get("name"), Tool) else entry)
@@ -107,10 +126,7 @@ def _entry(tool: object) -> object:
         if (remote := getattr(tool, "remote", None)) and remote.has_thread:
             raise only_started(remote.form.target)
         name = getattr(tool, "__name__", tool)
-        raise TypeError(
-            f'invalid tool "{name}" of an agent: the node calls it, so it cannot be a step or a workflow; '
-            "decorate it with @worker.tool or @crane.tool"
-        )
+        raise TypeError(f'invalid tool "{name}" of an agent; make @crane.step or @crane.tool its outermost decorator')
     options = tool.remote.options
     if unknown := options.keys() - {"approve", "approvers", "timeout", "delivery"}:
         raise TypeError(f'an agent cannot call "{tool.name}" with "{min(unknown)}"; use {tool.name}.for_agent(...)')

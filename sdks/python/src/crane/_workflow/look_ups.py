@@ -3,6 +3,7 @@
 A look-up runs in any worker, which has only the name of the step or tool and the recorded input of the call.
 """
 
+import copy
 import functools
 import gc
 import weakref
@@ -118,6 +119,12 @@ class StepLookUp(LookUp):
         of_steps[name] = [weakref.ref(one) for one in (*_named(name), self)]
         for listener in listeners[:]:
             listener()
+
+    def for_tool(self) -> LookUp:
+        """The look-up for the calls that the node makes of the step, whose results are plain JSON."""
+        plain = copy.copy(self)
+        plain._may_pack = False
+        return plain
 
     def arguments(self, input: Mapping[str, Any]) -> dict[str, Any]:
         """Reads the arguments that it names. A call from before an edit may lack one that has a default."""

@@ -62,13 +62,22 @@ def only_started(workflow: str) -> RuntimeError:
     return misused(without_retry(RuntimeError(f"{problem}, {advice}")))
 
 
-def named(scope: Scope, kind: Kind, target: str, input: object, output: Any, options: Mapping[str, Any]) -> Call:
-    """A call of a tool, a workflow or a plan that this program knows only by its name."""
+def named(
+    scope: Scope,
+    kind: Kind,
+    target: str,
+    input: object,
+    output: Any,
+    options: Mapping[str, Any],
+    compared: object = None,
+) -> Call:
+    """A call of a tool, a workflow or a plan by its name. A replay finds it by `compared`, or else by its input."""
     check(options, CallOptions, f'the call of {kind} "{target}"')
-    form = Form(kind, target, options)
+    form = Form(kind, target, merged({}, options))
+    form.serve_undo(scope)
     input = {} if input is None else input
     try:
-        hashed, written = canonical(input), encode(input)
+        hashed, written = canonical(compared or input), encode(input)
     except ValueError as error:
         raise misused(TypeError(f"the input of {form.what} has no JSON form ({error}); {_ADVICE}")) from None
     identity = digest(scope.id, form.stem, hashed)

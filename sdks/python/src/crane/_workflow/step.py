@@ -26,7 +26,9 @@ from .._serialization.frameworks import Supplied
 from .._support.callables import Described, marks, signature
 from .._support.reloads import Definer
 from .look_ups import StepLookUp
+from .step_tools import StepUndo, TopStep
 from .stubs import call_stubbed, stubbed, stubs
+from .tool import AgentEntry
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -58,6 +60,10 @@ class StepFunction(Protocol[P, R]):
 
     def options(self, **options: "Unpack[StepOptions]") -> "StepFunction[P, R]":
         """Returns the same step with other options. `name` labels its calls."""
+        ...
+
+    def for_agent(self, **settings: "Unpack[AgentEntry]") -> dict[str, Any]:
+        """Returns an entry for the `tools` of `ctx.agent`, with settings that hold for that agent."""
         ...
 
     @overload
@@ -100,6 +106,8 @@ def decorator(settings: dict[str, Any]) -> Callable[[Callable[..., Any]], Any]:
         made = LocalStep(_Source(function, name, ignore), settings)
         if callable(look_up := settings.get("reconcile")):
             made.source.add_look_up(look_up, has_undo=made.form.undo is not None)
+        if not (made.source.has_captured or made.source.is_method or inspect.ismethod(function) or current.get()):
+            made.source.top = TopStep(made)
         _replace_earlier(made)
         return _Method(made) if made.source.is_method else made.as_function()
 
@@ -167,6 +175,7 @@ class _Source:
         self.has_variables = self.has_captured and current.get() is not None
         """Whether what it has captured may be variables of a workflow."""
         self.look_up: StepLookUp | None = None
+        self.top: TopStep | None = None
 
     def add_look_up(self, function: Callable[..., Any], has_undo: bool) -> None:
         self.look_up = StepLookUp(function, self.what, self._described, self.parameters)
@@ -205,10 +214,10 @@ class LocalStep:
         self.form = form or Form("step", source.name, options)
         if self.form.question and not form:
             self.form.question.check(source.parameters)
-        self._options = options
+        self.settings = options
         self._bound = bound
         self.is_bound = bool(bound)
-        self._changed = changed or {}
+        self.changed = changed or {}
         """The options that are not those of its definition."""
 
     def latest(self) -> "LocalStep":
@@ -216,11 +225,11 @@ class LocalStep:
         step = self
         while step.source.successor:
             step = step.source.successor
-        return step if step is self or not self._changed else step._with(self._changed)
+        return step if step is self or not self.changed else step._with(self.changed)
 
     def bind(self, instance: object) -> "LocalStep":
         """The step of one object."""
-        return LocalStep(self.source, self._options, (instance,), self.form)
+        return LocalStep(self.source, self.settings, (instance,), self.form)
 
     def options(self, **options: Any) -> Any:
         """Returns the same step with other options. `name` labels its calls."""
@@ -232,6 +241,15 @@ class LocalStep:
                 "give it to the step, as in @crane.step(reconcile=...)"
             )
         return self._with(options).as_function()
+
+    def for_agent(self, **settings: Any) -> dict[str, Any]:
+        """Returns an entry for the `tools` of `ctx.agent`."""
+        check(settings, AgentEntry, f"{self.source.name}.for_agent")
+        return {"name": self.as_function(), **settings}
+
+    def to_undo(self) -> StepUndo:
+        """Raises `TypeError` if it cannot be an undo."""
+        return StepUndo(self)
 
     def prepare(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call:
         """A call with these arguments."""
@@ -301,14 +319,16 @@ class LocalStep:
         function = call_async if self.source.is_async else call
         functools.update_wrapper(function, plain, updated=())
         members = marks(plain)
-        vars(function).update(members, __wrapped__=plain, function=plain, options=self.options)
+        vars(function).update(
+            members, __wrapped__=plain, function=plain, options=self.options, for_agent=self.for_agent
+        )
         # Other decorators copy attributes, so the mark says which function it belongs to.
         vars(function)["__crane_step__"] = (self, function.__code__)
         return function
 
     def _with(self, options: Mapping[str, Any]) -> "LocalStep":
         return LocalStep(
-            self.source, merged(self._options, options), self._bound, changed=merged(self._changed, options)
+            self.source, merged(self.settings, options), self._bound, changed=merged(self.changed, options)
         )
 
     def _prepare_any(self, scope: Scope, given: dict[str, Any], function: Callable[[], Any]) -> Call:

@@ -6,7 +6,7 @@ import inspect
 import warnings
 from collections.abc import Callable, Mapping
 from types import MethodType
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Generic, Literal, ParamSpec, TypeVar, get_args
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Generic, Literal, ParamSpec, TypedDict, TypeVar, get_args
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, create_model
 from pydantic_core import from_json
@@ -45,6 +45,25 @@ class _UnknownType(TypeError, NameError):
     """A type hint has a name that does not exist when the program runs."""
 
 
+class AgentEntry(TypedDict, total=False):
+    """The settings with which one agent calls a step or a tool."""
+
+    input: Mapping[str, object]
+    """Fixed arguments, which the model neither sees nor sets."""
+    approve: bool | Approve | Literal["always", "never", "destructive"]
+    """Which calls wait for a person. Default: "destructive", which means the calls that are not idempotent."""
+    approve_timeout: Duration
+    """How long a call waits before the model reads that nobody has approved it. Default: no limit."""
+    approvers: Approvers
+    """Who may approve. With this setting, every call asks."""
+    timeout: Duration
+    """How long an attempt may take. Default: the timeout of the step or tool."""
+    delivery: Literal["at_least_once", "at_most_once"]
+    """Whether a call that got no answer may be repeated. Default: only if it is idempotent."""
+    description: str
+    """What the model reads about the tool. Default: the function's docstring."""
+
+
 class Step(dict[str, Any]):
     """A step of a plan: a dictionary with the same fields as in YAML."""
 
@@ -63,7 +82,7 @@ class Tool(Generic[P, R]):
     def __init__(self, function: Callable[P, R], name: str | None, settings: Mapping[str, object]) -> None:
         functools.update_wrapper(self, function, updated=("__dict__",) if inspect.isroutine(function) else ())
         # A step has these as attributes, which would hide the methods.
-        for taken in ("options", "__crane_step__"):
+        for taken in ("options", "for_agent", "__crane_step__"):
             vars(self).pop(taken, None)
         described = Described(function)
         self.function = function

@@ -1,0 +1,260 @@
+"""Steps as undos and as tools of agents."""
+
+import asyncio
+import json
+import subprocess
+import sys
+from collections.abc import Callable, Generator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+from unittest.mock import Mock
+
+import kit
+import pytest
+from payouts import Declined, Office, Receipt
+
+import crane
+from crane._engine.scope import current
+from crane._worker.served_steps import ServedSteps
+
+ROLES = ["undo", "tool"]
+FINANCE = crane.Approve(text="Is ${this} right?", groups=["finance"], timeout="3d")
+
+
+@crane.step
+def hold_seat(claim: int, cents: int) -> str:
+    return "seat 1"
+
+
+def give_back(claim: int, cents: int, output: str | None = None) -> Receipt:
+    return Receipt(claim)
+
+
+async def hang(claim: int, cents: int) -> None:
+    await asyncio.Event().wait()
+
+
+def find_given(claim: int) -> Receipt:
+    return Receipt(claim + 1)
+
+
+def top(name: str, **settings: Any) -> Any:
+    return crane.step(give_back, name=name, **settings)
+
+
+def use(office: Office, role: str, step: Any, **entry: Any) -> crane.sync.RunHandle[Any]:
+    def program() -> object:
+        if role == "tool":
+            return crane.sync.current().agent("a", prompt="5", tools=[step.for_agent(**entry) if entry else step])
+        hold_seat.options(undo=step)(7, 5)
+        raise Declined("no")
+
+    return office.start(program)
+
+
+def stub(office: Office, step: Any, error: Exception | None = None) -> Mock:
+    office.server.stub(step, body := Mock(return_value=Receipt(3), side_effect=error))
+    return body
+
+
+def history(office: Office, run: crane.sync.RunHandle[Any]) -> str:
+    return "".join(event.model_dump_json() for event in office.client.events(run)).replace(" ", "")
+
+
+def test_undo_gets_arguments_and_output(office: Office):
+    body = stub(office, step := top("free_seat"))
+    counts = office.client.wait(use(office, "undo", step)).undo
+    assert counts and counts.completed == 1
+    body.assert_called_once_with(claim=7, cents=5, output="seat 1")
+
+
+def test_agent_calls_with_fixed_arguments_and_other_steps_stay_private(office: Office):
+    body = stub(office, step := top("fixed_back"))
+    assert json.loads(use(office, "tool", step, input={"output": "mine"}).result()) == {"id": 3}
+    body.assert_called_once_with(claim=7, cents=5, output="mine")
+    with pytest.raises(crane.ApiError, match="hold_seat"):
+        office.client.submit([{"id": "a", "tool": "hold_seat", "input": {"claim": 1, "cents": 1}}])
+
+
+@pytest.mark.parametrize("role", ROLES)
+def test_keeps_approval(office: Office, role: str):
+    body = stub(office, step := top(f"approved_{role}", approve=FINANCE))
+    assert office.server.question(run := use(office, role, step)).text == FINANCE.text
+    with pytest.raises(crane.ApiError, match="finance"):
+        office.server.approve(run, by="bob", groups=["sales"])
+    body.assert_not_called()
+    office.server.approve(run, by="ada", groups=["finance"])
+    office.client.wait(run)
+    body.assert_called_once()
+
+
+def test_asks_for_every_call_in_place_of_a_function_when_told_so(office: Office):
+    step = top("computed_back", approve=crane.Approve(when=lambda cents: cents > 9, groups=["finance"]))
+    run = use(office, "tool", step, approve=True)
+    with pytest.raises(crane.ApiError, match="finance"):
+        office.server.approve(run, by="bob", groups=["sales"])
+    office.server.approve(run, by="ada", groups=["finance"])
+    assert json.loads(run.result()) == {"id": 7}
+
+
+@pytest.mark.parametrize("role", ROLES)
+def test_keeps_look_up(office: Office, role: str):
+    body = stub(office, step := top(f"reconciled_{role}", reconcile=find_given))
+    office.server.lose_answer(step)
+    office.client.wait(run := use(office, role, step, approve=False))
+    assert '{"id":8}' in history(office, run)
+    body.assert_called_once()
+
+
+@pytest.mark.parametrize("role", ROLES)
+def test_runs_at_most_once(office: Office, role: str):
+    body = stub(office, step := top(f"once_as_{role}", idempotent=False), ConnectionResetError())
+    office.client.wait(use(office, role, step, approve=False))
+    body.assert_called_once()
+
+
+@pytest.mark.parametrize("role", ROLES)
+def test_keeps_retry(office: Office, role: str):
+    body = stub(office, step := top(f"retried_{role}", retry={"max_attempts": 4, "initial": "1ms"}), OSError())
+    office.client.wait(use(office, role, step))
+    assert body.call_count == 4
+
+
+def test_edit_of_retry_holds_no_agent(office: Office):
+    step, attempts = top("edited_back"), iter([None, 2])
+
+    def program() -> object:
+        retry = next(attempts)
+        answer = crane.sync.current().agent("a", prompt="5", tools=[step.options(retry=retry)])
+        if not retry:
+            raise Declined("no")
+        return answer
+
+    body = stub(office, step)
+    office.client.retry(office.client.wait(run := office.start(program)))
+    assert json.loads(run.result(timeout=kit.PATIENCE)) == {"id": 3}
+    body.assert_called_once()
+
+
+@pytest.mark.parametrize("role", ROLES)
+def test_keeps_timeout(office: Office, role: str):
+    step = crane.step(hang, name=f"timed_{role}", timeout="70ms", idempotent=False)
+    assert "70ms" in history(office, use(office, role, step, approve=False))
+
+
+def nested() -> Any:
+    @crane.step
+    def inner(claim: int) -> None:
+        pass
+
+    return inner
+
+
+REFUSED: dict[str, Callable[[], list[Any]]] = {
+    "define it at the top of a module": lambda: [nested()],
+    "its Approve has a function": lambda: [top("lambda_back", approve=crane.Approve(when=lambda cents: cents > 1))],
+    "`ignore` works only": lambda: [top("ignoring_back", ignore=["cents"])],
+    "`undo` works only": lambda: [top("undone_back", undo=hold_seat)],
+    "`transaction` works only": lambda: [crane.transaction(lambda: None)(give_back)],
+    "`idempotent` in options": lambda: [hold_seat.options(idempotent=False)],
+    r"the step at .*test_step_tools.py:\d+ has the same name": lambda: [top("twin"), crane.step(hang, name="twin")],
+    "a tool of this worker has the same name": lambda: [top("wire")],
+    "a built-in tool has the same name": lambda: [top("echo")],
+}
+
+
+@pytest.mark.parametrize("role", ROLES)
+@pytest.mark.parametrize("problem", REFUSED)
+def test_refuses_before_any_call(office: Office, role: str, problem: str):
+    steps = REFUSED[problem]()
+    body = stub(office, hold_seat)
+    # Other tests may have a step that is named like the built-in tool.
+    with pytest.raises(TypeError, match=problem.replace("a built-in tool", "(a built-in tool|the step at .*)")):
+        use(office, role, steps[0]).result()
+    body.assert_not_called()
+
+
+def test_leaves_the_tool_of_another_program_alone(office: Office):
+    other = crane.Worker(office.server.url)
+    other.tool(give_back, name="theirs")
+    step = top("theirs")
+
+    async def main() -> None:
+        async with other.running():
+            plan = [other.tools["theirs"].step("a", claim=1, cents=1)]
+            await asyncio.to_thread(lambda: office.client.wait(office.client.submit(plan)))
+            await asyncio.to_thread(lambda: use(office, "undo", step).result())
+
+    with pytest.raises(TypeError, match="another worker serves"):
+        asyncio.run(main())
+
+
+def test_outage_at_the_first_use_fails_no_run(office: Office, monkeypatch: pytest.MonkeyPatch):
+    request = vars(ServedSteps)["_request"]
+
+    def fail_once(*args: Any) -> object:
+        if not current.get():
+            return request(*args)
+        monkeypatch.undo()
+        raise crane.Unreachable("the node", ConnectionResetError())
+
+    monkeypatch.setattr(ServedSteps, "_request", fail_once)
+    assert json.loads(use(office, "tool", top("patient_back")).result()) == {"id": 7}
+    assert vars(ServedSteps)["_request"] is request
+
+
+PROGRAM = """
+import sys, crane
+
+@crane.step(approve=True)
+def release(claim: int, cents: int) -> None:
+    with open("released", "a") as file:
+        file.write(sys.argv[1])
+
+@crane.step(undo=release)
+def take(claim: int, cents: int) -> None: ...
+
+@crane.workflow(lease=3)
+def trip(ctx, role: str):
+    if role == "tool":
+        return ctx.agent("a", prompt="5", tools=[release])
+    take(7, 5)
+    ctx.approve("Go on?")
+
+crane.configure(version=sys.argv[1])
+if role := sys.argv[2:]:
+    print(trip.start(*role).run_id, flush=True)
+crane.serve()
+"""
+
+
+@contextmanager
+def serving(folder: Path, *arguments: str) -> Generator["subprocess.Popen[str]", None, None]:
+    (folder / "app.py").write_text(PROGRAM)
+    command = [sys.executable, "app.py", *arguments]
+    with subprocess.Popen(command, cwd=folder, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+@pytest.mark.parametrize("role", ROLES)
+def test_new_code_in_a_new_process_makes_the_call_after_a_kill(office: Office, role: str, tmp_path: Path):
+    with serving(tmp_path, f"old-{role}", role) as old:
+        assert old.stdout
+        office.server.question(run := old.stdout.readline().strip())
+        work = f"{sys.executable} app.py rehearsed"
+        rehearsal = [crane.testing.binary(), "eval", "run", "--open", "--run", run, "--work", work]
+        report = subprocess.run(rehearsal, cwd=tmp_path, capture_output=True, text=True, check=False)
+        assert "passed: 1 of 1" in report.stdout, report.stdout + report.stderr
+        if role == "undo":
+            office.server.reject(run)
+            assert "release" in (office.server.question(run).text or "")
+    office.server.approve(run)
+    with serving(tmp_path, "new") as new:
+        assert office.client.wait(run).status == ("failed" if role == "undo" else "completed")
+        new.terminate()
+        new.wait()
+    assert (tmp_path / "released").read_text() == "new"
