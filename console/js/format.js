@@ -132,9 +132,11 @@ export function runWaiting({
   joined,
   delayed_until: due,
   completed_at: ended,
-  waiting_for: wait,
+  waiting_for: own,
+  asking,
   calls_in_doubt: doubts,
 }) {
+  const wait = own ?? asking;
   if (doubts && !ended && wait?.kind !== "paused") return waiting({ kind: "outcome", text: doubts.join(", ") });
   if (joined && !ended) return "Has joined a running turn, and ends as that does";
   return due && !ended && wait?.kind !== "paused" ? `Delayed · due ${relative(due)}` : wait && waiting(wait);

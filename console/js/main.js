@@ -1,6 +1,6 @@
 // The frame of the console: signing in, the top bar, and which page is shown.
 
-import { isBound, may, onlyApproves, session } from "./access.js";
+import { isBound, may, mayStart, onlyApproves, session } from "./access.js";
 import { address, here } from "./address.js";
 import { get } from "./api.js";
 import { h, patch } from "./dom.js";
@@ -11,7 +11,7 @@ import { obstacle, openPages, pageAt } from "./pages.js";
 import { askForAccount, signInPage, useToken } from "./pages/sign-in.js";
 import { listWaits } from "./parts/question.js";
 import { shownMark, storeNotice } from "./parts/rewind.js";
-import { button, notify } from "./parts/widgets.js";
+import { button, chip, notify } from "./parts/widgets.js";
 import { EXPIRED, finishSignIn, leaveFor } from "./provider.js";
 
 const THEMES = ["auto", "light", "dark"];
@@ -35,25 +35,28 @@ function drawTop() {
   const link = (page) =>
     h(
       "a",
-      { href: `#/${page.name}`, "aria-current": page.name === pageAt(address().parts)?.name && "page" },
+      { href: `#/${page.name}`, "aria-current": page.name === pageAt(address().parts)?.tab && "page" },
       page.title,
-      page.name === "waiting" && counter,
+      page.name === "home" && counter,
     );
-  const links = openPages().map(link);
+  const links = openPages()
+    .filter((page) => page.tab === page.name)
+    .map(link);
   const { name, tenant, token_required: hasToken } = session.me ?? {};
   const signOut = ["Sign out ", name && h("span", { title: name }, cut(shownName(name), 32))];
   const trouble = renewal ?? (session.trouble ? `${session.trouble}. Trying again…` : null);
   patch(
     document.querySelector("#top"),
-    h("a.brand", { href: "#/runs" }, h("img", { src: "console/icon.svg", alt: "", width: 22, height: 22 }), "Crane"),
+    h("a.brand", { href: "#/" }, h("img", { src: "console/icon.svg", alt: "", width: 22, height: 22 }), "Crane"),
     links.length > 0 && h("nav", { "aria-label": "Pages" }, links),
     h(
       ".row.end",
       {},
       isBound() && h("span.label", { title: tenant }, `tenant ${cut(tenant, 32)}`),
+      mayStart() && h("a.button.start", { href: "#/new" }, "New run"),
       button(`Theme: ${theme}`, nextTheme, ".quiet"),
       button("Keys", showKeys, ".quiet.wide-only"),
-      !onlyApproves() && h("a.button.quiet", { href: "docs" }, "API"),
+      !onlyApproves() && h("a.button.quiet.wide-only", { href: "docs" }, "API"),
       hasToken && button(signOut, () => useToken(""), ".quiet"),
     ),
     h(".trouble", { role: "status" }, trouble),
@@ -72,6 +75,13 @@ function takeToken() {
   return isNew;
 }
 
+/** Links to the pages that share a tab with `page`, if there are any. */
+function siblings(page) {
+  const pages = openPages().filter(({ tab }) => tab && tab === page?.tab);
+  const links = pages.map(({ name, title }) => chip(`#/${name}`, name === page.name && "page", title));
+  return pages.length > 1 ? [h("nav.row.siblings", { "aria-label": `Pages under ${pages[0].title}` }, links)] : [];
+}
+
 function route() {
   const { parts } = address();
   if (!session.me || shown === parts.join("/")) return;
@@ -79,7 +89,7 @@ function route() {
   const [page, root, signal] = [pageAt(parts), h(".stack"), clear()];
   const fail = (message) => root.replaceChildren(h("h1", {}, "This page cannot be shown"), h("p", {}, message));
   document.title = `${page?.title ?? "Not found"} · Crane`;
-  main.append(root);
+  main.append(...siblings(page), root);
   if (!page) return fail("The address is unknown. Choose a page above.");
   if (obstacle(page)) return fail(obstacle(page));
   paced(signal, 0, async () => {

@@ -27,6 +27,8 @@ export const hasEnded = (item) => !isActive(item) && item.status !== "pending";
 export const isInside = (address, outer) => address === outer || address.startsWith(`${outer}.`);
 /** Whether a step runs the function of a workflow. */
 export const isCode = ({ id }) => id.endsWith(":code");
+/** Whether a step takes another one back. */
+export const isUndo = ({ id }) => id.endsWith(":undo");
 /** Whether a step is a request that a workflow's own client has sent through the model proxy. */
 export const isProxied = (step) => step.target === "llm" && !step.local && !step.name && /\.model\.\d+$/.test(step.id);
 const isInbox = (step) => step.kind === "wait" && (step.target === "inbox" || /\.\d+\.inbox$/.test(step.id));
@@ -36,6 +38,32 @@ export const isEvaluation = ({ labels }) => labels.eval === "run";
 
 /** The name of the workflow that is all of `plan`, as in a run that was started with a workflow's name. */
 export const workflowOf = (plan) => (plan?.steps?.length === 1 ? plan.steps[0].workflow : undefined);
+
+/** An address as the author of `workflow` knows it: `pay.1` for `order.pay.1`, and `order` for its function. */
+export function shortAddress(address, workflow) {
+  const short = address.replace(/:code$/, "");
+  // Every call in the run of a workflow is inside of its one step.
+  return (workflow ? short.slice(short.indexOf(".") + 1) : short).replace(/^(.*):undo$/, "undo of $1");
+}
+
+/** The error of a run, without the name of its own workflow in front. */
+export const errorOf = ({ error, workflow }) =>
+  workflow && error?.startsWith(`${workflow}: `) ? error.slice(workflow.length + 2) : error;
+
+/** The status that a run is drawn with, and the word for it. */
+export function standing(run) {
+  if (hasEnded(run)) return [run.status, run.status];
+  if (run.waiting_for?.kind === "diverged") return ["waiting", "held"];
+  // A function stays on its worker for a few seconds after it has asked, so the node still says "running".
+  if (run.asking) return ["waiting", "waiting"];
+  return [run.status, run.retrying && !run.calls_in_doubt ? "retrying" : run.status];
+}
+
+/** How far a run is, from its `calls`, or else from the numbers of its steps by status. */
+export const progress = (counts) => ({
+  done: counts.done ?? (counts.completed ?? 0) + (counts.skipped ?? 0),
+  total: counts.total ?? STATUSES.reduce((all, status) => all + (counts[status] ?? 0), 0),
+});
 
 /** Milliseconds from the start of a run or step to its end, or to now. */
 export const elapsed = (item) =>
@@ -68,10 +96,25 @@ export class Run {
     this.byId = new Map();
     this.children = Map.groupBy(snapshot.execution_log, (step) => step.parent ?? "");
     this.#addChildren("", 0);
+    /** The step that stands for the whole of a workflow's run. */
+    this.wrapper = snapshot.workflow && this.steps[0];
+    /** The steps that people see, and those among them that are counted. */
+    this.shown = this.steps.filter((step) => !this.isMachinery(step.id));
+    this.counted = snapshot.calls ? this.steps.filter((step) => step.own) : this.steps;
     this.#nameGathering();
     this.#nameDoubts();
     this.#recent = this.#recent.filter((event) => event.seq > snapshot.seq);
     for (const event of this.#recent) this.#fold(event);
+  }
+
+  /** Whether a step only runs a workflow, and is nothing that its author has called. */
+  isMachinery(id) {
+    return id === this.wrapper?.id || isCode({ id });
+  }
+
+  /** The name of a step for people. */
+  nameOf(id) {
+    return shortAddress(id, this.view.workflow);
   }
 
   /** To the node, an inbox waits for a time. People want to know that messages are gathered until then. */
@@ -130,13 +173,23 @@ export class Run {
     this.texts.set(step, (from ? (this.texts.get(step) ?? "") : "") + text);
   }
 
-  /** The step that made the run fail: the one that its error names, or else the first innermost failed one. */
+  /** The step that made the run fail. Of a workflow that has raised an error of its own, that is the workflow. */
   culprit() {
     if (this.view.status !== "failed") return undefined;
-    return (
+    const step =
       this.byId.get(this.view.error?.split(":", 1)[0]) ??
-      this.steps.find((step) => step.status === "failed" && !this.children.has(step.id))
-    );
+      this.steps.find((step) => step.status === "failed" && !this.children.has(step.id));
+    return step && this.#origin(isCode(step) ? this.byId.get(step.parent) : step);
+  }
+
+  /** The innermost call whose error `step` has passed on. A call whose error was caught is not the cause. */
+  #origin(step) {
+    // Long errors are cut, each at another place.
+    const isPassedOn = ({ error }) => error && step.error?.includes(error.slice(0, 200));
+    const call = this.children
+      .get(step.id)
+      ?.findLast((one) => one.status === "failed" && !isCode(one) && !isUndo(one) && isPassedOn(one));
+    return call ? this.#origin(call) : step;
   }
 
   /** Whether a step has messages. A loop over models has none of its own, and an agent has those of its turns. */

@@ -14,7 +14,7 @@ import { badge, button, card, chip, note } from "../parts/widgets.js";
 import { startAgain } from "./new/again.js";
 import { workflowFields } from "./new/workflow.js";
 
-const SOURCES = { plan: "Plan", prompt: "Prompt", stored: "Stored plan", workflow: "Workflow" };
+const SOURCES = { workflow: "Workflow", plan: "Plan", stored: "Stored plan", prompt: "Prompt" };
 const EXAMPLE = `name: order-total
 input: { price: 41, quantity: 7 }
 steps:
@@ -31,8 +31,10 @@ steps:
 
 /** The typed plan survives a visit to another page. */
 let draft = EXAMPLE;
+/** What the form offers unless the address names a source. */
+let usual = "plan";
 
-const source = () => (Object.hasOwn(SOURCES, param("source")) ? param("source") : "plan");
+const source = () => (Object.hasOwn(SOURCES, param("source")) ? param("source") : usual);
 
 export async function newRunPage(root, signal) {
   // The form keeps its content when the address changes.
@@ -43,8 +45,8 @@ export async function newRunPage(root, signal) {
     earlierRequest(from, signal),
   ]);
   const workflows = tools.filter((tool) => tool.workflow);
+  usual = earlier.workflow || (workflows.length && !from) ? "workflow" : "plan";
   if (earlier.prompt && !param("source")) choose({ source: "prompt" });
-  if (earlier.workflow && !param("source")) choose({ source: "workflow" });
   const editor = requestEditor(stored, workflowFields(workflows, earlier), earlier);
   const [tabs, verdict] = [h(".row"), h(".stack.tight", { role: "status", id: "verdict" })];
   const drawing = h(".graph", { tabindex: 0, role: "group", "aria-label": "Graph" });

@@ -60,7 +60,8 @@ export async function runPage(root, signal, id) {
       columns.classList.add("of-agent");
       narrow.prepend(timeline);
     }
-    graph.hidden = timeline.hidden = Boolean(run.view.joined);
+    timeline.hidden = Boolean(run.view.joined);
+    graph.hidden = timeline.hidden || Boolean(run.wrapper && !run.shown.length);
     patch(top, head(run, listen, context.reload));
     for (const panel of panels) panel.draw?.();
   };

@@ -4,8 +4,8 @@ import { may, mayStart } from "../access.js";
 import { evaluationLink, here, param, runLink } from "../address.js";
 import { follow, list, listRuns, query } from "../api.js";
 import { h, patch } from "../dom.js";
-import { ESTIMATED, count, cut, dollars, duration, number, runWaiting, sum } from "../format.js";
-import { elapsed, isEvaluation } from "../model.js";
+import { ESTIMATED, count, cut, dollars, duration, number, runWaiting } from "../format.js";
+import { elapsed, errorOf, isEvaluation, progress, standing } from "../model.js";
 import { paced, poll, sleep } from "../pace.js";
 import { evaluateButton } from "../parts/evaluate.js";
 import { PERIODS } from "../parts/figures.js";
@@ -27,13 +27,20 @@ import {
 import { verdictOf } from "./evaluation/status.js";
 import { bulkActions } from "./runs/bulk.js";
 import { showFigures } from "./runs/figures.js";
-import { currentFilter, isInternal, narrow, refine, removable, withoutEmpty } from "./runs/filter.js";
+import { WAITS, currentFilter, isInternal, narrow, refine, removable, withoutEmpty } from "./runs/filter.js";
 import { matchingButton } from "./runs/matching.js";
 
 const PAGE = 50;
 /** Counting reads all runs that match, so a slow count is followed by a pause of this many times its duration. */
 const COUNT_PAUSE = 10;
 const STATUSES = ["running", "waiting", "failed", "completed", "cancelled", "pending"];
+const FLAGS = {
+  unknown_outcomes: "unknown outcome",
+  failed_undos: "failed undo",
+  retrying: "retrying",
+  paused: "paused",
+  warnings: "with warnings",
+};
 
 export function runsPage(root, signal) {
   const [period, figures, body] = [h("div"), h("section.card.stack.figures", { "aria-label": "Figures" }), h(".stack")];
@@ -71,7 +78,7 @@ function warningMark(warnings) {
 /** What a run was asked, and what came of it. Without either, its id tells it from others. */
 function gist(run) {
   const { run_id: id, preview: { input, result } = {}, error } = run;
-  const why = error ?? runWaiting(run);
+  const why = errorOf(run) ?? runWaiting(run);
   const part = (name, text) => text && h("p.note.preview", { title: text }, h("span.lead", {}, name), " ", text);
   return [
     part("in", input),
@@ -99,7 +106,13 @@ class RunList {
     // A search has no exact counts.
     const recount = paced(signal, 3000, async () => {
       const start = performance.now();
-      for (const status of text || content || tool || warnings || waiting_for || filter.unknown_outcomes
+      for (const status of text ||
+      content ||
+      tool ||
+      warnings ||
+      waiting_for ||
+      filter.unknown_outcomes ||
+      filter.failed_undos
         ? []
         : STATUSES) {
         this.counts[status] = (
@@ -135,10 +148,12 @@ class RunList {
 
   matches(run) {
     const { status, retrying, paused, warnings, waiting_for: waits, unknown_outcomes: unknown, since } = this.filter;
+    const undos = this.filter.failed_undos;
     return (
       (!status || status.split(",").includes(run.status)) &&
       (!waits || waits.split(",").includes(run.waiting_for?.kind) || (waits === "outcome" && run.calls_in_doubt)) &&
       (!unknown || unknown === String(run.unknown_outcome_count > 0)) &&
+      (!undos || undos === String(run.undo?.failed > 0)) &&
       (!retrying || retrying === String(run.retrying > 0)) &&
       (!paused || paused === String(run.waiting_for?.kind === "paused")) &&
       (!warnings || warnings === String("warnings" in run)) &&
@@ -165,7 +180,7 @@ class RunList {
     const older = runs.length === PAGE ? this.shown.at(-1) : this.page.next;
     const chosen = runs.filter((run) => this.chosen.has(run.run_id));
     const filter = withoutEmpty(this.filter);
-    const heads = ["Steps", "Time", "Cost", "Created"].map((text) => h("span.figure", {}, text));
+    const heads = ["Done", "Time", "Cost", "Created"].map((text) => h("span.figure", {}, text));
     const head = h(
       "li.head",
       {},
@@ -213,9 +228,9 @@ class RunList {
   }
 
   chips() {
-    const { status, retrying, paused, warnings, waiting_for: waits, unknown_outcomes: unknown } = this.filter;
-    const only = (state) =>
-      refine({ status: "", retrying: "", paused: "", warnings: "", waiting_for: "", unknown_outcomes: "", ...state });
+    const { status, waiting_for: waits } = this.filter;
+    const names = ["status", "waiting_for", ...Object.keys(FLAGS)];
+    const only = (state) => refine({ ...Object.fromEntries(names.map((name) => [name, ""])), ...state });
     const of = (one) =>
       chip(
         only({ status: one }),
@@ -225,14 +240,10 @@ class RunList {
         one in this.counts && h("b", {}, number(this.counts[one])),
       );
     return [
-      chip(only({}), !status && !retrying && !paused && !warnings && !waits && !unknown, "all"),
+      chip(only({}), !names.some((name) => this.filter[name]), "all"),
       STATUSES.map(of),
-      chip(only({ retrying: "true" }), retrying === "true", "retrying"),
-      chip(only({ paused: "true" }), paused === "true", "paused"),
-      chip(only({ warnings: "true" }), warnings === "true", "with warnings"),
-      !waits && chip(only({ waiting_for: "diverged" }), false, "held"),
-      !waits && chip(only({ waiting_for: "outcome" }), false, "in doubt"),
-      chip(only({ unknown_outcomes: "true" }), unknown === "true", "unknown outcome"),
+      Object.entries(WAITS).map(([kind, text]) => chip(only({ waiting_for: kind }), waits === kind, text)),
+      Object.entries(FLAGS).map(([name, text]) => chip(only({ [name]: "true" }), this.filter[name] === "true", text)),
       removable(this.filter),
     ];
   }
@@ -249,8 +260,8 @@ class RunList {
   }
 
   row(run) {
-    const { run_id: id, status, steps, spent } = run;
-    const [done, total] = [steps.completed + steps.skipped, sum(Object.values(steps), Number)];
+    const { run_id: id, status, spent } = run;
+    const { done, total } = progress(run.calls ?? run.steps);
     const name = cut(run.goal || id, 120);
     const href = isEvaluation(run) ? evaluationLink(id) : runLink(id);
     const verdict = verdictOf(run, () => this.draw());
@@ -258,11 +269,7 @@ class RunList {
       "li",
       { "data-key": id },
       this.checkbox(`Choose ${name}`, [id]),
-      h(
-        "span",
-        {},
-        verdict || badge(status, run.retrying && !run.calls_in_doubt && !run.completed_at ? "retrying" : status),
-      ),
+      h("span", {}, verdict || badge(...standing(run))),
       h(
         ".what",
         {},
@@ -275,6 +282,7 @@ class RunList {
           labels(run.labels, (label) => narrow("label", label)),
           scoreTags(run.scores),
           run.unknown_outcome_count > 0 && h("span.badge", { "data-status": "waiting" }, "unknown outcome"),
+          run.undo?.failed > 0 && h("span.badge", { "data-status": "failed" }, "failed undo"),
           run.undos_kept_back && h("span.badge", { "data-status": "waiting" }, "undos kept back"),
           run.rewound?.cleared === false &&
             !run.completed_at &&
@@ -286,10 +294,11 @@ class RunList {
       h(
         "span.figure",
         {},
-        !run.joined && [
-          `${number(done)}/${number(total)}`,
-          meter(status === "completed" ? 1 : done / total, verdict ? "pending" : status),
-        ],
+        !run.joined &&
+          total > 0 && [
+            `${number(done)}/${number(total)}`,
+            meter(status === "completed" ? 1 : done / total, verdict ? "pending" : status),
+          ],
       ),
       h("span.figure", {}, duration(elapsed(run))),
       h("span.figure", {}, spent?.model_calls > 0 && cost(spent)),

@@ -23,7 +23,7 @@ export function schedulesPage(root, signal) {
         {},
         rows.length
           ? table(HEADS, rows)
-          : empty("No schedules. Give a workflow one, or store a plan that has one with crane plans put."),
+          : empty("No schedules. A workflow or stored plan with the option schedule appears here."),
       ),
       h(
         ".row",

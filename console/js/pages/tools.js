@@ -21,7 +21,10 @@ const ORDERS = [
 
 export function toolsPage(root, signal) {
   const body = h(".stack");
-  root.append(h(".row.spread", {}, h("h1", {}, "Tools and models"), searchField("find", "Find by name", signal)), body);
+  root.append(
+    h(".row.spread", {}, h("h1", {}, "Tools, models and workers"), searchField("find", "Find by name", signal)),
+    body,
+  );
   const refresh = poll(signal, 3000, async () => {
     const urls = ["/tools", "/models", "/workers", "/stats?window=1h&step=1m", "/cluster"];
     // Only the versions need the store, and the rest matters most when that is down.

@@ -9,6 +9,7 @@ import { here, param, runLink } from "../address.js";
 import { get, path } from "../api.js";
 import { h, patch } from "../dom.js";
 import { cut } from "../format.js";
+import { shortAddress } from "../model.js";
 import { poll } from "../pace.js";
 import { controls, deadline, listWaits, question, waitKey } from "../parts/question.js";
 import { badge, button, chip, empty, labels, moment, note, soft } from "../parts/widgets.js";
@@ -17,16 +18,23 @@ import { history } from "./waiting/history.js";
 
 const PAGE = 25;
 const MOST_CARDS = 200;
-const KINDS = {
-  "": "for a person",
-  approval: "approvals",
-  ask: "questions",
-  outcome: "calls in doubt",
-  diverged: "held workflows",
-  signal: "signals",
+/** By the kind of wait. */
+export const TITLES = {
+  approval: "Approvals",
+  ask: "Questions",
+  outcome: "Calls in doubt",
+  diverged: "Held runs",
+  signal: "Signals",
 };
 
-export function waitingPage(root, signal) {
+/** The page of the role approve. */
+export function approvalsPage(root, signal) {
+  root.classList.add("narrow");
+  showInbox(root, signal);
+}
+
+/** Keeps `root` up to date with the waits that the address asks for. */
+export function showInbox(root, signal) {
   let filtered;
   const show = () => {
     filtered?.abort();
@@ -34,7 +42,6 @@ export function waitingPage(root, signal) {
     inbox(root, AbortSignal.any([signal, filtered.signal]), show);
   };
   addEventListener("hashchange", show, { signal });
-  root.classList.add("narrow");
   show();
 }
 
@@ -66,17 +73,26 @@ function inbox(root, signal, restart) {
       h(
         ".row.spread",
         {},
-        h("h1", {}, onlyApproves() ? "Approvals" : "Waiting"),
-        all.some((wait) => wait.ending) && button("Hide answered", restart, ".quiet"),
-      ),
-      !onlyApproves() &&
+        onlyApproves()
+          ? h("h1", {}, "Approvals")
+          : h(
+              ".row",
+              {},
+              chip(here({ kind: "", before: "" }), !kind, "For a person"),
+              Object.entries(TITLES)
+                .filter(([one]) => one === kind || one === "signal")
+                .map(([one, text]) => chip(here({ kind: one, before: "" }), one === kind, text)),
+              label && chip(here({ label: "", before: "" }), true, `${label} ×`),
+            ),
+        // It has its place from the start, so that no card moves when it appears.
         h(
-          ".row",
-          {},
-          Object.entries(KINDS).map(([one, text]) => chip(here({ kind: one, before: "" }), one === kind, text)),
-          label && chip(here({ label: "", before: "" }), true, `${label} ×`),
+          "span",
+          { style: { visibility: all.some((wait) => wait.ending) ? "visible" : "hidden" } },
+          button("Hide answered", restart, ".quiet"),
         ),
-      note(`${open.length} open on this page`, open.length > 0 && [", the oldest asked ", moment(open[0])]),
+      ),
+      all.length > 0 &&
+        note(`${open.length} open on this page`, open.length > 0 && [", the oldest asked ", moment(open[0])]),
       all.map((wait) => drawWait(wait, !onlyApproves() && history(wait, signal, draw), (own) => settle(wait, own))),
       !all.length && h(".card", {}, empty(`Nothing is waiting. When ${needed}, it appears here.`)),
       h(
@@ -95,8 +111,8 @@ function inbox(root, signal, restart) {
     const fresh = page.items.filter((wait) => !waits.has(waitKey(wait)));
     if (waits.size + fresh.length > MOST_CARDS) return restart();
     const named = [...Map.groupBy(onlyApproves() ? [] : fresh, (wait) => wait.run_id)].map(async ([id, ofRun]) => {
-      const { goal } = await get(path`/runs/${id}?view=summary`, signal);
-      for (const wait of ofRun) wait.goal = goal;
+      const { goal, workflow } = await get(path`/runs/${id}?view=summary`, signal);
+      for (const wait of ofRun) Object.assign(wait, { goal, workflow });
     });
     await Promise.all(named);
     for (const wait of page.items) waits.set(waitKey(wait), Object.assign(waits.get(waitKey(wait)) ?? {}, wait));
@@ -125,7 +141,7 @@ function drawWait(wait, before, done) {
           ".row",
           {},
           h("h2", {}, h("a", { href: runLink(wait.run_id, wait.step) }, cut(wait.goal || wait.run_id, 80))),
-          soft(wait.step),
+          !wait.divergence && soft(shortAddress(wait.step, wait.workflow)),
           labels(wait.labels, (label) => here({ label, before: "" })),
         ),
       h("span.note", {}, "asked ", moment(wait.since), deadline(wait.expires_at, wait.warning)),

@@ -62,7 +62,7 @@ export const partial = (selection) =>
   h(
     "p.callout.partial",
     { "data-status": "waiting" },
-    "These figures are partial: for this filter the node has read only the newest runs. Add a period, a status, a plan or a label.",
+    "These figures are partial: for this filter the node has read only the newest runs. Add a period, a status, a workflow or a label.",
   );
 
 /**

@@ -14,11 +14,11 @@ const EVERY_MS = 3000;
  * @param {(refresh: () => void) => Promise<unknown>} draw
  * @returns {HTMLElement}
  */
-export function panel(title, signal, draw) {
+export function panel(title, signal, draw, everyMs = EVERY_MS) {
   const element = h(".stack");
   const failure = (/** @type {Error} */ error) => card(title, h("p.error", {}, error.message));
   /** @type {() => void} */
-  const refresh = poll(signal, EVERY_MS, async () => patch(element, await draw(refresh).catch(failure)));
+  const refresh = poll(signal, everyMs, async () => patch(element, await draw(refresh).catch(failure)));
   addEventListener("hashchange", refresh, { signal });
   return element;
 }

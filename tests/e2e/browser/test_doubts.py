@@ -13,6 +13,7 @@ def test_each_answer_in_the_inbox_settles_its_call(browser: Browser, office: Off
     for text in ("70000", *office.payments("hotel"), "the bank has closed the connection"):
         browser.see(f"{cards['hotel']} dd", text)
     assert not browser.has("article :is(.primary, [aria-keyshortcuts])")
+    browser.see(".need", "Calls in doubt3")
     browser.audit("doubts")
 
     browser.click(f"{cards['hotel']} button", "Assume")
@@ -96,7 +97,7 @@ def test_a_cancelled_run_keeps_its_undos_until_a_person_runs_them(browser: Brows
     office.crane("runs", "mark-checked", run)
     browser.click("a", "Run again")
     browser.see("button", "Start run")
-    browser.click("nav a", "New run")
+    browser.click("#top a", "New run")
     browser.click("button", "Start run")
     browser.see("dialog .effect dd", "dinner")
     assert len(office.payments("dinner")) == 1

@@ -155,7 +155,7 @@ def test_invoices_are_booked_and_an_approver_sees_the_large_one(browser: Browser
         scan = (tmp_path / "examples/invoices/submitted/roof.pdf").read_bytes()
 
         browser.open(pipeline.printed(r"http://\S+token=\S+"))
-        browser.click("a", "Waiting")
+        browser.click("a", "Home")
         browser.click(".file button", "Download")
         assert browser.downloaded("roof.pdf") == scan
 

@@ -106,7 +106,7 @@ def test_the_page_of_plans_counts_their_runs_and_starts_one(browser: Browser, sh
     browser.audit("console-plans")
     browser.click("[data-key=desk] a", "Runs")
     see_runs(browser, 3)
-    browser.click("nav a", "Plans")
+    browser.click("nav a", "Workflows")
     browser.click("[data-key=judge] a", "Start")
     browser.until("document.querySelector('form select').value === 'judge'")
 

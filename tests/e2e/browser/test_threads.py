@@ -66,6 +66,7 @@ def test_a_thread_reads_as_a_live_conversation(browser: Browser, site: Site) -> 
     joined = site.say(key, "the blue one")
     browser.see(f"[data-key='{gathering}'] .sent", "joined this turn")
     browser.see(f"[data-key='{gathering}'] .replied", "Gather these and the blue one")
+    browser.see(f"[data-key='{gathering}'] .replied a", "Turns 2 and 3")
     site.say(key, f"Fail {MARKUP}")
     browser.see(".turn .callout", f"Fail {MARKUP}")
     site.say(key, f"Refund {MARKUP}")

@@ -114,7 +114,7 @@ def test_the_list_marks_a_cost_with_a_reservation_and_counts_runs_before_the_sta
         (tmp_path / "crane.toml").write_text(settings)
         assert "includes the reservation" in run_crane(tmp_path, "run", "plan.yaml", code=1).stderr
     with Node(tmp_path, settings) as node:
-        browser.open(node.url)
+        browser.open(f"{node.url}/#/runs")
         browser.see(".runs abbr", "≈ $0.06")
         browser.see(".tile", "Runs1")
         browser.audit("console-list")
@@ -146,6 +146,10 @@ def test_the_wait_for_an_approval_is_not_the_time_of_its_tool(browser: Browser, 
             run = node.submit({"id": "desk", "tool": "agent", "input": {"prompt": "Hi", "tools": tools}})
             node.until(run, "waiting")
             browser.open(f"{node.url}/#/runs/{run}")
+            browser.see("#side .share:has([data-status=waiting]) .figure", " s")
+            browser.click(".step[data-key=desk]", "waited")
+            browser.see("#side dd", "so far, of which it waited")
+            browser.click("#side a", "Overview")
             browser.click("button", "Approve")
             node.until(run, "completed")
             browser.see("#side .share:has([data-status=waiting])", "desk.1.1")

@@ -153,7 +153,7 @@ def test_only_the_answer_to_the_tab_s_own_request_counts(site, oidc, browser):
     browser.see("[role=alert]", "another provider than company")
     assert exchanges() == before
     last = answer()
-    browser.see("h1", "Waiting")
+    browser.see("h1", "What needs a person")
     assert exchanges() == before + 1
     assert all(first[name] != last[name] for name in ("state", "nonce", "code_challenge"))
 
@@ -180,13 +180,13 @@ def test_a_bound_caller_uses_all_its_pages_without_a_failed_request(site, browse
     failures(browser)
     browser.open(f"{site.url}/#/new?token=acme")
     browser.see("#top", "tenant acme")
-    assert [text.rstrip("0123456789") for text in texts(browser, "nav a")] == ["Runs", "Threads", "Waiting", "New run"]
+    assert [text.rstrip("0123456789") for text in texts(browser, "nav a")] == ["Home", "Runs", "Threads"]
     browser.fill("textarea", '{"chat": "ours", "text": "Refund 5"}')
     assert texts(browser, "option") == ["desk", "refund"]
     browser.audit("bound-new")
     browser.click("button", "Start run")
     browser.see(".question", "Refund 5")
-    browser.click("#timeline .step", "code")
+    browser.click("#side a", "Attempts and workers")
     browser.see("#side", "Workflow")
     assert browser.run("return document.querySelector('a[href^=\"#/tools\"]')") is None
     assert "Cancel…" in browser.text() and "Fork" not in browser.text()
@@ -216,7 +216,7 @@ def test_a_bound_caller_uses_all_its_pages_without_a_failed_request(site, browse
     assert not re.search("Evaluate|Act on all|globex", browser.text())
 
     browser.press("gs?")
-    browser.see("dialog", "Go to Waiting")
+    browser.see("dialog", "Go to Home")
     assert "System" not in browser.text()
     visit(browser, "/system")
     browser.see("main", "only to the tenant acme")

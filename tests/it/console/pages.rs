@@ -171,7 +171,7 @@ fn shows_markup_as_text_on_accessible_pages() {
     console.click("article[data-key*='solve.1.1'] summary", "What led here");
     check(
         &console,
-        "name approval question property choice hint argument input answer",
+        "name approval question property choice hint argument input answer goal error",
     );
     console.visit(&format!("/runs/{waiting}"));
     console.see("#graph .box", "");

@@ -59,7 +59,8 @@ fn shows_code_versions_as_text_and_answers_all_held_runs() {
     node.post("/runs", &json!({"workflow": "order"}));
     Function::diverge(node, "visa");
     console.visit("/runs?waiting_for=diverged");
-    console.see(".chip", "waiting for: diverged");
+    console.see(".chip[aria-current]", "held");
+    console.see(".runs .badge", "held");
     console.click("button", "Act on all matching");
     console.fill("dialog select", "keep");
     console.see("dialog [type=submit]", "Apply to 1 run");
@@ -84,7 +85,7 @@ fn marks_a_run_with_warnings_and_shows_them_as_text() {
     console.see(".warning", "2 times");
     console.inject(&axe());
     check(&console, "warned");
-    console.click(".warning a", "order.note.1");
+    console.click(".warning a", "note.1");
     console.see("#side dd", "history");
     console.assert_no_errors();
 }

@@ -18,7 +18,7 @@ export function agentPanel({ run, url, signal, chosen }) {
     if (!step) return;
     const messages = run.hasConversation(step) ? await get(url + path`/steps/${step.id}/messages`, signal) : [];
     if (step.id !== talker()?.id) return;
-    patch(top, h("h2", {}, "Conversation ", soft(`of ${step.id}`)), plainChip());
+    patch(top, h("h2", {}, "Conversation ", soft(`of ${run.nameOf(step.id)}`)), plainChip());
     patch(body, conversation(messages, step, run.children?.get(step.id)) || empty("No messages yet."));
   });
 

@@ -1,11 +1,11 @@
 // Pauses and undos of a run, and the links to the runs that belong to it.
 
 import { may } from "../../access.js";
-import { runLink, runsLink } from "../../address.js";
+import { here, runLink, runsLink } from "../../address.js";
 import { path, post } from "../../api.js";
 import { h } from "../../dom.js";
-import { count, line } from "../../format.js";
-import { hasEnded } from "../../model.js";
+import { count, cut, line } from "../../format.js";
+import { hasEnded, isUndo } from "../../model.js";
 import { GUARD, askToRepeat, callList, consent, doubtfulCalls } from "../../parts/effects.js";
 import { dialog } from "../../parts/forms.js";
 import { button } from "../../parts/widgets.js";
@@ -15,6 +15,7 @@ export function relatives({ id, view, steps }) {
   return [
     view.forked_from && !view.replay && h("a", { href: runLink(view.forked_from) }, "Source of this fork"),
     view.parent && h("a", { href: runLink(view.parent) }, "Parent run"),
+    view.started_by && !view.parent && h("a", { href: runLink(view.started_by) }, "Run that started it"),
     children > 0 && h("a", { href: runsLink({ parent: id }) }, count(children, "child run")),
   ];
 }
@@ -53,7 +54,8 @@ function keptBack(view, undo) {
 }
 
 /** How far the run has taken its steps back. `reopened` is called when a person has started undos. */
-export function undos(view, reopened) {
+export function undos(run, reopened) {
+  const { view } = run;
   const url = path`/runs/${view.run_id}`;
   const send = (options) => post(`${url}/undo`, options).then(() => reopened());
   const repeat = async () => {
@@ -67,10 +69,18 @@ export function undos(view, reopened) {
   if (view.undos_kept_back) return keptBack(view, repeat);
   if (!view.undo) return null;
   const { completed, failed, pending } = view.undo;
+  const failures = run.steps.filter((step) => isUndo(step) && step.status === "failed").slice(0, 3);
+  const why = ({ id, error }) =>
+    h("p", {}, h("a", { href: here({ step: id }) }, run.nameOf(id)), `: ${cut(error ?? "", 200)}`);
   return h(
     ".callout.row.spread",
     { "data-status": failed ? "failed" : "waiting" },
-    line(`${count(completed, "step")} undone`, failed && `${failed} not undone`, pending && `${pending} to undo`),
+    h(
+      "div",
+      {},
+      line(`${count(completed, "step")} undone`, failed && `${failed} not undone`, pending && `${pending} to undo`),
+      failures.map(why),
+    ),
     failed > 0 && hasEnded(view) && may("operate") && button("Repeat failed undos", repeat),
   );
 }

@@ -13,6 +13,8 @@ import { value } from "../../parts/value.js";
 import { button, chip } from "../../parts/widgets.js";
 
 const PAGE = 100;
+/** For a workflow and its function, these say nothing that the events of the run and of its calls do not. */
+const ROUTINE = ["step_started", "step_taken", "step_completed", "step_failed", "step_cancelled", "code_suspended"];
 /** What the events say that have no text or error of their own. */
 const DETAILS = {
   run_delayed: ({ until }) => `until ${new Date(until).toLocaleString()}`,
@@ -38,6 +40,8 @@ export function eventsPanel({ run, url, signal, chosen }) {
   const rows = virtualList("Events", (event) => row(run, event, open));
   const top = h(".row.spread");
   let [events, step, kept, hasOlder] = [[], null, PAGE, false];
+  const isRoutine = (event) => event.step && run.isMachinery(event.step) && ROUTINE.includes(event.type);
+  const listed = () => events.filter((event) => step || param("internal") || !isRoutine(event)).reverse();
 
   async function load(before) {
     const asked = step;
@@ -47,8 +51,8 @@ export function eventsPanel({ run, url, signal, chosen }) {
       (a, b) => a.seq - b.seq,
     );
     [kept, hasOlder] = [Math.max(events.length, PAGE), older.length === PAGE && older[0].seq > 1];
-    rows.show(events.toReversed());
-    if (before) rows.reveal(older.at(-1));
+    rows.show(listed());
+    if (before) rows.reveal(listed().find((event) => event.seq < before));
     draw();
   }
   const loadNewest = paced(signal, 100, load);
@@ -61,12 +65,15 @@ export function eventsPanel({ run, url, signal, chosen }) {
       h(
         ".row",
         {},
-        only && chip(here({ events: step ? "" : only }), Boolean(step), `only ${only}`),
+        only && chip(here({ events: step ? "" : only }), Boolean(step), `only ${run.nameOf(only)}`),
+        !step &&
+          events.some(isRoutine) &&
+          chip(here({ internal: param("internal") ? "" : "true" }), Boolean(param("internal")), "also internal"),
         hasOlder && button("Load older", () => load(events[0].seq), ".quiet"),
       ),
     );
     // New events do not push away those that somebody has scrolled to.
-    if (!rows.isScrolled()) rows.show(events.toReversed());
+    if (!rows.isScrolled()) rows.show(listed());
   }
   rows.element.addEventListener("scroll", draw);
 
@@ -119,7 +126,7 @@ function row(run, { seq, at, type, step, by, detail }, open) {
       {},
       h(type.endsWith("failed") ? "span.error" : "span", {}, words(type)),
       " ",
-      h("b", {}, step),
+      h("b", {}, step && (param("internal") ? step : run.nameOf(step))),
       " ",
       h("span.soft", { title: by }, detail),
     ),

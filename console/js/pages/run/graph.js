@@ -3,7 +3,8 @@
 import { here, param } from "../../address.js";
 import { get, query } from "../../api.js";
 import { h, patch } from "../../dom.js";
-import { isActive, tally } from "../../model.js";
+import { duration } from "../../format.js";
+import { elapsed, isActive, tally } from "../../model.js";
 import { paced } from "../../pace.js";
 import { picture } from "../../parts/graph.js";
 import { untouched } from "../../parts/rows.js";
@@ -20,7 +21,7 @@ export function graphPanel({ run, url, signal, chosen }) {
     const wanted = { under: param("under"), steps: run.steps.length };
     const isOther = wanted.under !== loaded.under;
     if (!wanted.steps || (!isOther && wanted.steps === loaded.steps)) return;
-    graph = await get(`${url}/graph${query({ under: wanted.under })}`, signal);
+    graph = await get(`${url}/graph${query({ under: wanted.under, view: run.view.calls && "calls" })}`, signal);
     loaded = wanted;
     draw();
     if (isOther) reveal();
@@ -33,14 +34,14 @@ export function graphPanel({ run, url, signal, chosen }) {
     const inner = selected?.under !== under && selected?.under;
     patch(
       top,
-      h("h2", {}, under ? `Graph of ${under}` : "Graph"),
+      h("h2", {}, under ? `Graph of ${run.nameOf(under)}` : "Graph"),
       h(
         ".row.note",
         {},
-        inner && h("a", { href: here({ under: inner }) }, `Look inside ${inner}`),
+        inner && h("a", { href: here({ under: inner }) }, `Look inside ${run.nameOf(inner)}`),
         under
           ? h("a", { href: here({ under: "" }) }, "Whole run")
-          : critical.size > 1 && h("span.legend", {}, "critical path"),
+          : !run.wrapper && critical.size > 1 && h("span.legend", {}, "critical path"),
       ),
     );
     if (!graph?.nodes.length)
@@ -52,6 +53,7 @@ export function graphPanel({ run, url, signal, chosen }) {
       const step = worst?.status === "failed" ? worst : (own ?? worst);
       return {
         counts,
+        time: own?.called_by && own.started_at && duration(elapsed(own)),
         status: step?.status ?? node.status,
         href: step && here({ step: step.id }),
         isChosen: node === selected,
@@ -59,7 +61,7 @@ export function graphPanel({ run, url, signal, chosen }) {
         isDimmed: matches && !steps.some(matches),
       };
     };
-    patch(canvas, picture(graph, describe, selected ?? nodeOf(run.steps.find(isActive)?.id)));
+    patch(canvas, picture(graph, describe, selected ?? nodeOf(run.shown.find(isActive)?.id)));
     if (!selected && isUntouched()) reveal();
   }
 

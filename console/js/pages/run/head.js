@@ -5,7 +5,7 @@ import { here, param, runLink, runsLink } from "../../address.js";
 import { path, query, request } from "../../api.js";
 import { h } from "../../dom.js";
 import { ESTIMATED, cut, dollars, duration, milliseconds, number, runWaiting } from "../../format.js";
-import { elapsed, hasEnded } from "../../model.js";
+import { elapsed, errorOf, hasEnded, progress, standing, tally } from "../../model.js";
 import { budgetFields, dialog } from "../../parts/forms.js";
 import { lateResult } from "../../parts/late.js";
 import { retry } from "../../parts/retry.js";
@@ -22,12 +22,7 @@ import { isAnswerable } from "./questions.js";
 /** `retried` is called after a retry, and `reload` after a new score or verdict. */
 export function head(run, retried, reload) {
   const { view } = run;
-  // A workflow is as far as its calls are.
-  const calls = run.steps.filter((step) => step.called_by);
-  const isWorkflow =
-    calls.length > 0 && run.children.get("").every((step) => step.kind === "workflow" || step.id.endsWith(":undo"));
-  const counted = isWorkflow ? calls : run.steps;
-  const done = counted.filter((step) => step.status === "completed" || step.status === "skipped").length;
+  const { done, total } = progress(view.calls ?? Object.fromEntries(tally(run.steps)));
   return [
     h(
       ".row.spread",
@@ -39,7 +34,7 @@ export function head(run, retried, reload) {
           ".row.title",
           {},
           h("h1", {}, cut(view.goal || "Run", 160)),
-          h("span", { role: "status" }, verdictOf(view, reload) || badge(view.status)),
+          h("span", { role: "status" }, verdictOf(view, reload) || badge(...standing(view))),
         ),
         h(
           ".row.note",
@@ -62,17 +57,17 @@ export function head(run, retried, reload) {
     runNotice(view),
     why(run),
     view.late_results?.filter(({ step }) => !view.calls_in_doubt?.includes(step)).map(lateResult),
-    undos(view, retried),
-    warnings(view.warnings),
+    undos(run, retried),
+    warnings(run),
     !view.joined &&
       h(
         ".tiles.of-run",
         {},
         tile("Time", duration(elapsed(view))),
         tile(
-          isWorkflow ? "Calls done" : run.children.size > 1 ? "Steps, also nested" : "Steps done",
-          [number(done), soft(` of ${number(counted.length)}`)],
-          meter(view.status === "completed" ? 1 : done / counted.length, view.status),
+          view.workflow ? "Calls done" : !view.calls && run.children.size > 1 ? "Steps, also nested" : "Steps done",
+          [number(done), soft(` of ${number(total)}`)],
+          meter(view.status === "completed" ? 1 : done / total, view.status),
         ),
         spending(view),
       ),
@@ -89,25 +84,29 @@ function why(run) {
     return h(
       "p.callout",
       { "data-status": "failed" },
-      cut(error, 600),
+      run.wrapper && step && !run.isMachinery(step) && h("b", {}, `${run.nameOf(step)} has failed: `),
+      cut(errorOf(run.view), 600),
       " ",
       isHidden && h("a", { href: here({ step }) }, "Show the step"),
     );
   // The banner of a joined run says it all.
-  const text = !run.view.joined && !isAnswerable(wait) && runWaiting({ ...run.view, calls_in_doubt: undefined });
+  const text =
+    !run.view.joined &&
+    !isAnswerable(wait) &&
+    runWaiting({ ...run.view, asking: undefined, calls_in_doubt: undefined });
   const holder = wait?.turn && [" ", h("a", { href: runLink(wait.turn) }, "Show that turn")];
   return text && h("p.callout", { "data-status": "waiting" }, cut(text, 600), holder);
 }
 
 /** Where a replay may differ from the first attempt. */
-function warnings(all = []) {
-  return all.map(({ kind, step, message, count }) =>
+function warnings(run) {
+  return (run.view.warnings ?? []).map(({ kind, step, message, count }) =>
     h(
       "p.callout.warning",
       { "data-status": "waiting" },
       h("b", {}, "Warning"),
       " at ",
-      h("a", { href: here({ step }) }, step),
+      h("a", { href: here({ step }) }, run.nameOf(step)),
       " ",
       soft("(", h("code", {}, kind), count > 1 && `, ${number(count)} times`, ")"),
       `\n${message}`,

@@ -45,7 +45,11 @@ export function questionsPanel({ run, url, signal, chosen, reload, link = here }
     h(
       ".card.stack.question",
       { "data-key": waitKey(wait), "data-item": true, tabindex: -1 },
-      note("Step ", h("a", { href: link({ step: wait.step }) }, wait.step), deadline(wait.until, wait.warning)),
+      note(
+        wait.divergence ? "Workflow " : "Step ",
+        h("a", { href: link({ step: wait.step }) }, run.nameOf(wait.step)),
+        deadline(wait.until, wait.warning),
+      ),
       question(wait),
       controls(wait, reload),
     );

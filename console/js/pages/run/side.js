@@ -6,7 +6,7 @@ import { get, path } from "../../api.js";
 import { h, patch } from "../../dom.js";
 import { count, cut, dollars, duration, line, number, sum, waiting, words } from "../../format.js";
 import { elapsed, hasEnded, isCode, isInside, isProxied } from "../../model.js";
-import { paced } from "../../pace.js";
+import { paced, poll } from "../../pace.js";
 import { SETTLEMENTS } from "../../parts/doubt.js";
 import { writing } from "../../parts/message.js";
 import { excerpt, value } from "../../parts/value.js";
@@ -20,13 +20,15 @@ import { spending } from "./head.js";
 /** At least so much of a step comes into view when it is chosen. */
 const SHOWN_PX = 300;
 
-const stepLink = (step) => h("a", { href: here({ step }) }, step);
+const stepLink = (run, step) => h("a", { href: here({ step }) }, run.nameOf(step));
 
 export function sidePanel({ run, url, signal, chosen }) {
   const [above, live, below] = [h(".stack"), h(".stack"), h(".stack")];
   const element = h("section.card.stack", { id: "side" }, above, live, below);
   const values = {};
   let shown;
+  /** Draws what was read last. The times in it grow while the run is open. */
+  let content = () => [[], []];
   // In the run of an agent, conversations and the text that is being written have a panel of their own.
   const messagesOf = (step) =>
     !run.talker() && run.hasConversation(step) && get(url + path`/steps/${step.id}/messages`, signal);
@@ -39,16 +41,16 @@ export function sidePanel({ run, url, signal, chosen }) {
       get(stepUrl, signal),
       messagesOf(step),
       childOf(step),
-      // The traceback of a workflow is that of its function.
-      step.status === "failed" && run.byId.has(`${step.id}:code`) && get(stepUrl + path`${":code"}`, signal),
+      // The traceback and the attempts of a workflow are those of its function.
+      run.byId.has(`${step.id}:code`) && get(stepUrl + path`${":code"}`, signal),
     ]);
     if (step.waiting_for?.kind === "outcome") detail.waiting_for = step.waiting_for;
-    return [
+    return () => [
       [
-        stepFacts(detail, step.parent, run.view, child),
+        stepFacts(detail, step.parent, run, child, lastFailure(code || detail)),
         messages.length > 0 && section("Conversation", conversation(messages, detail, run.children.get(step.id))),
       ],
-      [lastFailure(code || detail), stepValues({ ...step, ...detail }, stepUrl)],
+      [stepValues({ ...step, ...detail, ...(code && { history: code.history }) }, stepUrl)],
     ];
   }
 
@@ -61,7 +63,7 @@ export function sidePanel({ run, url, signal, chosen }) {
     ]);
     Object.assign(values, { first, last });
     const { input, prompt, trace_id: trace } = values.first;
-    return [
+    return () => [
       [h("h2", {}, "Overview"), values.last && value("Result", values.last.result, `${url}/result`)],
       [
         slowest(run),
@@ -69,6 +71,9 @@ export function sidePanel({ run, url, signal, chosen }) {
         prompt && section("Prompt", excerpt(prompt)),
         Object.keys(input ?? {}).length > 0 && value("Input", input, `${url}/input`),
         trace && facts([["Trace", h("code", {}, trace)]]),
+        run.wrapper &&
+          !run.view.joined &&
+          note(h("a", { href: here({ step: run.wrapper.id }) }, "Attempts and workers of the workflow's function")),
         !run.view.joined && note("Choose a step to see its input, output and attempts."),
       ],
     ];
@@ -76,11 +81,18 @@ export function sidePanel({ run, url, signal, chosen }) {
 
   const refresh = paced(signal, 50, async () => {
     const step = chosen();
-    const [upper, lower] = await (step ? readStep(step) : readRun());
+    const read = await (step ? readStep(step) : readRun());
     if (step?.id !== chosen()?.id) return;
+    content = read;
+    drawContent();
+  });
+  poll(signal, 1000, () => void (run.view.status === "waiting" && drawContent()));
+
+  function drawContent() {
+    const [upper, lower] = content();
     patch(above, upper);
     patch(below, lower);
-  });
+  }
 
   function draw() {
     const step = chosen();
@@ -102,24 +114,40 @@ export function sidePanel({ run, url, signal, chosen }) {
 /** To a fork, `page.3` is an item. With `child_runs: N` the step with that address is a slice of other items. */
 const isSlice = (step) => step.options?.child_runs > 1 && /\.\d+$/.test(step.id);
 
-/** How the time of a step that has ended divides. For a step with a child run, only the child knows that. */
-function timeOf({ kind, child_run: childId, ran_ms: ran, waited_ms: waited }, child) {
+/** How the time of a step divides. For a step with a child run, only the child knows that. */
+function timeOf(run, step, child) {
+  const { id, kind, child_run: childId, ran_ms: ran, waited_ms: waited } = step;
+  // An agent or a group waits whenever a step inside of it does.
+  if (run.children.has(id)) {
+    return `${duration(elapsed(step))}${hasEnded(step) ? "" : " so far"}, of which it waited ${duration(run.waited().get(id) ?? 0)}`;
+  }
+  if (!hasEnded(step)) return undefined;
   if (kind === "wait") return `waited ${duration(ran + waited)}`;
   if (!childId) return `ran ${duration(ran)}, waited ${duration(waited)}`;
   const queued = child && Date.parse(child.started_at ?? child.completed_at) - Date.parse(child.created_at);
   return `took ${duration(ran + waited)}${queued >= 100 ? `; its child run was queued for ${duration(queued)}` : ""}`;
 }
 
-function stepFacts(step, parent, view, child) {
-  const { usage, parts, depends_on: needs = [] } = step;
+function stepFacts(step, parent, run, child, failure) {
+  const { view } = run;
+  const link = (id) => stepLink(run, id);
+  const { usage, depends_on: needs = [] } = step;
+  const parts = step.id === run.wrapper?.id ? view.calls : step.parts;
   return [
     h(
       ".row.spread",
       {},
-      h(".row", {}, h("h2", {}, step.id), badge(step.status), step.kept && soft("kept from the source")),
+      h(
+        ".row",
+        {},
+        h("h2", { title: step.id }, run.nameOf(step.id)),
+        badge(step.status),
+        step.kept && soft("kept from the source"),
+      ),
       h("a.button.quiet", { href: here({ step: "-" }) }, "Overview"),
     ),
     step.error && excerpt(step.error, (text) => h("p.callout", { "data-status": "failed" }, text)),
+    failure,
     isCode(step) &&
       step.status === "waiting" &&
       !step.waiting_for &&
@@ -130,7 +158,10 @@ function stepFacts(step, parent, view, child) {
       ["Label", step.called_by && step.name],
       ["Was in doubt", !step.in_doubt && SETTLEMENTS[step.settled]?.text],
       // A person could take a workflow's reference for that of its payment, not find it, and pay again.
-      ["Reference", step.kind !== "workflow" && !isCode(step) && step.reference && h("code.reference", {}, step.reference)],
+      [
+        "Reference",
+        step.kind !== "workflow" && !isCode(step) && step.reference && h("code.reference", {}, step.reference),
+      ],
       ["Has changed", step.changes && h("code", {}, step.changes.join(", "))],
       ["Kind of error", step.status === "failed" && step.error_kind && words(step.error_kind)],
       ["Exception", step.error_type && h("code", {}, step.error_type)],
@@ -144,20 +175,20 @@ function stepFacts(step, parent, view, child) {
             : step.tool_name),
       ],
       ["Child run", step.child_run && h("a", { href: runLink(step.child_run) }, step.child_run)],
-      ["Undone by", step.undone && stepLink(`${step.id}:undo`)],
-      ["Part of", parent && stepLink(parent)],
+      ["Undone by", step.undone && link(`${step.id}:undo`)],
+      ["Part of", parent && link(parent)],
       [
         "After",
         needs.length &&
-          h(".row", {}, needs.slice(0, 8).map(stepLink), needs.length > 8 && `and ${number(needs.length - 8)} more`),
+          h(".row", {}, needs.slice(0, 8).map(link), needs.length > 8 && `and ${number(needs.length - 8)} more`),
       ],
       ["Started", step.started_at && new Date(step.started_at).toLocaleString()],
-      ["Time", step.started_at && hasEnded(step) && step.kind !== "workflow" && timeOf(step, child)],
+      ["Time", step.started_at && step.kind !== "workflow" && timeOf(run, step, child)],
       [
         step.kind === "workflow" ? "Calls" : "Parts",
         parts &&
           line(
-            `${number(parts.completed)} of ${number(parts.total)} done`,
+            `${number(parts.done ?? parts.completed)} of ${number(parts.total)} done`,
             parts.failed && `${number(parts.failed)} failed`,
           ),
       ],
@@ -205,7 +236,7 @@ function stepValues(step, url) {
 
 /** The steps of the critical path that have worked longest, and apart from them those that have waited longest. */
 function slowest(run) {
-  const [chain, waited, whole] = [run.criticalPath(), run.waited(), elapsed(run.view)];
+  const [chain, waited, whole] = [run.wrapper ? [run.wrapper] : run.criticalPath(), run.waited(), elapsed(run.view)];
   // A single step explains nothing, but the steps inside of it do.
   const inside = chain.length === 1 && run.children.get(chain[0].id)?.filter((step) => !isCode(step));
   const timed = (inside || chain).filter((step) => elapsed(step) >= 0);
@@ -222,9 +253,9 @@ function slowest(run) {
       {},
       many > 1
         ? h("a", { href: here({ find: step.target }) }, `${step.target}, ${count(many, "call")}`)
-        : stepLink(step.id),
+        : stepLink(run, step.id),
       meter(ms / whole, status),
-      h("span.figure", {}, many > 1 || hasEnded(step) ? duration(ms) : step.status),
+      h("span.figure", {}, duration(ms)),
     );
   const workers = timed.filter((step) => step.kind !== "wait");
   const work = longest(workers, (step) => Math.max(elapsed(step) - waitOf(step), 0));

@@ -3,13 +3,13 @@
 import { here, param } from "../../address.js";
 import { h, patch } from "../../dom.js";
 import { count, duration, line, number, words } from "../../format.js";
-import { elapsed, isActive, isCode, tally } from "../../model.js";
+import { elapsed, isActive, isUndo, tally } from "../../model.js";
 import { SETTLEMENTS } from "../../parts/doubt.js";
 import { untouched, virtualList } from "../../parts/rows.js";
 import { chip, empty, searchField, sign } from "../../parts/widgets.js";
 import { timeAxis } from "./axis.js";
 
-/** A call that has waited this long before it ran says so. */
+/** A call that has waited this long says so, also if it was a call inside of it that waited. */
 const LONG_WAIT_MS = 1000;
 
 /** A test for the steps that the address asks for; `null` if it asks for all. */
@@ -24,8 +24,8 @@ export function stepFilter() {
 }
 
 export function timelinePanel({ run, signal, chosen }) {
-  let current;
-  const rows = virtualList("Steps", (step) => row(run, step, step === current));
+  let current, waited;
+  const rows = virtualList("Steps", (step) => row(run, step, step === current, waited.get(step.id)));
   const axis = timeAxis(rows.element, () => elapsed(run.view), signal);
   const isUntouched = untouched(rows.element);
   const [chips, nothing] = [h(".row"), h("div")];
@@ -35,30 +35,30 @@ export function timelinePanel({ run, signal, chosen }) {
 
   function draw() {
     const matches = stepFilter();
-    const steps = matches ? run.steps.filter(matches) : run.steps;
-    current = chosen();
+    const steps = matches ? run.shown.filter(matches) : run.shown;
+    [current, waited] = [chosen(), run.waited()];
     patch(
       chips,
       toggle("", "all"),
       toggle("unfinished", "hide done"),
-      tally(run.steps).map(([status, many]) => toggle(status, sign(status), status, h("b", {}, number(many)))),
+      tally(run.counted).map(([status, many]) => toggle(status, sign(status), status, h("b", {}, number(many)))),
     );
-    patch(nothing, !steps.length && empty("No steps found."));
+    patch(
+      nothing,
+      !steps.length && empty(run.wrapper && !matches ? "The workflow has made no calls." : "No steps found."),
+    );
     axis.element.hidden = !steps.length;
     axis.draw();
     rows.show(steps);
     if (!current && isUntouched()) navigate();
   }
-  const navigate = () =>
-    rows.reveal(current ?? run.steps.find((step) => isActive(step) && !run.children.has(step.id) && !isCode(step)));
+  const navigate = () => rows.reveal(current ?? run.shown.find((step) => isActive(step) && !run.children.has(step.id)));
   const lanes = h("div", {}, axis.element, rows.element);
   return { element: h("section.card.stack", { id: "timeline" }, top, chips, lanes, nothing), draw, navigate };
 }
 
 /** What a step calls, unless its address says so. */
 function kindOf(step) {
-  if (isCode(step) && step.status !== "waiting") return "";
-  if (isCode(step)) return words(step.waiting_for?.kind ?? "suspended");
   if (step.kind === "workflow") return "workflow";
   const kind = step.target ?? step.tool_name ?? step.plan_name ?? step.kind;
   return step.called_by && step.id.split(".").at(-2) === kind ? "" : kind;
@@ -67,25 +67,23 @@ function kindOf(step) {
 /** Within a workflow, an address is shortened by that of the step around it. */
 function nameOf(run, step) {
   const { id, parent, called_by: caller } = step;
-  if (caller || isCode(step)) return id.slice((caller ?? parent).length + 1);
-  return run.byId.get(parent)?.called_by ? id.slice(parent.length) : id;
+  if (isUndo(step)) return run.nameOf(id);
+  if (caller) return id.slice(caller.length + 1);
+  return run.byId.get(parent)?.called_by ? id.slice(parent.length) : run.nameOf(id);
 }
 
-function row(run, step, isChosen) {
+function row(run, step, isChosen, waited) {
   const { id, status, started_at: start, attempts } = step;
   const percent = (ms) => `${Math.min((100 * ms) / Math.max(elapsed(run.view), 1), 100).toFixed(1)}%`;
   const style = { left: percent(Date.parse(start) - Date.parse(run.view.started_at)), width: percent(elapsed(step)) };
-  const [since, until] = (step.kind !== "wait" && !step.waiting_for && run.waitOf(step)) || [0, 0];
   const detail = line(
     kindOf(step),
     step.edited && "edited",
     SETTLEMENTS[step.settled]?.word,
-    until - since >= LONG_WAIT_MS && `waited ${duration(until - since)}`,
+    step.kind !== "wait" && waited >= LONG_WAIT_MS && `waited ${duration(waited)}`,
     step.model,
     attempts > 1 && count(attempts, "attempt"),
-    step.waiting_for &&
-      !isCode(step) &&
-      (step.waiting_for.kind === "outcome" ? "in doubt" : words(step.waiting_for.kind)),
+    step.waiting_for && (step.waiting_for.kind === "outcome" ? "in doubt" : words(step.waiting_for.kind)),
   );
   return h(
     "a.step",
@@ -99,7 +97,7 @@ function row(run, step, isChosen) {
     },
     h(
       "span",
-      { style: { paddingLeft: `${step.depth * 12}px` } },
+      { style: { paddingLeft: `${Math.max(step.depth - (run.wrapper ? 1 : 0), 0) * 12}px` } },
       sign(status),
       " ",
       nameOf(run, step),

@@ -1,4 +1,4 @@
-// The figures of the runs that match the filters, by tenant, plan, model or any label.
+// The figures of the runs that match the filters, by tenant, workflow, model or any label.
 
 import { tenantLabel } from "../../access.js";
 import { here, param } from "../../address.js";
@@ -10,7 +10,7 @@ import { button, chip, empty, note, soft, table } from "../../parts/widgets.js";
 import { narrow, refine } from "./filter.js";
 
 /** @param {string} by A value of the parameter `by`. */
-const nameOf = (by) => by.replace(/^label:/, "");
+const nameOf = (by) => (by === "plan" ? "workflow" : by.replace(/^label:/, ""));
 
 /** The choices for the parameter `by`. A click on the chosen one closes the table. */
 export function groupings() {
@@ -44,7 +44,7 @@ export function breakdown({ groups, more_groups: more }) {
     return h("a", { href }, key);
   };
   const rows = groups.map((group) => [JSON.stringify(group.key), title(group.key), ...cells(group, mostUsd)]);
-  const head = { plan: "Plan", model: "Model" }[by] ?? nameOf(by);
+  const head = { plan: "Workflow", model: "Model" }[by] ?? nameOf(by);
   return h(
     ".breakdown.with-figures",
     { role: "group", tabindex: 0, "aria-label": `Figures by ${nameOf(by)}` },

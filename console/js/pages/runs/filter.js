@@ -9,7 +9,11 @@ import { button, chip } from "../../parts/widgets.js";
 /** @typedef {Record<string, string | string[]>} Filter */
 
 const SINGLE =
-  "text content tool plan code_version status retrying paused warnings waiting_for unknown_outcomes parent".split(" ");
+  "text content tool plan code_version status retrying paused warnings waiting_for unknown_outcomes failed_undos parent".split(
+    " ",
+  );
+/** The values of `waiting_for` that have a control of their own, with its text. */
+export const WAITS = { diverged: "held", outcome: "in doubt" };
 const COMPARISONS = { "<": "is below", "<=": "is at most", ">=": "is at least", ">": "is above" };
 
 /**
@@ -55,14 +59,14 @@ export function removable(filter) {
   const prefixes = {
     parent: "children of ",
     tool: "tool: ",
-    plan: "plan: ",
+    plan: "workflow: ",
     code_version: "version: ",
     waiting_for: "waiting for: ",
     label: "",
     score: "score: ",
   };
   return Object.entries(prefixes).map(([name, prefix]) => {
-    const values = [filter[name]].flat().filter(Boolean);
+    const values = [filter[name]].flat().filter((one) => one && !(name === "waiting_for" && Object.hasOwn(WAITS, one)));
     return values.map((one) =>
       chip(refine({ [name]: values.filter((other) => other !== one) }), true, `${prefix}${one} ×`),
     );

@@ -63,14 +63,18 @@ export function turnsOf(turns, thread) {
         "article.turn",
         { "data-key": turn.run_id },
         [turn, ...taken].map((one) => message(one, thread, one.joined && joinedNote(one, one !== turn))),
-        !turn.joined && outcome(turn),
+        !turn.joined && outcome(turn, taken),
       );
     });
 }
 
 /** @type {(turn: Turn, isBelowIt: boolean) => unknown} */
-const joinedNote = ({ run_id: id, joined }, isBelowIt) =>
-  h("a", { href: runLink(isBelowIt ? id : joined) }, isBelowIt ? "joined this turn" : "joined an earlier turn");
+const joinedNote = ({ run_id: id, number, joined }, isBelowIt) =>
+  h(
+    "a",
+    { href: runLink(isBelowIt ? id : joined) },
+    isBelowIt ? "joined this turn" : `Turn ${number} joined an earlier turn`,
+  );
 
 /**
  * The messages that wait for their turn or for their time.
@@ -117,8 +121,20 @@ function message({ workflow, input, created_at: at }, { name, key }, more) {
   );
 }
 
-/** @param {Turn} turn */
-function outcome({ number, run_id: id, status, workflow, result, error, cost_usd: usd, scores, ...times }) {
+/**
+ * A message keeps its number when it joins a turn, so an answer can stand for several numbers.
+ * @param {number[]} numbers
+ */
+function turnsNamed(numbers) {
+  const [first, last] = [Math.min(...numbers), Math.max(...numbers)];
+  if (numbers.length === 1) return `Turn ${first}`;
+  const isRange = numbers.length > 2 && last - first === numbers.length - 1;
+  return `Turns ${isRange ? `${first} to ${last}` : new Intl.ListFormat("en").format(numbers.map(String))}`;
+}
+
+/** @type {(turn: Turn, taken: Turn[]) => Element} */
+function outcome({ number, run_id: id, status, workflow, result, error, cost_usd: usd, scores, ...times }, taken) {
+  const numbers = [number, ...taken.map((one) => one.number)].filter((one) => one !== null);
   const took = Date.parse(times.completed_at ?? "") - Date.parse(times.delayed_until ?? times.created_at);
   const values = Object.entries(scores ?? {}).map(([name, value]) => [name, { value }]);
   return h(
@@ -130,7 +146,7 @@ function outcome({ number, run_id: id, status, workflow, result, error, cost_usd
     h(
       ".row.note",
       {},
-      h("a", { href: runLink(id), "data-item": true }, `Turn ${number}`),
+      h("a", { href: runLink(id), "data-item": true }, turnsNamed(numbers)),
       status !== "completed" && badge(status),
       h(
         "span",

@@ -4,7 +4,7 @@ import { runLink } from "../../address.js";
 import { get, path } from "../../api.js";
 import { h } from "../../dom.js";
 import { count, cut, duration, inWords, line } from "../../format.js";
-import { Run, elapsed, isProxied } from "../../model.js";
+import { Run, elapsed, isProxied, shortAddress } from "../../model.js";
 import { badge, note, soft } from "../../parts/widgets.js";
 
 const MOST_SHOWN = 6;
@@ -48,7 +48,7 @@ async function read(wait, signal) {
   };
 }
 
-function content({ run_id: run, history }) {
+function content({ run_id: run, workflow, history }) {
   if (!history) return note("Loading…");
   if (history.error) return h("p.error", {}, history.error);
   const { start, earlier, steps } = history;
@@ -56,7 +56,7 @@ function content({ run_id: run, history }) {
     h(
       "li",
       {},
-      h(".row", {}, h("a", { href: runLink(run, id) }, id), badge(status), soft(about)),
+      h(".row", {}, h("a", { href: runLink(run, id) }, shortAddress(id, workflow)), badge(status), soft(about)),
       result && note(result),
     );
   return [

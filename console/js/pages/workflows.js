@@ -1,4 +1,4 @@
-// What can be started by its name: stored plans and workflows, with the figures of their runs.
+// What can be started by its name: workflows and stored plans, with the figures of their runs.
 
 import { may } from "../access.js";
 import { here, param, runsLink } from "../address.js";
@@ -25,9 +25,9 @@ const ownNames = new Map();
  * @param {HTMLElement} root
  * @param {AbortSignal} signal
  */
-export function plansPage(root, signal) {
+export function workflowsPage(root, signal) {
   const [period, body] = [selector("within", "Period", PERIODS), h(".stack.plans.with-figures")];
-  root.append(h(".row.spread", {}, h("h1", {}, "Plans and workflows"), period), body);
+  root.append(h(".row.spread", {}, h("h1", {}, "Workflows"), period), body);
   let shown = new AbortController();
   const show = () => {
     shown.abort();
@@ -59,24 +59,24 @@ function watch(root, signal) {
       root,
       stats instanceof Error && h("p.error", {}, `No figures: ${stats.message}`),
       selection && partial(selection),
-      card(
-        "Stored plans",
-        plans.length
-          ? table(["Plan", ...HEADS, "Actions"], plans)
-          : empty("No plans are stored. Store one with crane plans put."),
-        h(
-          ".row",
-          {},
-          before !== "" && h("a.button", { href: here({ before: "" }) }, "First"),
-          next && h("a.button", { href: here({ before: next }) }, "More"),
-        ),
-      ),
-      card(
-        "Workflows",
+      h(
+        ".card",
+        {},
         workflows.length
           ? table(["Workflow", ...HEADS, "Actions"], workflows)
-          : empty("No workflows are declared. Start a worker that has one."),
+          : empty("No workflows yet. A workflow appears here when a program that defines it connects to this node."),
       ),
+      (plans.length > 0 || before !== "") &&
+        card(
+          "Stored plans",
+          table(["Plan", ...HEADS, "Actions"], plans),
+          h(
+            ".row",
+            {},
+            before !== "" && h("a.button", { href: here({ before: "" }) }, "First"),
+            next && h("a.button", { href: here({ before: next }) }, "More"),
+          ),
+        ),
     );
   };
   poll(signal, 5000, async () => {

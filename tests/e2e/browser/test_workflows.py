@@ -1,0 +1,124 @@
+"""The console as the author of a workflow sees it: its tabs, its first page, and a run's own calls."""
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from fixtures import start_worker, wait_for_tool
+from kit import Node
+from kit.browser import Browser
+
+
+@pytest.fixture(scope="module")
+def agency() -> Iterator[Node]:
+    with Node() as node, start_worker(node, Path(__file__).with_name("trips_worker.py")) as worker:
+        for name in ("trip", "tour", "reminded", "stay"):
+            wait_for_tool(node, name, worker)
+        yield node
+
+
+def start(node: Node, workflow: str, **input: str) -> str:
+    return node.api("POST", "/runs", {"workflow": workflow, "input": input})["run_id"]
+
+
+def each(browser: Browser, selector: str, member: str = "textContent") -> list[object]:
+    return browser.run(f"return [...document.querySelectorAll({json.dumps(selector)})].map((one) => one.{member})")
+
+
+def test_six_tabs_lead_to_the_pages_of_all_addresses(browser: Browser, agency: Node) -> None:
+    tabs = {
+        "Home": {"": "What needs a person", "waiting": "What needs a person"},
+        "Runs": {"runs": "Runs"},
+        "Workflows": {"plans": "Workflows", "schedules": "Schedules", "webhooks": "Webhooks"},
+        "Threads": {"threads": "Threads"},
+        "Evaluations": {"evaluations": "Evaluations"},
+        "System": {"system": "System", "tools": "Tools", "tenants": "Tenants"},
+    }
+    for tab, pages in tabs.items():
+        for address, heading in pages.items():
+            browser.open(f"{agency.url}/#/{address}")
+            browser.see("h1", heading)
+            browser.see("#top [aria-current]", tab)
+    assert each(browser, "#top nav a", "firstChild.data") == list(tabs)
+    browser.click("#top a", "Workflows")
+    browser.see("[data-key=trip]")
+    assert "plan" not in browser.text().lower()
+    browser.click(".siblings a", "Schedules")
+    browser.see("h1", "Schedules")
+    browser.click("#top a", "New run")
+    browser.see(".chip[aria-current]", "Workflow")
+
+
+@pytest.mark.parametrize(
+    ("workflow", "input", "step", "line"),
+    [
+        ("trip", {"ending": "mails"}, "mail.1", "<b>Ada has no mailbox"),
+        ("trip", {"ending": "raises"}, "trip", "the dates are reversed"),
+        ("tour", {}, "trip.1.mail.1", "<b>Ada has no mailbox"),
+    ],
+)
+def test_one_click_leads_to_the_cause_and_not_to_a_caught_error(
+    browser: Browser, agency: Node, workflow: str, input: dict[str, str], step: str, line: str
+) -> None:
+    run = start(agency, workflow, **input)
+    agency.until(run, "failed")
+    browser.open(agency.url)
+    browser.click(f".ended [data-key='{run}'] a")
+    browser.see("#side .traceback", line)
+    assert each(browser, "#side h2") == [step]
+
+
+@pytest.mark.parametrize(("ending", "done", "total"), [("returns", 2, 2), ("mails", 1, 3)])
+def test_a_run_shows_and_counts_its_own_calls(
+    browser: Browser, agency: Node, ending: str, done: int, total: int
+) -> None:
+    run = start(agency, "trip", ending=ending)
+    agency.until(run, "completed", "failed")
+    browser.open(f"{agency.url}/#/runs")
+    browser.see(f"[data-key='{run}'] .figure", f"{done}/{total}")
+    browser.click(f"[data-key='{run}'] a.name")
+    browser.see(".tile", f"Calls done{done} of {total}")
+    browser.see("#timeline .chip", f"failed{total - 1}")
+    browser.see("#graph .box")
+    browser.see(".event")
+    calls = ["trip.search.1", "trip.search.2", "trip.mail.1"][:total]
+    assert each(browser, ".step", "dataset.key") == each(browser, "#graph [data-key]", "dataset.key") == calls
+    assert ":code" not in browser.text()
+    browser.click("#events a", "also internal")
+    browser.see(".event", "trip:code")
+
+
+def test_a_run_that_asks_is_waiting_and_its_parallel_calls_share_a_column(browser: Browser, agency: Node) -> None:
+    browser.open(f"{agency.url}/#/runs")
+    row = f"[data-key='{start(agency, 'reminded')}']"
+    browser.see(row, "Needs approval: Book it?")
+    assert browser.has(f"{row} .badge", "waiting")
+    browser.click(f"{row} a.name")
+    browser.until("document.querySelectorAll('#graph .box').length === 3")
+    first, second, third = each(browser, "#graph .box", "transform.baseVal[0].matrix.e")
+    assert first != second == third
+    browser.click("#top a", "Home")
+    browser.see(".need", "Approvals1")
+    browser.click("button", "Approve")
+    browser.see(".need", "Approvals0")
+
+
+def test_a_failed_undo_needs_a_person_until_it_is_checked(browser: Browser, agency: Node) -> None:
+    run = start(agency, "stay")
+    agency.until(run, "failed")
+    browser.open(agency.url)
+    browser.see(".ended li", "1 step not undone")
+    browser.audit("console-home")
+    browser.click(".need", "Failed undos1")
+    browser.see(".runs .badge", "failed undo")
+    assert each(browser, ".runs a.name") == ["stay"]
+    browser.click(".runs a.name")
+    browser.see(".callout", "the hotel takes no cancellations")
+    browser.see("#side h2", "mail.1")
+    browser.click("#top a", "Home")
+    browser.click("button", "Mark as checked")
+    browser.fill("dialog input", "cancelled by phone")
+    browser.click("dialog [type=submit]")
+    browser.see(".need", "Failed undos0")
+    assert agency.api("GET", f"/runs/{run}")["outcome_checks"][0]["comment"] == "cancelled by phone"

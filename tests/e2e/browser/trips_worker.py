@@ -1,0 +1,60 @@
+"""The workflows of test_workflows.py."""
+
+import asyncio
+from contextlib import suppress
+
+import crane
+
+worker = crane.Worker()
+
+
+@crane.step
+def search(what: str) -> str:
+    if what == "castle":
+        raise crane.Permanent("no castle is free")
+    return what
+
+
+@crane.step
+def mail(to: str) -> str:
+    raise crane.Permanent(f"{to} has no mailbox")
+
+
+@worker.workflow
+def trip(ending: str) -> str:
+    with suppress(Exception):
+        search("castle")
+    search("hotel")
+    if ending == "raises":
+        raise ValueError("the dates are reversed")
+    return mail("<b>Ada") if ending == "mails" else "booked"
+
+
+@worker.workflow
+async def tour(ctx: crane.Flow) -> str:
+    return await ctx.call(trip, "mails")
+
+
+@worker.workflow
+async def reminded(ctx: crane.Flow) -> None:
+    await ctx.call(search, "flight")
+    await asyncio.gather(ctx.approve("Book it?"), ctx.sleep("1h"))
+
+
+@worker.tool
+def give_back(room: str) -> None:
+    raise crane.Permanent("the hotel takes no cancellations")
+
+
+@crane.step(undo=give_back)
+def book(room: str) -> None:
+    pass
+
+
+@worker.workflow
+def stay() -> str:
+    book("suite")
+    return mail("Grace")
+
+
+worker.run()
