@@ -54,7 +54,7 @@ function drawTop() {
       {},
       isBound() && h("span.label", { title: tenant }, `tenant ${cut(tenant, 32)}`),
       mayStart() && h("a.button.start", { href: "#/new" }, "New run"),
-      button(`Theme: ${theme}`, nextTheme, ".quiet"),
+      button(["Theme", h("span.wide-only", {}, `: ${theme}`)], nextTheme, ".quiet"),
       button("Keys", showKeys, ".quiet.wide-only"),
       !onlyApproves() && h("a.button.quiet.wide-only", { href: "docs" }, "API"),
       hasToken && button(signOut, () => useToken(""), ".quiet"),

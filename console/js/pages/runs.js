@@ -153,7 +153,7 @@ class RunList {
       (!status || status.split(",").includes(run.status)) &&
       (!waits || waits.split(",").includes(run.waiting_for?.kind) || (waits === "outcome" && run.calls_in_doubt)) &&
       (!unknown || unknown === String(run.unknown_outcome_count > 0)) &&
-      (!undos || undos === String(run.undo?.failed > 0)) &&
+      (!undos || undos === String(Boolean(run.undo?.failed || run.undos_kept_back))) &&
       (!retrying || retrying === String(run.retrying > 0)) &&
       (!paused || paused === String(run.waiting_for?.kind === "paused")) &&
       (!warnings || warnings === String("warnings" in run)) &&

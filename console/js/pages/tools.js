@@ -46,8 +46,13 @@ export function toolsPage(root, signal) {
     patch(
       body,
       others.length > 0 && note(`Each node has its own breakers. "State" and "Now" are those of ${cluster.node}.`),
-      workflows.length > 0 &&
-        listed("Workflows", workflows, ["Workflow", "State", "Now", "Settings", "Actions"], workflowRow),
+      listed(
+        "Workers",
+        workers,
+        ["Worker", "State", "Now", "Tools", "Last seen"],
+        workerRow,
+        "No workers are connected. Start one with an SDK or with crane work.",
+      ),
       versions.length > 0 &&
         listed("Code versions", versions, ["Version", "State", "Open runs", "Workers"], versionRow),
       listed(
@@ -64,13 +69,8 @@ export function toolsPage(root, signal) {
         (tool) => toolRow(tool, usage.get(tool.name), refresh),
         "No tools.",
       ),
-      listed(
-        "Workers",
-        workers,
-        ["Worker", "State", "Now", "Tools", "Last seen"],
-        workerRow,
-        "No workers are connected. Start one with an SDK or with crane work.",
-      ),
+      workflows.length > 0 &&
+        listed("Workflows", workflows, ["Workflow", "State", "Now", "Settings", "Actions"], workflowRow),
     );
   });
   addEventListener("hashchange", refresh, { signal });

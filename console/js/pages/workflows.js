@@ -151,7 +151,7 @@ function workflowRow({ name, description, workers, workflow }, selection) {
   const about = line(
     workers > 0 && count(workers, "worker"),
     workflow?.schedule && "scheduled",
-    cut(description.split("\n")[0], 100),
+    description !== name && cut(description.split("\n")[0], 100),
   );
   return [
     name,

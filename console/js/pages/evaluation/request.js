@@ -34,7 +34,7 @@ export function changesOf({ plan, models, worker_group: group, open }) {
 /** @param {Request} request */
 export function selectionOf({ filter, runs, last, open }) {
   const conditions = Object.entries(filter ?? {}).map(
-    ([name, one]) => `${name} ${[one].flat().map(asText).join(", ")}`,
+    ([name, one]) => `${name === "plan" ? "of" : name} ${[one].flat().map(asText).join(", ")}`,
   );
   return (
     line(runs?.length && count(runs.length, "chosen run"), last && `newest ${number(last)}`, ...conditions) ||

@@ -17,7 +17,7 @@ import { button, card, moment, note } from "../../parts/widgets.js";
 export const ENDED = {
   failed_undos: {
     title: "Failed undos",
-    advice: "These runs could not take a step back. Open one to repeat its undos.",
+    advice: "A step of these runs has not been taken back. Open a run to start its undos.",
   },
   unknown_outcomes: {
     title: "Unknown outcomes",

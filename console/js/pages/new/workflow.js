@@ -37,7 +37,7 @@ export function workflowFields(workflows, earlier) {
   function describe() {
     const workflow = chosen();
     if (!workflow) return note("A workflow is listed here when a worker has declared it.");
-    const { workers, description } = workflow;
+    const { name, workers, description } = workflow;
     return [
       h(
         "p",
@@ -46,7 +46,7 @@ export function workflowFields(workflows, earlier) {
           ? badge("completed", `Served by ${count(workers, "worker")}`)
           : badge("waiting", "No worker serves it"),
       ),
-      description && h("p.prose", {}, description),
+      description !== name && h("p.prose", {}, description),
       note("Its code decides which steps it has, so there is no graph before it runs."),
     ];
   }

@@ -18,10 +18,14 @@ export function graphPanel({ run, url, signal, chosen }) {
 
   const load = paced(signal, 200, async () => {
     critical = new Set(run.criticalPath().map((step) => step.id));
-    const wanted = { under: param("under"), steps: run.steps.length };
+    const wanted = { under: param("under"), steps: run.steps.length, calls: run.counted.length };
     const isOther = wanted.under !== loaded.under;
-    if (!wanted.steps || (!isOther && wanted.steps === loaded.steps)) return;
-    graph = await get(`${url}/graph${query({ under: wanted.under, view: run.view.calls && "calls" })}`, signal);
+    if (!wanted.steps || (!isOther && wanted.steps === loaded.steps && wanted.calls === loaded.calls)) return;
+    const read = (view) => get(`${url}/graph${query({ under: wanted.under, view })}`, signal);
+    // During an upgrade, a load balancer may choose a node that does not know the parameter.
+    graph = await read(run.wrapper && !wanted.under && "calls").catch((error) =>
+      error.details?.parameter === "view" ? read() : Promise.reject(error),
+    );
     loaded = wanted;
     draw();
     if (isOther) reveal();
@@ -31,7 +35,8 @@ export function graphPanel({ run, url, signal, chosen }) {
     const [current, matches, under] = [chosen()?.id, stepFilter(), param("under")];
     const nodeOf = (id) => id && graph?.nodes.find((node) => node.id === id || node.steps.includes(id));
     const selected = nodeOf(current);
-    const inner = selected?.under !== under && selected?.under;
+    // The timeline has all calls of a workflow.
+    const inner = ![under, run.wrapper?.id].includes(selected?.under) && selected?.under;
     patch(
       top,
       h("h2", {}, under ? `Graph of ${run.nameOf(under)}` : "Graph"),

@@ -45,7 +45,7 @@ async function confirm(filter) {
       h("option", { value }, text),
     ),
   );
-  const conditions = facts(Object.entries(filter).map(([name, value]) => [name, [value].flat().join(", ")]));
+  const conditions = facts(Object.entries(filter).map(([name, value]) => [name === "plan" ? "workflow" : name, [value].flat().join(", ")]));
   const content = [conditions, field("Action", action), warning];
   dialog("All runs that match", content, `Apply to ${count(expect, "run")}`, async () => {
     const isConfirmed = Boolean(warning.querySelector(":checked"));
