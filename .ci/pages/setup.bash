@@ -242,7 +242,7 @@ crane.serve()'
         sed -n '/^```toml/,/^```$/{/```/!p}' "$root/$1" >crane.toml
         export SLACK_WEBHOOK_URL=https://hooks.slack.com/services/example RESEND_API_KEY=example
         ;;
-    docs/console.md)
+    docs/console-reference.md)
         serve crane serve
         save failing.yaml 'steps: [{id: a, tool: calculator, input: {expression: 1 / 0}}]'
         for _ in {1..41}; do crane run failing.yaml --label team=red 2>/dev/null || true; done
