@@ -88,6 +88,14 @@ impl Runtime {
             if source == Some(id) {
                 own_tenant = tenant.clone();
             }
+            // Without a key of the caller's, the label of this name leads back to the starter.
+            if source.is_none()
+                && tenant == own_tenant
+                && request.key.is_some()
+                && !request.labels.contains_key("started_by")
+            {
+                people.started_by = Some(id);
+            }
             let found = found.without(&submitter);
             match tenant.is_default() || tenant == own_tenant {
                 true => people.add(&found),

@@ -93,6 +93,7 @@ pub use operate::{Draining, LogLevel};
 pub use plan::{StoredPlan, StoredPlanSummary};
 pub use proxy::{ProxyOpening, ProxyProvider, ProxyProviders};
 pub use replication::{ChangedMember, NewMember, Replica, Replication};
+pub use run::overview::{CallCounts, RunOverview};
 pub use run::pass::{ChatPass, NewChatPass};
 pub use run::thread::{
     InterruptedMessage, InterruptedStep, NewState, RunThread, StopTurns, StoppedTurns, TaskThread,

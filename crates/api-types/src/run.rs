@@ -1,5 +1,6 @@
 //! Runs: what is submitted, and what the server returns.
 
+pub(crate) mod overview;
 pub(crate) mod pass;
 mod plan;
 pub(crate) mod thread;

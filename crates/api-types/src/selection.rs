@@ -59,7 +59,8 @@ macro_rules! filters {
                 scope: FilterScope::$scope,
             }),+];
 
-            /// Adds a parameter of a query. One that is no filter is ignored.
+            /// Adds a parameter of a query. One that is no filter is ignored, and `workflow` is another name of `plan`.
+            /// Add `status=held` last, so that it is checked against all other statuses and kinds of waits.
             ///
             /// # Errors
             /// What is wrong with it, in words that follow its name.
@@ -68,6 +69,8 @@ macro_rules! filters {
                     "waiting_for" if self.waits_for_outcome || text.split(',').any(|kind| kind == OUTCOME) => {
                         self.add_outcome(text)
                     }
+                    "workflow" => self.add("plan", text),
+                    "status" if text.split(',').any(|status| status == HELD) => self.add_held(text),
                     $(stringify!($name) => self.$name.add(syntax::$syntax, text),)+
                     _ => Ok(()),
                 }
@@ -81,7 +84,7 @@ filters! {
     since: Option<Timestamp> = TIME, Stored;
     /// Only runs accepted before this time
     until: Option<Timestamp> = TIME, Stored;
-    /// Only runs with this status; if repeated or separated by commas, with any of them
+    /// Only runs with this status; if repeated or separated by commas, with any of them. The status held stands alone
     status: Vec<RunStatus> = STATUS, Everywhere;
     /// Only runs with this label, written NAME=VALUE; if repeated, with all of them
     label: Vec<String> = LABEL, Everywhere;
@@ -113,6 +116,8 @@ filters! {
     paused: Option<bool> = FLAG, Everywhere;
     /// Only runs with a call whose outcome is unknown and not marked as checked. A list of them includes child runs
     unknown_outcomes: Option<bool> = FLAG, Everywhere;
+    /// Only failed or cancelled runs, child runs included, with an undo that has failed or is kept back
+    failed_undos: Option<bool> = FLAG, Everywhere;
     /// Only runs with warnings
     warnings: Option<bool> = FLAG, Everywhere;
     /// Only runs that wait for this, such as breaker, no_worker or approval; if repeated or separated by commas, for
@@ -122,6 +127,11 @@ filters! {
 
 /// The kind of wait that [`WaitKind`] lacks.
 const OUTCOME: &str = "outcome";
+
+/// The status that [`RunStatus`] lacks: a held run waits for the kind `diverged`.
+const HELD: &str = "held";
+const HELD_ALONE: &str =
+    "cannot have held together with other statuses or kinds of waits; ask for it alone";
 
 fn outcome<S: Serializer>(_: &bool, serializer: S) -> Result<S::Ok, S::Error> {
     [OUTCOME].serialize(serializer)
@@ -138,6 +148,17 @@ impl RunSelection {
             );
         }
         self.waits_for_outcome = true;
+        Ok(())
+    }
+
+    fn add_held(&mut self, statuses: &str) -> Result<(), String> {
+        let has_others =
+            !self.status.is_empty() || !self.waiting_for.is_empty() || self.waits_for_outcome;
+        if statuses != HELD || has_others {
+            return Err(HELD_ALONE.to_owned());
+        }
+        // Older servers understand this too.
+        self.waiting_for.push(WaitKind::Diverged);
         Ok(())
     }
 

@@ -75,6 +75,7 @@ use reqwest::Url;
 use reqwest::header::HeaderMap;
 
 pub use bench::BenchConnection;
+pub use crane_api_types::{CallCounts, RunOverview};
 pub use crane_api_types::{Cap, CapSettings, ChatPass, CodeVersion, NewChatPass};
 pub use crane_api_types::{
     Divergence, DivergentCall, Event, FollowLink, HookResponse, HookSample, Message, NewFollowLink,

@@ -11,7 +11,7 @@ use crane_core::{Json, RunId, RunStatus, Timestamp};
 use reqwest::{StatusCode, Url};
 use serde::de::DeserializeOwned;
 
-use super::{Client, Error, Event, NewRun, Run, RunPlan, RunSummary};
+use super::{Client, Error, Event, NewRun, Run, RunOverview, RunPlan, RunSummary};
 
 /// How long a server may take for a plan.
 const PLANNING: Duration = Duration::from_secs(130);
@@ -205,6 +205,39 @@ impl Client {
     /// # Errors
     /// As [`Client::run`].
     pub async fn summaries(&self, query: &RunQuery) -> Result<Page<RunSummary>, Error> {
+        self.summaries_as(query).await
+    }
+
+    /// The same page with each summary as the node has written it.
+    ///
+    /// # Errors
+    /// As [`Client::run`].
+    pub async fn summaries_json(&self, query: &RunQuery) -> Result<Page<Json>, Error> {
+        self.summaries_as(query).await
+    }
+
+    /// The same page with the workflow and the calls of each run.
+    ///
+    /// # Errors
+    /// As [`Client::run`].
+    pub async fn overviews(
+        &self,
+        query: &RunQuery,
+    ) -> Result<Page<(RunSummary, RunOverview)>, Error> {
+        let Page {
+            total,
+            runs: texts,
+            next,
+        } = self.summaries_json(query).await?;
+        let mut runs = Vec::new();
+        for text in &texts {
+            let text = text.as_str().as_bytes();
+            runs.push((self.read(text)?, self.read(text)?));
+        }
+        Ok(Page { total, runs, next })
+    }
+
+    async fn summaries_as<R: DeserializeOwned>(&self, query: &RunQuery) -> Result<Page<R>, Error> {
         let mut url = self.route(&["runs"]);
         url.query_pairs_mut().append_pair("view", "summary");
         self.page(url, query).await

@@ -51,7 +51,7 @@ VALUES = {
     "task": ["~task~"],
     "since": ["2020-01-01T00:00:00Z"],
     "until": ["2999-01-01T00:00:00Z"],
-    "view": ["summary"],
+    "view": ["summary", "calls"],
     "status": ["waiting"],
     "kind": ["approval"],
     "code_version": ["1"],

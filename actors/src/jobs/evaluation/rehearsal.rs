@@ -107,7 +107,7 @@ impl RunRehearsal<'_> {
         if !self.is_served(id).await? {
             self.runs.cancel(id).await.map_err(again)?;
             let reason = format!(
-                "the new code does not serve the workflow {}; if another program does, leave its runs out with a filter",
+                "the new code does not serve the workflow {}, or its token lacks the role work; if another program serves it, leave its runs out with a filter",
                 function.workflow
             );
             return Ok(Rehearsed::new(source, Verdict::CannotStart, Some(reason)));

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{Sender, identity};
+use crate::ids::RunId;
 use crate::limits::PERSON_CHARS;
 use crate::payload::PayloadHash;
 
@@ -20,6 +21,9 @@ const OWNER: &str = "owner:";
 pub struct People {
     /// The person for whom an application has started this very run.
     pub on_behalf_of: Option<Arc<str>>,
+    /// The run whose code has started this very run with a key. A label would keep others from repeating that request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub started_by: Option<RunId>,
     /// Callers, each in the form of `by`.
     submitters: BTreeSet<Arc<str>>,
     /// The values of `on_behalf_of` in the runs that have led to this one.
@@ -60,9 +64,9 @@ impl People {
         self.named().count() + self.hidden.len()
     }
 
-    /// Whether there is nobody.
+    /// Whether there is nobody, and no starting run.
     pub fn is_empty(&self) -> bool {
-        self.len() == 0
+        self.len() == 0 && self.started_by.is_none()
     }
 
     /// Adds the people of another run.
@@ -88,6 +92,7 @@ impl People {
         };
         Self {
             on_behalf_of: None,
+            started_by: None,
             submitters: &self.submitters - &known.submitters,
             persons: self.persons().filter(is_new).cloned().collect(),
             hidden: &self.hidden - &known.hidden,

@@ -10,6 +10,7 @@ use crate::approvers::Approvers;
 use crate::json::Json;
 use crate::limits;
 use crate::plan::{AgentBodies, Delivery, NamedPlan, Plan, nearest, parse_duration, unknown_tool};
+use crate::retry::RetryPolicy;
 use crate::tool::{ApprovalRule, ApprovalTerms, ToolCatalog};
 
 /// Which calls of a tool a person must approve.
@@ -40,6 +41,8 @@ pub(crate) struct Grant {
     pub(crate) delivery: Option<Delivery>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) timeout: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    retry: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     approve_timeout: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -115,6 +118,12 @@ impl Grant {
         Ok(())
     }
 
+    /// The retry policy that replaces the agent's for calls of this tool.
+    pub(crate) fn retry(&self) -> Result<Option<RetryPolicy>, String> {
+        let read = |written| RetryPolicy::read(Some(written), limits::Limits::default().attempts);
+        self.retry.as_ref().map(read).transpose()
+    }
+
     /// As the model sees it.
     pub(crate) fn offer(&self) -> ToolOffer {
         ToolOffer {
@@ -183,6 +192,9 @@ impl Grant {
             other => Self::deserialize(other).map_err(|error| error.to_string())?,
         };
         entry.timeout.as_deref().map(parse_duration).transpose()?;
+        if entry.retry()?.is_some() && entry.plan.is_some() {
+            return Err("\"retry\" is for tools: write it at the steps of the plan".to_owned());
+        }
         let waits = entry.approve_timeout.as_deref().map(parse_duration);
         if waits.transpose()?.is_some_and(|time| time.is_zero()) {
             return Err(
@@ -282,6 +294,7 @@ impl Grantable<'_> {
                 first.approve = first.approve.take().or(grant.approve);
                 first.delivery = first.delivery.or(grant.delivery);
                 first.timeout = first.timeout.take().or(grant.timeout);
+                first.retry = first.retry.take().or(grant.retry);
                 first.approve_timeout = first.approve_timeout.take().or(grant.approve_timeout);
                 first.approvers = first.approvers.take().or(grant.approvers);
                 first.input.fill(grant.input);

@@ -94,6 +94,7 @@ fn tools() -> Value {
                 "approve_timeout": { "description": "How long a call waits for that; by default without end.", "type": "string" },
                 "approvers": crate::approvers::Approvers::schema(),
                 "input": { "description": "Fixed arguments, which the model neither sees nor sets.", "type": "object" },
+                "retry": { "description": "The retry policy of its calls; by default the agent's.", "type": "object" },
                 "delivery": { "enum": ["at_least_once", "at_most_once"] },
                 "timeout": { "description": "Longest time of one attempt.", "type": "string" },
             },

@@ -12,6 +12,7 @@ mod link;
 mod notices;
 mod origin;
 mod outline;
+mod overview;
 mod preview;
 pub mod read;
 mod replay;

@@ -214,6 +214,9 @@ pub(crate) struct UndoOptions {
     /// What the run adds to that input.
     #[serde(default)]
     pub(crate) with: Vec<UndoWord>,
+    /// Its retry policy, which is stored in the call's form.
+    #[serde(default, skip_serializing)]
+    pub(crate) retry: Option<Value>,
 }
 
 /// What an undo may ask to know of its call.

@@ -65,8 +65,11 @@ impl Router {
             lineage,
             ..Filter::default()
         });
-        // Nearly every run is neither retrying nor paused, and has no unknown outcome and no warning.
+        // Nearly every run is neither retrying nor paused, and has no unknown outcome, no warning and no failed undo.
+        let mut labels = order.search.labels.clone();
+        labels.retain(|(key, value)| key != Search::FAILED_UNDOS_LABEL || value == "true");
         let is_wide = Search {
+            labels,
             retrying: order.search.retrying.filter(|is_retrying| *is_retrying),
             paused: order.search.paused.filter(|is_paused| *is_paused),
             unknown_outcomes: order.search.unknown_outcomes.filter(|has_any| *has_any),

@@ -264,7 +264,12 @@ impl Router {
 }
 
 fn match_request(search: &Search) -> Request {
-    Request::Inspect(Box::new(Inspection::Match(search.clone())))
+    let mut search = search.clone();
+    // An older node would take it for a real label.
+    search
+        .labels
+        .retain(|(key, _)| key != Search::FAILED_UNDOS_LABEL);
+    Request::Inspect(Box::new(Inspection::Match(search)))
 }
 
 /// Treats a run that is removed or damaged as missing.
@@ -294,6 +299,9 @@ fn summary_matches(summary: &[u8], search: &Search) -> bool {
         && search
             .warnings
             .is_none_or(|wanted| wanted == has_warnings(summary))
+        && search
+            .failed_undos()
+            .is_none_or(|wanted| wanted == has_failed_undos(summary))
         && has_names_and_content(summary, search)
 }
 
@@ -325,11 +333,20 @@ fn has_warnings(summary: &[u8]) -> bool {
     serde_json::from_slice::<Value>(summary).is_ok_and(|summary| summary["warnings"].is_array())
 }
 
+/// Whether a run has ended with an undo that has failed or is kept back, according to the JSON of its summary.
+fn has_failed_undos(summary: &[u8]) -> bool {
+    let summary: Value = serde_json::from_slice(summary).unwrap_or_default();
+    summary["completed_at"].is_string()
+        && (summary["undo"]["failed"].as_u64() > Some(0) || summary["undos_kept_back"] == true)
+}
+
 /// Limits a filter to the runs that the search can find, as far as stores have an index for that.
 pub(super) fn narrowed(mut filter: Filter, search: &Search) -> Filter {
     filter.in_doubt |= search.unknown_outcomes == Some(true);
     if filter.statuses.is_empty() {
-        if search.paused == Some(true) {
+        if search.failed_undos() == Some(true) {
+            filter.statuses = vec![RunStatus::Failed, RunStatus::Cancelled];
+        } else if search.paused == Some(true) {
             filter.statuses = vec![RunStatus::Waiting];
         } else if search.waiting_for.contains(&WaitKind::Concurrency) {
             filter.statuses = vec![RunStatus::Pending, RunStatus::Running, RunStatus::Waiting];

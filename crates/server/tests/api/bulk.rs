@@ -100,6 +100,7 @@ async fn refuses_an_empty_filter_and_another_count() {
         json!("tool=sleep&text="),
         json!({"paused": false, "retrying": false}),
         json!({"unknown_outcomes": false}),
+        json!({"failed_undos": false}),
     ] {
         assert!(
             bench

@@ -11,6 +11,7 @@ mod long_runs;
 mod memory;
 mod outages;
 mod overdue;
+mod overview;
 mod passes;
 mod reused_keys;
 mod slips;

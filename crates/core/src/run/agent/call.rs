@@ -33,7 +33,7 @@ impl Run {
     }
 
     /// Reads the terms on which an agent may use the tool of a call; `None` if it may not.
-    pub(super) fn granted<T>(
+    pub(in crate::run) fn granted<T>(
         &self,
         call: StepIndex,
         read: impl FnOnce(&Grant) -> Option<T>,

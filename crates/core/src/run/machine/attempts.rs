@@ -104,12 +104,15 @@ impl Run {
     }
 
     /// When and how often a failed attempt of the step is repeated.
-    pub(in crate::run) fn retry_policy(&self, step: StepIndex) -> Option<&RetryPolicy> {
+    pub(in crate::run) fn retry_policy(&self, step: StepIndex) -> Option<RetryPolicy> {
         if let Some(own) = self.reconciling(step).and_then(|call| call.retry.as_ref()) {
-            return Some(own);
+            return Some(own.clone());
+        }
+        if let Some(granted) = self.granted(step, |grant| grant.retry().ok()?) {
+            return Some(granted);
         }
         let written = self.outwards(step).find(|step| step.has_retry);
-        Some(&written.or(self.definition(step))?.retry)
+        Some(written.or(self.definition(step))?.retry.clone())
     }
 
     /// The step's last attempt; 0 before its first.

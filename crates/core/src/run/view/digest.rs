@@ -28,7 +28,7 @@ pub struct Digest {
 impl Digest {
     /// Stores return only digests of this form, so each release makes its own. Raise the number at the end whenever a
     /// summary or a search changes.
-    pub const FORM: &str = concat!(env!("CARGO_PKG_VERSION"), "+1");
+    pub const FORM: &str = concat!(env!("CARGO_PKG_VERSION"), "+2");
 
     /// Whether a run with this status and last event can have a digest. A short one is read nearly as fast without.
     pub fn is_due(status: RunStatus, seq: Seq) -> bool {

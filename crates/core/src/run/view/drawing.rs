@@ -9,6 +9,7 @@
 //! The height of each box follows from the plan alone: the body of a loop is drawn once for all items, and an agent
 //! grows to the right. So no row changes while a run grows, and no earlier drawing has to be remembered.
 
+mod calls;
 mod shape;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -53,6 +54,11 @@ pub struct DrawingOptions {
     pub is_grouped: bool,
 }
 
+impl DrawingOptions {
+    /// The value of `under` that asks for the [own calls](Run::own_calls) of a workflow. No step has this address.
+    pub const OWN_CALLS: &str = ":calls";
+}
+
 /// The drawing of a run, which is empty before it has a plan; `None` for an unknown address.
 pub fn draw(run: &Run, options: &DrawingOptions) -> Option<Drawing> {
     let painter = run
@@ -95,6 +101,9 @@ impl<'a> Painter<'a> {
     }
 
     fn under(&mut self, address: &str) -> Option<Siblings> {
+        if address == DrawingOptions::OWN_CALLS {
+            return self.own_calls();
+        }
         let (run, plan, prefix) = (self.run, self.plan, format!("{address}."));
         let Some(step) = run.find(address) else {
             let (first, body) = run.facts.graph.steps_of(plan, run.find_part(address)?)?;
@@ -311,14 +320,7 @@ impl<'a> Painter<'a> {
             under: Some(id.to_owned()),
             ..self.shape(format!("{id}.*"), "calls", early)
         });
-        let late = late.iter().map(|call| {
-            let shape = self.single(*call);
-            let label = self
-                .run
-                .recorded_call(*call)
-                .map_or(shape.label, |call| call.step.to_string());
-            Shape { label, ..shape }
-        });
+        let late = late.iter().map(|call| self.call(*call));
         Siblings::chain(
             [code]
                 .into_iter()
@@ -326,6 +328,13 @@ impl<'a> Painter<'a> {
                 .chain(late)
                 .map(|shape| vec![shape]),
         )
+    }
+
+    /// One box for a call of a function.
+    fn call(&self, step: StepIndex) -> Shape {
+        let (shape, call) = (self.single(step), self.run.recorded_call(step));
+        let label = call.map_or(shape.label, |call| call.step.to_string());
+        Shape { label, ..shape }
     }
 
     /// One box for an item or turn of a loop.

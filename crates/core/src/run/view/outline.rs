@@ -55,6 +55,8 @@ struct StepLine<'a> {
     attempts: Attempt,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     kept: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    own: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     depends_on: Vec<Address>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -83,6 +85,10 @@ struct StepLine<'a> {
 pub fn outline_view<'a>(run: &'a Run, node: &'a str) -> impl Serialize + 'a {
     let summary = bare_summary(run, run.status(), node);
     let steps = (0..run.steps.len()).map(StepIndex::from_position);
+    let own = match run.has_any_workflow() {
+        true => run.own_calls(),
+        false => Vec::new(),
+    };
     OutlineView {
         summary,
         prompt: run
@@ -90,7 +96,7 @@ pub fn outline_view<'a>(run: &'a Run, node: &'a str) -> impl Serialize + 'a {
             .as_ref()
             .and_then(|accepted| accepted.prompt.as_deref()),
         plan: run.plan.as_deref().map(plan_shape),
-        execution_log: steps.filter_map(|step| line(run, step)).collect(),
+        execution_log: steps.filter_map(|step| line(run, step, &own)).collect(),
         late_results: run.late_results(),
         possible_effects: addresses(run, run.possible_effects()),
         unmatched_calls: run.unmatched_calls().collect(),
@@ -114,7 +120,7 @@ fn plan_shape(plan: &Plan) -> PlanShape<'_> {
     }
 }
 
-fn line(run: &Run, step: StepIndex) -> Option<StepLine<'_>> {
+fn line<'a>(run: &'a Run, step: StepIndex, own: &[StepIndex]) -> Option<StepLine<'a>> {
     let state = run.step(step)?;
     let error = state.error.as_ref();
     Some(StepLine {
@@ -125,6 +131,7 @@ fn line(run: &Run, step: StepIndex) -> Option<StepLine<'_>> {
         status: shown_status(run, step),
         attempts: state.attempt,
         kept: run.is_kept(step),
+        own: own.binary_search(&step).is_ok(),
         depends_on: dependencies(run, step)?,
         parent: run
             .outward_steps(step)

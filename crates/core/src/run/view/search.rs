@@ -85,6 +85,19 @@ impl Search {
     /// The key among [`Self::labels`] that stands for a question about the outcome of a call. No label can have it.
     pub const OUTCOME_LABEL: &str = "=outcome";
 
+    /// The key among [`Self::labels`] whose value, `true` or `false`, says whether an undo has failed or is kept back.
+    /// [`Search::matches`] ignores it: the router checks the summary, which an older node writes too.
+    pub const FAILED_UNDOS_LABEL: &str = "=failed_undos";
+
+    /// The value of [`Self::FAILED_UNDOS_LABEL`].
+    pub fn failed_undos(&self) -> Option<bool> {
+        let found = self
+            .labels
+            .iter()
+            .find(|(key, _)| key == Self::FAILED_UNDOS_LABEL);
+        found.map(|(_, value)| value == "true")
+    }
+
     /// Whether the run matches.
     pub fn matches(&self, run: &Run) -> bool {
         self.admits(run.id, &Searched::of(run))
@@ -95,6 +108,7 @@ impl Search {
             && self.lineage.admits(run.parent)
             && !(run.found_by.as_ref()).is_some_and(|found_by| self.hides(found_by))
             && self.labels.iter().all(|(key, value)| match key.as_str() {
+                Self::FAILED_UNDOS_LABEL => true,
                 Self::OUTCOME_LABEL => run.asks_outcome,
                 _ => run.labels.get(key) == Some(value),
             })

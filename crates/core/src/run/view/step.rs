@@ -133,13 +133,7 @@ pub struct Waiting<'a> {
 impl Run {
     /// Shows that it waits in its thread behind this turn. Only for readers.
     pub fn show_holder(&mut self, turn: &Self) {
-        // A turn runs as long as its function is in a worker, also while that waits for an answer.
-        let question = || {
-            let mut waiting = turn.steps_that_are(StepStatus::Waiting);
-            let (step, _) = waiting.find(|(_, state)| state.question.is_some())?;
-            waiting_for(turn, step)
-        };
-        let wait = run_waits_for(turn, turn.status()).or_else(question);
+        let wait = run_waits_for(turn, turn.status()).or_else(|| open_question(turn));
         let wait = wait.map(Waiting::brief);
         let wait = wait.and_then(|wait| serde_json::to_string(&wait).ok());
         self.readers.holder = Some(Box::new((turn.id, wait.map(Json::from_string))));
@@ -345,6 +339,13 @@ pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
         turn: None,
         turn_waits_for: None,
     })
+}
+
+/// The first open question. A run is running as long as its function is in a worker, also while that waits for an answer.
+pub(super) fn open_question(run: &Run) -> Option<Waiting<'_>> {
+    let mut waiting = run.steps_that_are(StepStatus::Waiting);
+    let (step, _) = waiting.find(|(_, state)| state.question.is_some())?;
+    waiting_for(run, step)
 }
 
 /// What the run waits for: the question that was asked first, else what ends first.

@@ -6,6 +6,7 @@ use std::borrow::Cow;
 
 use serde::Serialize;
 
+use super::overview::Overview;
 use super::preview::Preview;
 use super::rewind::RewoundView;
 use super::step::{Waiting, run_waits_for};
@@ -53,9 +54,11 @@ pub struct SummaryView<'a> {
     footer: Footer<'a>,
 }
 
-/// The last members of a run and of its summary: its code version, its warnings, how it has ended, what it has cost, and its times.
+/// The last members of a run and of its summary: its calls, its code version, its warnings, its end, its cost and its times.
 #[derive(Debug, Serialize)]
 pub(super) struct Footer<'a> {
+    #[serde(flatten)]
+    overview: Overview<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
     code_version: Option<&'a str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -97,6 +100,7 @@ struct ThreadName<'a> {
 impl<'a> Footer<'a> {
     pub(super) fn of(run: &'a Run, node: &'a str) -> Self {
         Self {
+            overview: Overview::of(run),
             code_version: run.code_version().map(|version| &**version),
             warnings: run.warnings().collect(),
             calls_in_doubt: addresses(run, run.calls_in_doubt()),

@@ -390,7 +390,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Only the tool of an undo is a part of the form.
+    /// Only the tool and the retry policy of an undo are parts of the form.
     fn undo(
         self,
         options: &Options,
@@ -411,7 +411,11 @@ impl Reader<'_> {
             ));
         }
         request.undo = Some(Json::from_string(text));
-        step.insert("undo".into(), json!({ "tool": undo.tool }));
+        let mut form = json!({ "tool": undo.tool });
+        if let Some(retry) = &undo.retry {
+            form["retry"] = retry.clone();
+        }
+        step.insert("undo".into(), form);
         Ok(())
     }
 }

@@ -10,6 +10,7 @@
 //! occur follows from what the route takes.
 
 mod effects;
+mod overview;
 mod people;
 mod shapes;
 
@@ -50,6 +51,7 @@ pub(super) fn routes() -> Routes {
         crane_api_types::FollowMessage,
         crane_api_types::LateResult,
         crane_api_types::Run,
+        crane_api_types::RunOverview,
         crane_api_types::RunRewind,
         crane_api_types::RunSteps,
         crane_api_types::RunSummary,
@@ -120,6 +122,7 @@ fn text(api: &Api) -> Result<Bytes, serde_json::Error> {
         api.node.runtime().prompt_chars(),
     );
     effects::add(&mut document["components"]["schemas"]);
+    overview::add(&mut document["components"]["schemas"]);
     people::add(&mut document["components"]["schemas"]);
     document["components"]["responses"] = errors();
     shapes::open_objects(&mut document);

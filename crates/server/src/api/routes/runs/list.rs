@@ -26,9 +26,9 @@ use crate::api::state::Api;
 
 /// Lists runs, newest first.
 ///
-/// With `text`, `content`, `tool`, `retrying`, `paused`, `unknown_outcomes`, `warnings` or `waiting_for` a request reads a
-/// bounded number of runs. If it has not read all, the response has `x-next`, the page may be short or empty, and the
-/// total is a lower bound.
+/// With `text`, `content`, `tool`, `retrying`, `paused`, `unknown_outcomes`, `failed_undos`, `warnings` or `waiting_for`
+/// a request reads a bounded number of runs. If it has not read all, the response has `x-next`, the page may be short or
+/// empty, and the total is a lower bound. `workflow` is another name of the filter `plan`.
 #[utoipa::path(
     get, path = "/runs", tag = "runs", operation_id = "list_runs",
     params(
@@ -244,6 +244,9 @@ mod tests {
             ("offset=x", "offset"),
             ("offset=9223372036854775808", "offset"),
             ("status=done", "status"),
+            ("status=held,failed", "status"),
+            ("status=held&status=failed", "status"),
+            ("status=failed&status=held", "status"),
             ("status=failed,done", "status"),
             ("waiting_for=breaker,lunch", "waiting_for"),
             ("label=team", "label"),

@@ -90,6 +90,8 @@ pub(super) async fn get_step(
             description = "Only the inside of this group, agent, item or turn; of a loop its first 1000 items"),
         ("group" = Option<bool>, Query,
             description = "Whether 6 or more steps with the same tool and neighbors share a box; true by default"),
+        ("view" = Option<String>, Query, pattern = "^calls$",
+            description = "With `calls` and without `under`, a workflow's run is drawn as its own calls, parallel ones in one column"),
     ),
     responses((status = OK, body = RunGraph, description = "The graph; it is empty until the run has a plan")),
 )]
@@ -98,11 +100,21 @@ pub(super) async fn get_graph(
     Named(id): Named,
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
-    let [under, group] = query::values(query.as_deref(), ["under", "group"])?;
+    let [under, group, view] = query::values(query.as_deref(), ["under", "group", "view"])?;
     let is_grouped = query::flag("group", group)?.unwrap_or(true);
-    let view = Inspection::Graph(DrawingOptions { under, is_grouped });
-    Ok(answer::respond(
-        StatusCode::OK,
-        api.node.router().inspect(id, view).await?,
-    ))
+    if view.as_deref().is_some_and(|view| view != "calls") {
+        return Err(ApiError::parameter("view", "must be calls"));
+    }
+    let router = api.node.router();
+    let graph = |under| Inspection::Graph(DrawingOptions { under, is_grouped });
+    if view.is_some() && under.is_none() {
+        let calls = graph(Some(DrawingOptions::OWN_CALLS.to_owned()));
+        match router.inspect(id, calls).await {
+            // It is the run of a plan, or an older node owns it.
+            Err(error) if error.kind == crane_router::ErrorKind::NotInRun => {}
+            drawn => return Ok(answer::respond(StatusCode::OK, drawn?)),
+        }
+    }
+    let drawn = router.inspect(id, graph(under)).await?;
+    Ok(answer::respond(StatusCode::OK, drawn))
 }

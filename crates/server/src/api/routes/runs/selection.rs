@@ -63,8 +63,9 @@ pub(in crate::api) fn read(query: &str) -> Result<(Filter, Search), ApiError> {
 }
 
 /// The filters among these parameters: those that the store checks, and those for which runs have to be read.
-pub(super) fn of_pairs(pairs: Vec<(String, String)>) -> Result<(Filter, Search), ApiError> {
+pub(super) fn of_pairs(mut pairs: Vec<(String, String)>) -> Result<(Filter, Search), ApiError> {
     let mut asked = RunSelection::default();
+    pairs.sort_by_key(|(name, value)| name == "status" && value == "held");
     for (name, value) in pairs {
         let added = asked.add(&name, &value);
         added.map_err(|problem| ApiError::parameter(&name, problem))?;
@@ -81,8 +82,8 @@ pub(super) fn of_pairs(pairs: Vec<(String, String)>) -> Result<(Filter, Search),
         lineage: match asked.parent {
             Some(parent) => Lineage::ChildrenOf(parent),
             None if asked.id_prefix.is_some() || asked.forked_from.is_some() => Lineage::Any,
-            // A parent does not show the questions of its children.
-            None if asked.waits_for_outcome => Lineage::Any,
+            // A parent does not show the questions and the undos of its children.
+            None if asked.waits_for_outcome || asked.failed_undos == Some(true) => Lineage::Any,
             None => Lineage::TopLevel,
         },
         waits: Vec::from_iter(asked.waits_for_outcome.then_some(OpenWaits::OUTCOME)),
@@ -93,7 +94,9 @@ pub(super) fn of_pairs(pairs: Vec<(String, String)>) -> Result<(Filter, Search),
         scores: asked.score,
         ..Filter::default()
     };
+    let undos = |wanted: bool| (Search::FAILED_UNDOS_LABEL.to_owned(), wanted.to_string());
     let search = Search {
+        labels: Vec::from_iter(asked.failed_undos.map(undos)),
         text: given(asked.text),
         content: given(asked.content),
         tool: given(asked.tool),
@@ -148,6 +151,15 @@ mod tests {
         assert_eq!(lineage(&format!("forked_from={id}")), Lineage::Any);
         let children = Lineage::ChildrenOf(id.parse().unwrap());
         assert_eq!(lineage(&format!("id_prefix=01a&parent={id}")), children);
+    }
+
+    #[test]
+    fn workflow_and_held_are_other_names_of_filters() {
+        assert_eq!(
+            read("status=held&workflow=pay").unwrap(),
+            read("plan=pay&waiting_for=diverged").unwrap()
+        );
+        assert!(read("status=held&waiting_for=approval").is_err());
     }
 
     #[test]

@@ -1,0 +1,41 @@
+//! The members of every view of a run that [`Run`](super::Run) and [`RunSummary`](super::RunSummary) have no field for.
+
+use crane_core::RunId;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::StepCounts;
+use crate::waiting::Waiting;
+
+/// A run in the terms of its workflow. It is read from the JSON of a run or a summary, and is empty for an older node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct RunOverview {
+    /// The workflow that it is a run of.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workflow: Option<String>,
+    /// Its own calls, if it uses a workflow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub calls: Option<CallCounts>,
+    /// The first question or approval that is open while a run with a workflow is still `running`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub asking: Option<Waiting>,
+    /// The run that has started it with a key. A run that was started without a key has the label `started_by` instead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = "uuid")]
+    pub started_by: Option<RunId>,
+}
+
+/// The calls that a workflow has made itself, or the steps at the top of a plan. An inner workflow, an agent or a child
+/// run is one call, and an undo is none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct CallCounts {
+    /// How many calls there are so far.
+    pub total: usize,
+    /// How many have completed or were skipped. In a completed run all are done, including those whose error it has caught.
+    pub done: usize,
+    /// The calls by status.
+    #[serde(flatten)]
+    pub by_status: StepCounts,
+}

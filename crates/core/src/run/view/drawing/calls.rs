@@ -1,0 +1,137 @@
+//! The own calls of a workflow, with parallel ones side by side.
+//!
+//! A record does not say which call needs which. So a call is drawn behind those that had ended when it was made.
+
+use std::collections::BTreeSet;
+
+use super::{CALLS, Painter, Shape, Siblings};
+use crate::ids::{Seq, StepIndex};
+use crate::layout::ROW;
+use crate::run::state::workflows::Stage;
+
+/// The end of a call that is still open.
+const OPEN: Seq = Seq(u64::MAX);
+
+/// A call with the events that have added and ended it.
+#[derive(Clone, Copy)]
+struct Span {
+    step: StepIndex,
+    added: Seq,
+    ended: Seq,
+}
+
+impl Painter<'_> {
+    /// The boxes of the own calls; `None` in the run of a plan. Early columns share a box, and so do the calls of a tall one.
+    pub(super) fn own_calls(&self) -> Option<Siblings> {
+        self.run.workflow_name()?;
+        let workflow = self.plan.root.steps.first()?.id.as_str();
+        let spans = self
+            .run
+            .own_calls()
+            .into_iter()
+            .filter_map(|step| self.span(step));
+        let columns = columns(spans);
+        let (early, late) = columns.split_at(columns.len().saturating_sub(CALLS));
+        let early = early.concat();
+        let mut boxes: Vec<Vec<&[Span]>> = Vec::new();
+        if !early.is_empty() {
+            boxes.push(vec![early.as_slice()]);
+        }
+        for calls in late {
+            let per_box = if calls.len() > CALLS { calls.len() } else { 1 };
+            boxes.push(calls.chunks(per_box).collect());
+        }
+        let shapes = boxes
+            .iter()
+            .map(|column| Vec::from_iter(column.iter().map(|calls| self.box_of(workflow, calls))));
+        let mut shapes = Siblings::chain(shapes).shapes;
+        let edges = edges(&shapes, &boxes.concat());
+        keep_rows(&mut shapes, &edges);
+        Some(Siblings { shapes, edges })
+    }
+
+    fn span(&self, step: StepIndex) -> Option<Span> {
+        let call = self.run.call_state(step)?;
+        let ended = match call.stage {
+            Stage::Ended => call.ended,
+            Stage::Dormant => call.changed,
+            Stage::Open | Stage::Asking | Stage::Blocked | Stage::Ready => OPEN,
+        };
+        Some(Span {
+            step,
+            added: call.added,
+            ended,
+        })
+    }
+
+    fn box_of(&self, workflow: &str, calls: &[Span]) -> Shape {
+        if let [only] = calls {
+            return self.call(only.step);
+        }
+        let steps = Vec::from_iter(calls.iter().map(|call| call.step));
+        let first = steps.first().map_or(0, |step| step.0);
+        Shape {
+            label: format!("{} calls", steps.len()),
+            under: Some(workflow.to_owned()),
+            ..self.shape(format!("{workflow}.{first}.*"), "calls", &steps)
+        }
+    }
+}
+
+/// Puts each call into the first column behind all that ended before it. The calls come in the order of their events.
+fn columns(calls: impl Iterator<Item = Span>) -> Vec<Vec<Span>> {
+    let mut columns: Vec<Vec<Span>> = Vec::new();
+    let mut open: BTreeSet<(Seq, usize)> = BTreeSet::new();
+    let mut next: usize = 0;
+    for call in calls {
+        while let Some(&(ended, column)) = open.first()
+            && ended <= call.added
+        {
+            next = next.max(column + 1);
+            open.pop_first();
+        }
+        columns.resize_with(next + 1, Vec::new);
+        columns[next].push(call);
+        open.insert((call.ended, next));
+    }
+    columns
+}
+
+/// Moves each box down to the highest of those before it, so that a branch stays in its row.
+fn keep_rows(shapes: &mut [Shape], edges: &[(usize, usize)]) {
+    for index in 1..shapes.len() {
+        let sources = edges.iter().filter(|(_, to)| *to == index);
+        let wanted = sources
+            .map(|(from, _)| shapes[*from].top)
+            .min()
+            .unwrap_or(0);
+        let above = &shapes[index - 1];
+        let free = if above.column == shapes[index].column {
+            above.top + ROW
+        } else {
+            0
+        };
+        shapes[index].top = wanted.max(free);
+    }
+}
+
+/// The edges from each box to those that follow it in the nearest column that has any.
+fn edges(shapes: &[Shape], calls: &[&[Span]]) -> Vec<(usize, usize)> {
+    let added = Vec::from_iter(
+        calls
+            .iter()
+            .map(|calls| calls.last().map(|call| call.added)),
+    );
+    let mut edges = Vec::new();
+    for (from, before) in calls.iter().enumerate() {
+        let ended = before.iter().map(|call| call.ended).min();
+        let later = (from + 1..shapes.len()).filter(|to| ended <= added[*to]);
+        let nearest = later.clone().next().map(|to| shapes[to].column);
+        edges.extend(
+            later
+                .filter(|to| Some(shapes[*to].column) == nearest)
+                .map(|to| (from, to)),
+        );
+    }
+    edges
+}

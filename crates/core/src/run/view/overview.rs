@@ -1,0 +1,104 @@
+//! A run in the terms of whoever wrote its workflow: which steps are their own calls, and how far these are.
+
+use serde::Serialize;
+
+use super::step::{Waiting, open_question, shown_status};
+use super::summary::StepCounts;
+use crate::ids::{RunId, StepIndex};
+use crate::run::state::workflows::Stage;
+use crate::run::{Run, RunStatus, StepStatus};
+
+/// The members that every view of a run has about this. A run without workflows has none but `started_by`.
+#[derive(Debug, Serialize)]
+pub(super) struct Overview<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    workflow: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    calls: Option<CallCounts>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    asking: Option<Box<Waiting<'a>>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    started_by: Option<RunId>,
+}
+
+impl<'a> Overview<'a> {
+    pub(super) fn of(run: &'a Run) -> Self {
+        let has_workflow = run.has_any_workflow();
+        let may_ask = has_workflow && run.status() == RunStatus::Running;
+        let question = may_ask.then(|| open_question(run)).flatten();
+        let people = run.facts.origin.people.as_ref();
+        Self {
+            workflow: run.workflow_name(),
+            calls: has_workflow.then(|| CallCounts::of(run)),
+            asking: question.map(|question| Box::new(question.brief())),
+            started_by: people.and_then(|people| people.started_by),
+        }
+    }
+}
+
+/// The [own calls](Run::own_calls) of a run by status.
+#[derive(Debug, Serialize)]
+struct CallCounts {
+    total: usize,
+    done: usize,
+    #[serde(flatten)]
+    by_status: StepCounts,
+}
+
+impl CallCounts {
+    fn of(run: &Run) -> Self {
+        let calls = run.own_calls();
+        let statuses = Vec::from_iter(calls.iter().map(|call| shown_status(run, *call)));
+        let has_completed = run.status() == RunStatus::Completed;
+        let is_done = |status: &&StepStatus| {
+            has_completed || matches!(status, StepStatus::Completed | StepStatus::Skipped)
+        };
+        Self {
+            total: calls.len(),
+            done: statuses.iter().filter(is_done).count(),
+            by_status: StepCounts::of(statuses.into_iter()),
+        }
+    }
+}
+
+impl Run {
+    /// The workflow that this is a run of; `None` for the run of a plan, even if the plan calls workflows.
+    pub fn workflow_name(&self) -> Option<&str> {
+        Some(self.plan.as_ref()?.only_workflow()?.as_str())
+    }
+
+    /// The calls that the run's workflow has made itself, in order; of a plan, the steps at its top.
+    ///
+    /// An inner workflow, an agent or a step with calls inside is one call, so an error that passes through several of
+    /// them counts once. A call that a retry has reset counts again when the function repeats it.
+    pub fn own_calls(&self) -> Vec<StepIndex> {
+        if self.workflow_name().is_none() {
+            let own = self.plan.as_ref().map_or(0, |plan| plan.root.steps.len());
+            return (0..own).map(StepIndex::from_position).collect();
+        }
+        let calls = self
+            .record(StepIndex(0))
+            .into_iter()
+            .flat_map(|record| &record.calls);
+        let own = calls.filter(|(step, state)| {
+            let is_reset = state.stage == Stage::Dormant
+                && self.status_of(**step) == Some(StepStatus::Pending);
+            !is_reset
+                && self
+                    .recorded_call(**step)
+                    .is_some_and(|call| call.parent.is_none())
+        });
+        own.map(|(step, _)| *step).collect()
+    }
+
+    /// How many of the [own calls](Self::own_calls) are done, and how many there are. In a completed run all are done,
+    /// since it has dealt with those that failed or were cancelled.
+    pub fn call_progress(&self) -> (usize, usize) {
+        let counts = CallCounts::of(self);
+        (counts.done, counts.total)
+    }
+
+    pub(super) fn has_any_workflow(&self) -> bool {
+        self.facts.workflows.is_used() || self.workflow_name().is_some()
+    }
+}
