@@ -132,7 +132,7 @@ async fn an_inner_workflow_or_a_child_run_is_one_call() {
         flow.say(json!({ "calls": [{ "id": "i", "workflow": "t", "options": options }] }))
             .await;
         let poll =
-            json!({ "session": "s", "slots": 0, "workflow_slots": 1, "running": [flow.task] });
+            json!({ "session": "s", "slots": 0, "workflow_slots": 1, "holding": [flow.task] });
         let inner = flow.shop.question(poll).await["tasks"][0]["task"].take();
         let calls = json!({ "n": 1, "calls": [step("a"), step("b")] });
         let started = flow.shop.entry(&inner, calls).await;
@@ -146,7 +146,7 @@ async fn an_undo_is_no_call_and_a_failed_one_finds_its_run() {
     for (tool, has_failed) in [("fail", true), ("echo", false)] {
         let mut flow = Flow::new().await;
         let mut book = step("a");
-        book["options"]["undo"] = json!({ "tool": tool, "input": {} });
+        book["options"]["undo"] = json!({ "tool": tool, "input": { "kind": "permanent" } });
         flow.say(json!({ "calls": [book] })).await;
         flow.say(json!({ "results": [done("a")] })).await;
         flow.say(json!({ "end": error() })).await;
