@@ -6,12 +6,12 @@ import { printable } from './support/redaction.js'
 
 export { CraneError, Permanent }
 
-/** Thrown by a tool that may have had its effect. Its step fails with `outcome_unknown` and is not repeated. */
+/** Thrown by a step or a tool that may have had its effect. Crane does not repeat the call on its own. */
 export class OutcomeUnknown extends Error {
   override name = 'OutcomeUnknown'
 }
 
-/** Thrown by a tool to fail this attempt, like any other error, and to delay the next one. */
+/** Thrown by a step or a tool to fail this attempt, like any other error, and to delay the next one. */
 export class Transient extends Error {
   override name = 'Transient'
   readonly retryAfter: Duration | undefined
@@ -34,7 +34,7 @@ export class NoEffect extends Transient {
 /**
  * A call of a workflow has failed, after all its attempts.
  *
- * The error of every call is an instance of this class, also where it is one of its own class as well.
+ * The error of every call is an instance of this class, in addition to the class that was thrown.
  */
 export class CallFailed extends CraneError {
   override name = 'CallFailed'

@@ -14,6 +14,7 @@ import { targetOf } from './engine/options.js'
 import { bursts } from './engine/scope.js'
 import { ReplayWarning, warningsOf } from './engine/warnings.js'
 import { ApiError, CraneError } from './errors.js'
+import { defaultToken } from './http/token-file.js'
 import { LOOK_UP } from './protocol/messages.js'
 import type { ToolContext } from './protocol/tool-context.js'
 import type { OpenWait } from './serialization/values.js'
@@ -95,9 +96,9 @@ export class Server {
     setMaxListeners(0, this.#closed.signal)
   }
 
-  /** Returns a client of this server. */
+  /** Returns a client of this server, with the token from the environment, or else with that of its worker. */
   client(): Client {
-    return new Client({ server: this.url, proxy: '' })
+    return new Client({ server: this.url, token: defaultToken() ? undefined : this.#flows?.token, proxy: '' })
   }
 
   /** Starts the server. After `kill` it has the same address and data as before. */

@@ -20,7 +20,7 @@ export interface ChatPassOptions<I = Record<string, unknown>> {
   labels?: Record<string, string>
   /** Default: 15 minutes; at most 24 hours. */
   ttl?: Duration
-  /** The steps whose text is shown. Default: the model calls that stream outside of every step. */
+  /** The steps whose text is shown. Default: the streaming model calls that the workflow's own code makes. */
   steps?: readonly Callee[]
   /** The calls that are shown, with their arguments and results. Default: none. */
   tools?: readonly Callee[]

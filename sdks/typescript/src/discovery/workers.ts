@@ -9,6 +9,8 @@ type Declared = ReadonlyMap<string, { declaration: Record<string, unknown> }>
 export interface Registered {
   readonly options: Connection
   readonly tools: Declared
+  /** The steps that it serves as tools. */
+  readonly steps: Declared
   readonly workflows: Declared
   readonly isServing: boolean
   /** The way to its server, which may start the embedded node. */

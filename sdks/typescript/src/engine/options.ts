@@ -4,6 +4,7 @@ import { inspect } from 'node:util'
 import type { z } from 'zod'
 import { encode, type Rules } from '../serialization/encode.js'
 import { type Approvers, type Duration, duration } from '../serialization/values.js'
+import type { Callable } from '../support/callables.js'
 import { type Approve, isApprove } from './approvals.js'
 import type { Request } from './call.js'
 import { canonical } from './identity.js'
@@ -38,12 +39,29 @@ export interface AnyTool {
   asUndo(input: never): unknown
 }
 
+/** Fits every type, so that steps with different arguments can share their settings. */
+// eslint-disable-next-line @typescript-eslint/no-explicit-any
+export type Unchecked = any
+
+/** A step that takes one object, or nothing. */
+export interface AnyStep {
+  (input: never): Promise<unknown>
+  readonly function: Unchecked
+}
+
+/** What a step gets as the undo of a call with the arguments `A` and the result `R`. */
+export type UndoInput<A extends unknown[], R> = { output: R | undefined; key: string } & (A extends [unknown[]]
+  ? { args: A }
+  : A extends [infer Fields extends object]
+    ? Fields
+    : { args: A })
+
 /**
- * The tool that takes a call back if the run fails or is cancelled. It gets the call's fields of the same names, or
- * else `input`; and `output` and `key` of the call if it declares them.
+ * The step or the tool that takes a call back if the run fails or is cancelled. It gets the call's fields of the same
+ * names, or else `input`; and `output` and `key` of the call.
  */
 export type Undo<A extends unknown[]> =
-  AnyTool | { tool: AnyTool | string; input: ((...args: A) => object) | Record<string, unknown> }
+  AnyStep | AnyTool | { tool: AnyStep | AnyTool | string; input: ((...args: A) => object) | Record<string, unknown> }
 
 /** The options that every call has. `A` are the call's arguments. */
 export interface CommonOptions<A extends unknown[]> {
@@ -58,10 +76,11 @@ export interface CommonOptions<A extends unknown[]> {
   approve?: boolean | Approve<A>
   /** Who may decide that approval, such as `{ groups: ['finance'] }`. It implies `approve`. */
   approvers?: Approvers
-  /** How long an attempt may take. */
+  /** How long an attempt may take, without the wait for its approval. A step has no limit by default. */
   timeout?: Duration
-  /** A policy, or just the most attempts. */
+  /** A policy, or just the most attempts. Default: 3 attempts. */
   retry?: Retry | number
+  /** Takes the call back if the run fails or is cancelled. */
   undo?: Undo<A>
   /** Cancels the call unless it has started. In any case the function stops waiting, and gets the signal's reason. */
   signal?: AbortSignal
@@ -82,8 +101,10 @@ export const COMMON_OPTIONS = ['name', 'ifChanged', 'approve', 'approvers', 'tim
 export const CALL_OPTIONS = [...COMMON_OPTIONS, 'startWithin', 'delivery', 'budget', 'child']
 
 /** Adds options to earlier ones. An `Approve` keeps the terms that they do not name, and only `false` removes it. */
-export function withOptions<T extends Pick<CommonOptions<never>, 'approve'>>(earlier: T, more: T): T {
+export function withOptions<T extends Pick<CommonOptions<never>, 'approve' | 'approvers'>>(earlier: T, more: T): T {
   const all = { ...earlier, ...more }
+  // In `{ approve: cents > limit, approvers }`, the approvers are only for the calls that ask.
+  if (more.approve === false && more.approvers) all.approvers = earlier.approvers
   if (isApprove(earlier.approve)) all.approve ??= earlier.approve
   const terms = more.approve === true ? { when: true } : more.approve
   if (!isApprove(earlier.approve) || !isApprove(terms)) return all
@@ -130,6 +151,26 @@ export type Callee = string | ((...args: never[]) => Promise<unknown>)
 /** The label of each step's calls, or else its name. */
 export const stepNames = new WeakMap<object, string>()
 
+/** The tool as which workers serve a step. */
+export interface StepTarget extends Target {
+  /** The step's policy as the API takes it. */
+  retry?: object
+  /** The step's function, if no schema describes its argument. */
+  untyped?: Callable
+}
+
+/** For each definition of a step, the function behind `stepTargetOf`. */
+export const stepTargets = new WeakMap<object, (asksAlways: boolean) => StepTarget>()
+
+/** Returns the tool of a step, or throws if it cannot be one. With `asksAlways`, its approval may have functions. */
+export function stepTargetOf(fn: unknown, asksAlways = false): StepTarget | undefined {
+  if (typeof fn !== 'function' || !stepNames.has(fn)) return undefined
+  const find = stepTargets.get(fn)
+  if (find) return find(asksAlways)
+  const problem = `step "${fn.name}" cannot be an undo or a tool of an agent with .options()`
+  throw misused(new TypeError(`${problem}; pass the step itself, and put the options into its definition`))
+}
+
 /** Returns the names by which the node knows these calls. `place` says which option has them. */
 export function namesOf(callees: readonly Callee[] | undefined, place: string): string[] | undefined {
   if (callees === undefined) return undefined
@@ -164,7 +205,6 @@ export function members(
   if (ifChanged !== undefined && !['hold', 'repeat', 'keep'].includes(ifChanged)) {
     throw new TypeError(`invalid ifChanged "${ifChanged}"; use 'hold', 'repeat' or 'keep'`)
   }
-  const policy = typeof retry === 'number' ? { max_attempts: retry } : retry
   const sent = {
     pure,
     idempotent,
@@ -175,7 +215,7 @@ export function members(
     if_changed: ifChanged,
     timeout: timeout === Infinity && (kind === 'step' || kind === 'wait') ? undefined : duration(timeout),
     start_within: duration(startWithin),
-    retry: policy && { ...policy, initial: duration(policy.initial), max: duration(policy.max) },
+    retry: policyOf(retry),
     delivery,
     budget: budgetOf(budget),
     child_runs: child || undefined,
@@ -190,41 +230,15 @@ export function members(
   return json
 }
 
+/** The option `retry` as the API takes it. */
+export function policyOf(retry: Retry | number | undefined): object | undefined {
+  const policy = typeof retry === 'number' ? { max_attempts: retry } : retry
+  return policy && { ...policy, initial: duration(policy.initial), max: duration(policy.max) }
+}
+
 /** A budget as the API takes it. */
 export function budgetOf(budget: Budget | undefined): (Omit<Budget, 'time'> & { time?: string }) | undefined {
   return budget && { ...budget, time: duration(budget.time) }
-}
-
-/** The undo of a call as the API takes it. */
-export function undoOf(
-  undo: Undo<never> | undefined,
-  input: unknown,
-  args: unknown[],
-  place: string,
-): object | undefined {
-  if (undo === undefined) return undefined
-  const { tool, input: given } = typeof undo === 'object' ? undo : { tool: undo, input: undefined }
-  const target = targetOf(tool)
-  if (target ? target.kind !== 'tool' : typeof tool !== 'string' || !given) {
-    throw new TypeError(
-      `invalid undo of ${place}; use a tool from worker.tool, since an undo runs without the workflow`,
-    )
-  }
-  const declared = Object.keys(target?.schema?.properties ?? {})
-  const shared = () => Object.fromEntries(Object.entries(input ?? {}).filter(([name]) => declared.includes(name)))
-  const fields = (typeof given === 'function' ? given(...(args as never)) : (given ?? shared())) as Record<
-    string,
-    unknown
-  >
-  const extra = ['output', 'key'].filter((name) => declared.includes(name) && fields[name] === undefined)
-  const missing = target?.schema?.required?.find((name) => fields[name] === undefined && !extra.includes(name))
-  if (missing) {
-    throw new TypeError(
-      `the undo "${target?.name}" needs "${missing}", which the call of ${place} does not have; ` +
-        `pass undo: { tool, input: (...args) => ({ ${missing}: ... }) }`,
-    )
-  }
-  return { tool: target?.name ?? tool, input: fields, with: extra.length ? extra : undefined }
 }
 
 /** Returns the JSON of a call's input. `advice` adds to what is wrong with it. */

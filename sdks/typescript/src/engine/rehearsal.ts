@@ -12,7 +12,11 @@ export function declared(name: string): string {
   const owner = workers().find(({ workflows }) => workflows.has(name))
   const declaration = owner?.workflows.get(name)?.declaration
   const { strict } = (declaration?.workflow ?? {}) as { strict?: boolean }
-  const tools = workers().flatMap(({ tools, workflows }) => [...tools.keys(), ...workflows.keys()])
+  const tools = workers().flatMap(({ tools, steps, workflows }) => [
+    ...tools.keys(),
+    ...steps.keys(),
+    ...workflows.keys(),
+  ])
   const steps = stepNames()?.concat(tools.map((tool) => `tool:${tool}`))
   return JSON.stringify({ input_schema: declaration?.input_schema, strict: !!strict, steps })
 }

@@ -14,7 +14,8 @@ import { warn } from './warnings.js'
 
 // A timer that is further away does not keep a function in memory.
 const LONGEST_MS = 3_600_000
-const ADVICE = 'use ctx.sleep, or the `timeout` of a wait or a step'
+const ADVICE =
+  'use ctx.sleep, or the `timeout` of a wait or a step; for the approval of a step, use approve: { timeout }'
 
 /** `setTimeout` or `setInterval`. */
 export type SetTimer = (callback: (...args: unknown[]) => void, delay?: number, ...args: unknown[]) => NodeJS.Timeout

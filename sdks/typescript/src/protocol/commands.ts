@@ -111,7 +111,7 @@ async function serve(setup: Setup, own: SessionState): Promise<void> {
       await nodes.request({ ...request, method: 'GET' }).catch((error: unknown) => {
         return error instanceof ApiError && error.status === 404 ? declare() : Promise.reject(error)
       })
-      tools.push(name)
+      if ('workflow' in JSON.parse(body)) tools.push(name)
     } else {
       const stored = JSON.parse(await declare()) as { schema: string }
       warnOfKept(name, stored, body, nodes)

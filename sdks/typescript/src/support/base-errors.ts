@@ -1,6 +1,6 @@
 // The two classes of errors that the layers below errors.ts throw.
 
-/** Thrown by a tool to fail its step without another attempt. */
+/** Thrown by a step or a tool to fail its call without another attempt. */
 export class Permanent extends Error {
   override name = 'Permanent'
 }

@@ -34,6 +34,19 @@ export function parameterNames(fn: Callable): (string | undefined)[] {
   return parametersOf(fn).map(([first = '']) => (NAME.test(first) ? first : undefined))
 }
 
+/** The fields that a function takes out of its first argument, unless it may use others too. */
+export function fieldsIn(fn: Callable): string[] | undefined {
+  const [tokens = []] = parametersOf(fn)
+  const fields: string[] = []
+  let depth = 0
+  for (const [at, token] of tokens.entries()) {
+    if (depth === 1 && '{,'.includes(tokens[at - 1]!) && token !== '}') fields.push(token)
+    depth += nesting(token)
+    if (!depth) return token === '}' && fields.every((field) => NAME.test(field)) ? fields : undefined
+  }
+  return undefined
+}
+
 /** The paths in a parameter that have a default. The empty one is the parameter itself. */
 export function* defaultsIn(tokens: string[]): Generator<(string | number)[]> {
   const path: (string | number)[] = []

@@ -109,6 +109,11 @@ export class WorkerCore {
     for (const one of [...this.#tests.map(({ serving }) => serving), this.own, this.borrowed]) one?.renew(this.log)
   }
 
+  /** The steps that it serves as tools. */
+  get steps(): Definitions['steps'] {
+    return this.definitions.steps
+  }
+
   /** The serving of a test, or else the one that the program has started. */
   get serving(): Serving | undefined {
     return this.test?.serving ?? this.own

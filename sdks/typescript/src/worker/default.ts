@@ -4,7 +4,7 @@ import type { z } from 'zod'
 import type { Client } from '../client/client.js'
 import { checkOptions } from '../engine/options.js'
 import type { Recorded } from '../engine/recorded-outputs.js'
-import type { WorkflowOptions } from '../workflow/definition.js'
+import type { WorkflowDefinition } from '../workflow/definition.js'
 import type { ToolDefinition, WorkerTool } from '../workflow/tool.js'
 import type { Running } from './serving.js'
 import { checkServing, checkTypes, type WorkerOptions } from './settings.js'
@@ -34,7 +34,7 @@ export function defaultWorker(): Worker {
 /** Makes a function a workflow, whose result is rebuilt from the record by the schema `output`. */
 export function workflow<T extends z.ZodType, S extends z.ZodType = NoInput>(
   name: string,
-  options: WorkflowOptions<S, z.input<T>> & { output: T },
+  options: WorkflowDefinition<S, z.input<T>> & { output: T },
 ): Workflow<z.input<S>, z.output<T>>
 /**
  * Makes a function a workflow. Its calls are recorded; after a crash or a long wait it runs again from the top, and
@@ -42,9 +42,9 @@ export function workflow<T extends z.ZodType, S extends z.ZodType = NoInput>(
  */
 export function workflow<R, S extends z.ZodType = NoInput>(
   name: string,
-  options: WorkflowOptions<S, R>,
+  options: WorkflowDefinition<S, R>,
 ): Workflow<z.input<S>, Recorded<R>>
-export function workflow(name: string, options: WorkflowOptions<z.ZodType, unknown>): Workflow<unknown, unknown> {
+export function workflow(name: string, options: WorkflowDefinition<z.ZodAny, unknown>): Workflow<unknown, unknown> {
   return announced(defaultWorker().workflow(name, options))
 }
 

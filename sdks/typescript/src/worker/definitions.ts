@@ -3,6 +3,7 @@
 import { CraneError } from '../errors.js'
 import type { Definer } from '../support/reloads.js'
 import type { Definition } from '../workflow/definition.js'
+import { stepTools } from '../workflow/step-tools.js'
 import type { Tool } from '../workflow/tool.js'
 
 /** One definition, and who has made it. */
@@ -33,9 +34,25 @@ export class Definitions {
     )
   }
 
+  /** The steps that it serves as tools, since any workflow may use any step. Throws if a name is taken. */
+  get steps(): Map<string, Tool<never, unknown>> {
+    const steps = new Map<string, Tool<never, unknown>>()
+    for (const [name, { tool, definer }] of this.workflows.size ? stepTools : []) {
+      const other = this.#isServed(name) && this.all.get(name)
+      if (!other) steps.set(name, tool)
+      else if (!other.definer.mayRepeat(definer)) {
+        throw new CraneError(
+          `step "${name}" at ${definer.place} is an undo or a tool of an agent, so the node calls it by its name, ` +
+            `which the ${other.kind} at ${other.definer.place} has too; rename one of the two`,
+        )
+      }
+    }
+    return steps
+  }
+
   /** The latest tool of this name. */
   tool(name: string): Tool<never, unknown> | undefined {
-    return this.tools.get(name) ?? this.#earlierTools.get(name)
+    return this.tools.get(name) ?? stepTools.get(name)?.tool ?? this.#earlierTools.get(name)
   }
 
   /** The latest workflow of this name. */

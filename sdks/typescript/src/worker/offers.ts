@@ -51,7 +51,7 @@ function offer(
   const { replays = false, isQuiet = false, processes = 1 } = how
   const options = { ...core.options, ...how.options }
   const { name = defaultName(), slots = 64, workflowSlots = 1_000, graceMs = 25_000 } = options
-  const { tools, workflows, log } = core
+  const { tools, steps, workflows, log } = core
   const definitions = core.definitions
   if (!tools.size && !workflows.size && !how.mayBeEmpty) {
     throw new CraneError('missing tools and workflows; define them, or import their module, before the worker starts')
@@ -61,12 +61,15 @@ function offer(
   if (replaying && !workers().some((one) => one.workflows.size)) {
     throw new CraneError('missing workflows; a replay worker runs no tools, so start the program that has them')
   }
-  const declarations = [...(replaying ? [] : tools), ...workflows].map(([name, { declaration }]): [string, string] => [
-    name,
-    JSON.stringify(replaying ? withoutTriggers(declaration) : declaration, (_, value: unknown) =>
-      typeof value === 'string' ? value.toWellFormed() : value,
-    ),
-  ])
+  const declarations = [...(replaying ? [] : tools), ...steps, ...workflows].map(
+    ([name, { declaration }]): [string, string] => [
+      name,
+      JSON.stringify(
+        replaying && workflows.has(name) ? withoutTriggers(declaration) : declaration,
+        (_, value: unknown) => (typeof value === 'string' ? value.toWellFormed() : value),
+      ),
+    ],
+  )
   const { errors = [], logger = console } = options
   const hasWorkflows = workflows.size > 0
   const code = hasWorkflows && { workflowSlots, version: core.codeVersion.read(definitions.frames) }

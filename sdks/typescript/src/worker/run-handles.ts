@@ -23,7 +23,7 @@ export class Handle<O> {
   /** The name of its workflow, if the run is a turn of a thread. */
   readonly #turnOf: string | undefined
 
-  /** `wait` gives the run's result, and `read` builds its value. A workflow's record stands between the two. */
+  /** @internal `wait` gives the run's result, and `read` builds its value. A workflow's record stands between them. */
   constructor(
     runId: string,
     client: Client,

@@ -10,8 +10,10 @@ import type { WorkerCore } from './core.js'
 import type { Tools } from './runner.js'
 
 /** The tools and workflows whose calls a worker can look up. Any workflow may call any step. */
-export function lookUpNames({ tools, workflows }: WorkerCore): string[] {
-  const names = [...tools].filter(([, { declaration }]) => declaration.reconcile === 'look_up').map(([name]) => name)
+export function lookUpNames({ tools, steps, workflows }: WorkerCore): string[] {
+  const names = [...tools, ...steps]
+    .filter(([, { declaration }]) => declaration.reconcile === 'look_up')
+    .map(([name]) => name)
   return hasLookUps() ? [...names, ...workflows.keys()] : names
 }
 

@@ -8,7 +8,7 @@ import { unreachable } from '../serialization/input-schemas.js'
 import { definingFrame } from '../support/frames.js'
 import { Definer } from '../support/reloads.js'
 import { isBuilding } from '../support/runtimes.js'
-import { defineWorkflow, type WorkflowOptions } from '../workflow/definition.js'
+import { defineWorkflow, type WorkflowDefinition } from '../workflow/definition.js'
 import { defineTool, type Tool, type ToolDefinition, type WorkerTool } from '../workflow/tool.js'
 import { WorkerCore } from './core.js'
 import type { Defined } from './definitions.js'
@@ -48,7 +48,7 @@ export class Worker {
   /** Makes a function a workflow, whose result is rebuilt from the record by the schema `output`. */
   workflow<T extends z.ZodType, S extends z.ZodType = NoInput>(
     name: string,
-    options: WorkflowOptions<S, z.input<T>> & { output: T },
+    options: WorkflowDefinition<S, z.input<T>> & { output: T },
   ): Workflow<z.input<S>, z.output<T>>
   /**
    * Makes a function a workflow. Its calls are recorded; after a crash or a long wait it runs again from the top, and
@@ -56,9 +56,9 @@ export class Worker {
    */
   workflow<R, S extends z.ZodType = NoInput>(
     name: string,
-    options: WorkflowOptions<S, R>,
+    options: WorkflowDefinition<S, R>,
   ): Workflow<z.input<S>, Recorded<R>>
-  workflow(name: string, options: WorkflowOptions<z.ZodType, unknown>): Workflow<unknown, unknown> {
+  workflow(name: string, options: WorkflowDefinition<z.ZodAny, unknown>): Workflow<unknown, unknown> {
     const workflow = defineWorkflow(name, options)
     const frame = definingFrame(Worker.prototype.workflow)
     this.#define({ kind: 'workflow', name, workflow, frame, definer: new Definer() })

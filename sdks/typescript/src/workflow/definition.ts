@@ -62,7 +62,7 @@ export interface WorkflowThread {
 
 /** The function and the settings of a workflow. `R` is what the function returns. */
 export interface WorkflowOptions<S extends z.ZodType, R> {
-  /** What people and planners read. */
+  /** What the workflow does, for people and models. */
   description?: string
   /** A z.object. Default: one without fields. */
   input?: S
@@ -75,19 +75,32 @@ export interface WorkflowOptions<S extends z.ZodType, R> {
   match?: 'conversation' | 'clock' | 'exact'
   /** The kinds of warnings that its runs do not get. */
   quiet?: readonly WarningKind[]
+  /** Starts runs at certain times. */
   schedule?: WorkflowSchedule
   /** Lets a signed webhook start runs. */
   hook?: WorkflowHook
   /** How many runs may be active for one key, such as '${input.customer}'. */
   concurrency?: { key: string; limit?: number; overflow?: 'queue' | 'cancel_running' | 'refuse' }
-  /** It excludes `concurrency`. */
+  /** Makes its runs the turns of threads. It excludes `concurrency`. */
   thread?: WorkflowThread
+  /** What a whole run may use, such as `{ usd: 1 }`. */
   budget?: Budget
   /** How long the whole workflow may take, with all its waits. Default: for ever. */
   timeout?: Duration
   /** How long the worker may be silent before another one takes over. Default: 15 s; at least 3 s. */
   lease?: Duration
   run: (input: z.output<S>, ctx: Flow<z.output<S>>) => R | Promise<R>
+}
+
+/** What `workflow` takes: `WorkflowOptions` in which the name of a field of the input may stand for a key. */
+export interface WorkflowDefinition<S extends z.ZodType, R> extends Omit<
+  WorkflowOptions<S, R>,
+  'concurrency' | 'thread'
+> {
+  /** With a name such as 'customer', one run at a time is active for each value of that field. */
+  concurrency?: NoInfer<keyof z.input<S> & string> | WorkflowOptions<S, R>['concurrency']
+  /** With a name such as 'chat', each value of that field has its own thread. */
+  thread?: NoInfer<keyof z.input<S> & string> | WorkflowThread
 }
 
 /** The options of a new run. */
@@ -105,7 +118,8 @@ export interface RunOptions extends Delay {
 /** The input may be left out if it has no required field. */
 export type InputArguments<I> = Record<string, never> extends I ? [input?: I] : [input: I]
 
-/** A workflow as far as its runs go. worker/workflow adds the methods that return handles. */
+// worker/workflow adds the methods that return handles.
+/** The ways to call a workflow and to start its runs. */
 export interface Runnable<I, O> {
   /** Calls it from another workflow, as part of the same run. */
   (...input: InputArguments<I>): Promise<O>
@@ -128,7 +142,7 @@ export interface Definition {
   code(attempt: Attempt): Code
 }
 
-type Settings = WorkflowOptions<z.ZodType, unknown> & { output?: z.ZodType }
+type Settings = WorkflowDefinition<z.ZodType<unknown, Record<string, unknown>>, unknown> & { output?: z.ZodType }
 
 const SETTINGS =
   'run input output description strict match quiet schedule hook concurrency thread budget timeout lease'.split(' ')
@@ -144,7 +158,7 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
     )
   }
   checkOptions(settings, SETTINGS, `workflow "${name}"`)
-  const { input = z.object({}), output, run, description = name, strict, schedule, concurrency } = settings
+  const { input = z.object({}), output, run, description = name, strict, schedule } = settings
   const { match = 'conversation', quiet = [] } = settings
   if (!Array.isArray(quiet) || !quiet.every((kind: WarningKind) => KINDS.includes(kind))) {
     throw new TypeError(`invalid quiet "${quiet}" of workflow "${name}"; use an array of ${KINDS.join(', ')}`)
@@ -156,7 +170,8 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
   if (!schema || (schema.type && schema.type !== 'object')) {
     throw new CraneError(`invalid input schema of workflow "${name}"; use z.object({ ... }) of zod 4`)
   }
-  const thread = threadOf(name, settings)
+  const concurrency = keyed(settings.concurrency, schema.properties, `concurrency of workflow "${name}"`)
+  const thread = threadOf(name, keyed(settings.thread, schema.properties, `thread of workflow "${name}"`), concurrency)
   if (!quiet.includes('constant_key')) warnOfConstantKey(name, (thread ?? concurrency)?.key, schema.properties)
   const parse = (json: unknown, problem = 'invalid input: ') =>
     rebuild(input, json ?? {}, problem).catch((error: Error) => Promise.reject(new Permanent(error.message)))
@@ -204,6 +219,17 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
   }
 }
 
+/** Turns the name of a field of the input into an option whose key is that field. */
+function keyed<T>(option: T | string, fields: object | undefined, place: string): T | { key: string } {
+  if (typeof option !== 'string') return option
+  const names = Object.keys(fields ?? {}).filter((name) => /^[a-z_]\w*$/i.test(name))
+  if (names.includes(option)) return { key: `\${input.${option}}` }
+  throw new TypeError(
+    `invalid ${place}; use an object with a key, such as { key: '\${input.chat}' }, or the name of a field of its ` +
+      `input (${names.join(', ') || 'it has none'}), and not "${option}"`,
+  )
+}
+
 /** Warns of a key that spells a field of the input without an expression. */
 function warnOfConstantKey(name: string, key: unknown, fields: object = {}): void {
   if (typeof key !== 'string' || key.includes('${')) return
@@ -216,7 +242,7 @@ function warnOfConstantKey(name: string, key: unknown, fields: object = {}): voi
 }
 
 /** Checks the option `thread`, and returns it as the API takes it. */
-function threadOf(name: string, { thread, concurrency }: Settings): WorkflowThread | undefined {
+function threadOf(name: string, thread: WorkflowThread | undefined, concurrency: unknown): WorkflowThread | undefined {
   if (thread === undefined) return undefined
   const place = `workflow "${name}"`
   if (typeof thread?.key !== 'string') {

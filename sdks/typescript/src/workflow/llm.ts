@@ -3,7 +3,9 @@
 import type { z } from 'zod'
 import { type ApproveRule, isApprove, ruleOf } from '../engine/approvals.js'
 import type { Request } from '../engine/call.js'
-import { type AnyTool, CALL_OPTIONS, type CallOptions, checkOptions, targetOf } from '../engine/options.js'
+import { canonical } from '../engine/identity.js'
+import { type AnyStep, type AnyTool, CALL_OPTIONS, type CallOptions, checkOptions } from '../engine/options.js'
+import { stepTargetOf, targetOf } from '../engine/options.js'
 import { reader } from '../engine/recorded-outputs.js'
 import type { ThreadId } from '../protocol/messages.js'
 import type { FileValue } from '../serialization/file-values.js'
@@ -37,8 +39,8 @@ export interface LlmOptions extends LlmInput, Omit<CallOptions, 'name'> {}
 
 /** A tool of an agent, with settings. It has one of `tool` and `plan`. */
 export interface AgentTool {
-  /** A tool, its name, or a pattern such as 'orders.*'. */
-  tool?: AnyTool | string
+  /** A step with the option `input`, a tool, its name, or a pattern such as 'orders.*'. */
+  tool?: AnyStep | AnyTool | string
   /** The name of a stored plan. */
   plan?: string
   /** Which calls wait for a person. Default: 'destructive'. */
@@ -56,7 +58,7 @@ export interface AgentTool {
 
 /** What an agent is asked, and what it may use. */
 export interface AgentInput extends LlmInput {
-  tools?: (AnyTool | string | AgentTool)[]
+  tools?: (AnyStep | AnyTool | string | AgentTool)[]
   /** Default: 50. */
   maxTurns?: number
   /** The step whose conversation the model gets first. */
@@ -101,11 +103,13 @@ export function ask(tool: 'llm' | 'agent', name: string, all: Typed<AgentOptions
   const { output } = all
   return {
     ...remote({ kind: 'tool', name: tool }, inputOf(all), { ...options, name }),
+    // An edit of a step's `retry` does not make this another call.
+    ...(all.tools && { identity: canonical(inputOf(all, ruleOf, false)) }),
     read: output ? reader(output, `ctx.${tool}('${name}')`) : (answer) => (answer as { text: string }).text,
   }
 }
 
-function inputOf(given: Typed<AgentOptions>, writeRule = ruleOf): object {
+function inputOf(given: Typed<AgentOptions>, writeRule = ruleOf, withRetry = true): object {
   const { prompt, messages, instructions, model, files, temperature, reasoning } = given
   return {
     prompt,
@@ -114,7 +118,7 @@ function inputOf(given: Typed<AgentOptions>, writeRule = ruleOf): object {
     model,
     schema: given.output && jsonSchema(given.output),
     max_output: given.maxOutput,
-    tools: given.tools?.map((entry) => agentTool(entry, writeRule)),
+    tools: given.tools?.map((entry) => agentTool(entry, writeRule, withRetry)),
     max_turns: given.maxTurns,
     continue: given.continue ?? undefined,
     steer: given.steer || undefined,
@@ -129,23 +133,33 @@ function escapedRule(rule: ApproveRule, place: string): object {
   return JSON.parse(JSON.stringify(ruleOf(rule, place)).replaceAll('${', () => '$${')) as object
 }
 
-function agentTool(entry: AnyTool | string | AgentTool, writeRule: typeof ruleOf): unknown {
-  if (typeof entry !== 'object') return toolName(entry)
-  const { tool, timeout, approveTimeout, input, ...rest } = entry
+function agentTool(
+  entry: AnyStep | AnyTool | string | AgentTool,
+  writeRule: typeof ruleOf,
+  withRetry: boolean,
+): unknown {
+  const { tool, timeout, approveTimeout, input, ...rest }: AgentTool =
+    typeof entry === 'object' ? entry : { tool: entry }
+  const step = stepTargetOf(tool, rest.approve === 'always')
+  if (step?.untyped) {
+    throw new TypeError(`step "${step.name}" has no schema for the model; give it the option input: z.object({ ... })`)
+  }
+  const name = step?.name ?? (tool && toolName(tool))
+  const retry = withRetry ? step?.retry : undefined
+  if (typeof entry !== 'object' && !retry) return name
   // JSON would drop a missing value, and so leave it to the model. As null it fails the step.
   const fixed = input && Object.fromEntries(Object.entries(input).map(([name, value]) => [name, value ?? null]))
   const times = { timeout: duration(timeout), approve_timeout: duration(approveTimeout) }
-  const name = tool && toolName(tool)
   const rule = isApprove(rest.approve) && {
     approve: writeRule(rest.approve, `the agent's tool "${name ?? rest.plan}"`),
   }
-  return { name, ...rest, ...rule, input: fixed, ...times }
+  return { name, retry, ...rest, ...rule, input: fixed, ...times }
 }
 
-function toolName(tool: AnyTool | string): string {
+function toolName(tool: AnyStep | AnyTool | string): string {
   if (typeof tool === 'string') return tool
   const target = targetOf(tool)
   if (target?.kind === 'tool') return target.name
   if (target?.hasThread) throw onlyStart(target.name)
-  throw new TypeError(`"${tool.name}" cannot be a tool of ctx.agent; declare it with worker.tool`)
+  throw new TypeError(`"${tool.name}" cannot be a tool of ctx.agent; use a step with the option input, or a tool`)
 }

@@ -5,8 +5,9 @@ import type { Request } from '../engine/call.js'
 import { identityOf } from '../engine/identity.js'
 import { lenientReader } from '../engine/lenient-outputs.js'
 import { CALL_OPTIONS, type CallOptions, checkOptions, encodeInput } from '../engine/options.js'
-import { members, type Target, undoOf } from '../engine/options.js'
+import { members, type Target, withOptions } from '../engine/options.js'
 import { reader } from '../engine/recorded-outputs.js'
+import { undoOf } from '../engine/undos.js'
 import { checkFields } from '../engine/unseen-defaults.js'
 import { misused } from '../engine/warnings.js'
 import { Permanent } from '../errors.js'
@@ -17,6 +18,7 @@ export function remote(target: Target, input: unknown = {}, options: CallOptions
   const place = `${kind} "${name}"`
   if (target.hasThread) throw onlyStart(name)
   checkOptions(options, CALL_OPTIONS, `a call of ${place}`)
+  options = withOptions({}, options)
   checkApprovers(options, place)
   const json = encodeInput(input, place)
   const { approve } = options

@@ -18,10 +18,11 @@ import {
 import { Interrupts } from '../engine/interrupts.js'
 import { keepOutput, lenientReader } from '../engine/lenient-outputs.js'
 import { checkOptions, COMMON_OPTIONS, type CommonOptions, encodeInput } from '../engine/options.js'
-import { members, stepNames, undoOf, withOptions } from '../engine/options.js'
+import { type AnyTool, members, stepNames, type Unchecked, type UndoInput, withOptions } from '../engine/options.js'
 import { Origin } from '../engine/origins.js'
 import { builtTwice, reader, type Recorded, writeOutput } from '../engine/recorded-outputs.js'
 import { currentScope, type Scope, serving } from '../engine/scope.js'
+import { undoOf } from '../engine/undos.js'
 import { Unrecorded } from '../engine/unrecorded-changes.js'
 import { checkParameters } from '../engine/unseen-defaults.js'
 import { CraneError } from '../errors.js'
@@ -32,7 +33,9 @@ import { milliseconds } from '../serialization/values.js'
 import { copyMarks } from '../support/callables.js'
 import { byName } from '../support/parameters.js'
 import { addLookUp, checkArguments, type Finding, reconcileOf } from './look-ups.js'
+import { addStep } from './step-tools.js'
 import { stubbed } from './stubs.js'
+import { refuseInServedStep } from './tool-flow.js'
 
 /** The settings of a step. `A` are its arguments, and `R` is its result. */
 export interface StepSettings<A extends unknown[], R = never> extends Omit<CommonOptions<A>, 'name' | 'signal'> {
@@ -42,13 +45,23 @@ export interface StepSettings<A extends unknown[], R = never> extends Omit<Commo
    * Settles a call that may have had its effect: by this function, which must only look, and else by asking a person.
    * The function runs in any worker, and gets the recorded arguments. It implies `idempotent: false`.
    */
-  reconcile?: 'ask' | ((...args: A) => Finding<R> | Promise<Finding<R>>)
+  reconcile?: 'ask' | false | ((...args: A) => Finding<R> | Promise<Finding<R>>)
   /** Whether a repeat changes nothing and costs nothing. Default: false. */
   pure?: boolean
   /** The arguments that are not recorded, such as a client: positions from 0, or names or paths of their fields. */
   ignore?: Ignored[]
   /** Lets an evaluation run the body, which should only call models and other steps. Default: it never does. */
   replay?: 'enter'
+  /** Describes the step's one argument, so that it can be a tool of `ctx.agent`. It does not check direct calls. */
+  input?: z.ZodType<Unchecked>
+  /** What the model of an agent reads about the step. Default: its name. */
+  description?: string
+}
+
+/** Has the compiler check that `input` fits the step's argument, and that an undo takes what it will get. */
+interface Fitting<A extends unknown[], R> {
+  input?: z.ZodType<A extends [] ? object : A[0]>
+  undo?: { function: (input: UndoInput<A, R>) => unknown } | AnyTool | { tool: unknown }
 }
 
 /** A function whose calls in a workflow are recorded. Anywhere else it just runs. */
@@ -60,8 +73,10 @@ export interface StepFunction<A extends unknown[], R, This = unknown> {
   readonly function: (this: This, ...args: A) => unknown
 }
 
-type AnyFunction = (...args: unknown[]) => unknown
-type Settings = StepSettings<unknown[], unknown> &
+export type AnyFunction = (...args: unknown[]) => unknown
+
+/** All that a step or a transaction may have been given, in its definition and for one call. */
+export type Settings = StepSettings<unknown[], unknown> &
   CommonOptions<unknown[]> & { output?: z.ZodType; isTransaction?: boolean }
 
 /** The names of the settings of a step. */
@@ -78,6 +93,8 @@ export const SETTINGS = [
   'ignore',
   'output',
   'replay',
+  'input',
+  'description',
 ]
 const ARGUMENTS = {
   refuse: refuseInstance,
@@ -88,7 +105,7 @@ const ARGUMENTS = {
 export function step<A extends unknown[], S extends z.ZodType, This = unknown>(
   name: string,
   fn: (this: This, ...args: A) => z.input<S> | Promise<z.input<S>>,
-  settings: NoInfer<StepSettings<A, z.input<S>>> & { output: S },
+  settings: NoInfer<StepSettings<A, z.input<S>> & Fitting<A, z.input<S>>> & { output: S },
 ): StepFunction<A, z.output<S>, This>
 /**
  * Makes a function a step. Once a call has ended, every replay of the workflow gets its result from the record.
@@ -98,7 +115,7 @@ export function step<A extends unknown[], S extends z.ZodType, This = unknown>(
 export function step<A extends unknown[], R, This = unknown>(
   name: string,
   fn: (this: This, ...args: A) => R,
-  settings?: NoInfer<StepSettings<A, Awaited<R>>>,
+  settings?: NoInfer<StepSettings<A, Awaited<R>> & Fitting<A, Awaited<R>>>,
 ): StepFunction<A, Recorded<Awaited<R>>, This>
 export function step(name: string, fn: AnyFunction, settings: Settings = {}): StepFunction<unknown[], unknown> {
   if (typeof name !== 'string' || !name || typeof fn !== 'function') {
@@ -114,6 +131,7 @@ export function step(name: string, fn: AnyFunction, settings: Settings = {}): St
   const defined = define(name, fn, settings, currentScope() ? undefined : new Origin(name, fn))
   const { reconcile, ignore, output, undo } = settings
   if (typeof reconcile === 'function') addLookUp(name, { fn: reconcile, ignore, output, mayPack: !undo })
+  addStep(defined, name, fn, settings)
   return copyMarks(defined, fn)
 }
 
@@ -133,7 +151,7 @@ export function define(
   const isIdempotent = settings.idempotent !== false && !reconcile
   const source = { what: origin ? `${place} at ${origin.place}` : place, schema: output, mayPack: true }
   const read = lenientReader(source)
-  // An undo is a tool, which gets plain JSON.
+  // An undo gets plain JSON.
   const write = (value: unknown) => keepOutput(value, undo ? { ...source, mayPack: false } : source)
   const isReplayed = isReplayWorker()
   // A node of an earlier release refuses the option `replay`.
@@ -160,7 +178,7 @@ export function define(
     const watch = Watch.of(sorted, ignore)?.hold(args, attempt.changes, needsApproval || reconcile ? shown : undefined)
     if (sorted.unfamiliar) watch?.addContext(sorted.unfamiliar, attempt.task.run_id)
     const body = () => stubbed('step', name, fn).apply(self, watch?.given.args ?? args)
-    const undone = undoOf(undo, input, args, place)
+    const undone = undo === undefined ? undo : undoOf(undo, input, args, place, positional(sorted, ignore))
     const judge = isApprove(approve)
       ? (isNew: boolean) => {
           if (isNew) checkParameters(fn, args, sorted, place, ignore)
@@ -206,6 +224,7 @@ export function define(
 
   async function plain(self: unknown, args: unknown[]): Promise<unknown> {
     refuseUnrecorded(place)
+    if (needsApproval || !isIdempotent || isTransaction || undo) refuseInServedStep(place)
     if (serving.count && (needsApproval || !isIdempotent || isTransaction)) {
       const why = needsApproval ? 'needs an approval' : isTransaction ? 'is a transaction' : 'is not idempotent'
       throw new CraneError(

@@ -6,6 +6,7 @@ import { type ApproveRule, isApprove, ruleOf } from '../engine/approvals.js'
 import { make } from '../engine/calls.js'
 import { type CallOptions, register, type Target } from '../engine/options.js'
 import { currentScope, currentTool, serving } from '../engine/scope.js'
+import { allowingNoOutput } from '../engine/undos.js'
 import { requireDefaults } from '../engine/unseen-defaults.js'
 import { CraneError } from '../errors.js'
 import { LOOK_UP } from '../protocol/messages.js'
@@ -17,6 +18,7 @@ import { type Duration, duration, type Step } from '../serialization/values.js'
 import { type Finding, type LookUp, reconcileOf } from './look-ups.js'
 import { remote } from './remote.js'
 import { stubbed } from './stubs.js'
+import { refuseInServedStep } from './tool-flow.js'
 
 /** The function and the settings of a tool. */
 export interface ToolOptions<S extends z.ZodType, O> {
@@ -117,10 +119,13 @@ export function defineTool<S extends z.ZodType, O>(
   const place = `tool "${name}"`
   const reconcile = reconcileOf(options, place)
   const approve = options.approve && ruleOf(options.approve === true ? {} : options.approve, place)
+  const [schema, leaveOut] = allowingNoOutput(z.toJSONSchema(input, { io: 'input', unrepresentable: 'any' }))
+  const parse = (value: unknown) => checkInput(input, leaveOut(value))
   const plain = async (value: z.input<S>, given?: Context) => {
     refuseUnrecorded(place)
+    if (options.idempotent === false) refuseInServedStep(place)
     const context = given && 'text' in given ? (given as ToolContext) : { ...testContext(), ...given }
-    const result = await stubbed('tool', name, run)(await checkInput(input, value), context)
+    const result = await stubbed('tool', name, run)(await parse(value), context)
     return output ? checkOutput(output, result) : result
   }
   const needsRecord = () => !!reconcile && !!(serving.count || currentScope() || currentTool())
@@ -134,7 +139,6 @@ export function defineTool<S extends z.ZodType, O>(
   // A framework passes a context of its own, which must not take a call past its protection.
   const call = (value: z.input<S>, context?: Context) =>
     typeof context === 'object' && !approve && !needsRecord() ? plain(value, context) : recorded(value)
-  const schema = z.toJSONSchema(input, { io: 'input', unrepresentable: 'any' })
   const target = register(call, {
     kind: 'tool',
     name,
@@ -160,18 +164,19 @@ export function defineTool<S extends z.ZodType, O>(
       rate_limit: rateLimit,
     },
   })
-  servedTools.set(tool, { run: plain, lookUp: (context) => lookUpOf(name, options, context) })
+  servedTools.set(tool, { run: plain, lookUp: (context) => lookUpOf(name, options, parse, context) })
   return tool
 }
 
 function lookUpOf<S extends z.ZodType, O>(
   name: string,
-  { input, output, reconcile }: ToolDefinition<S, O>,
+  { output, reconcile }: ToolDefinition<S, O>,
+  parse: (input: unknown) => Promise<z.output<S>>,
   context: ToolContext,
 ): LookUp | undefined {
   if (typeof reconcile !== 'function') return undefined
   return {
-    find: async (value) => stubbed('tool', LOOK_UP + name, reconcile)(await checkInput(input, value), context),
+    find: async (value) => stubbed('tool', LOOK_UP + name, reconcile)(await parse(value), context),
     write: async (value) => encodeOutput(output ? await checkOutput(output, value) : value),
   }
 }

@@ -12,9 +12,10 @@ import { Permanent } from '../errors.js'
 import { fromPool, type PgClient, type PgPool } from '../integrations/pg-pool.js'
 import { knownParameters, parametersOf } from '../support/parameters.js'
 import { current } from './flow.js'
+import { addStep } from './step-tools.js'
 import { define, SETTINGS, type StepFunction, type StepSettings } from './step.js'
 
-const ONLY_FOR_STEPS = ['idempotent', 'pure', 'reconcile', 'replay'] as const
+const ONLY_FOR_STEPS = ['idempotent', 'pure', 'reconcile', 'replay', 'input', 'description'] as const
 const TIMEOUT = '1m'
 
 /** The settings of a transaction. `A` are its arguments, without the database. */
@@ -69,7 +70,9 @@ export function transaction(
   Object.defineProperty(body, 'length', { value: Math.max(fn.length - 1, 0) })
   knownParameters.set(body, parametersOf(fn).slice(1))
   const all = { ...settings, timeout: settings.timeout ?? TIMEOUT, isTransaction: true }
-  return define(name, body, all, currentScope() ? undefined : new Origin(name, fn))
+  const defined = define(name, body, all, currentScope() ? undefined : new Origin(name, fn))
+  addStep(defined, name, body, all)
+  return defined
 }
 
 async function enclose(fn: () => unknown): Promise<unknown> {

@@ -1,0 +1,88 @@
+// The option `undo` of a call, and the input that the undo gets.
+
+import { decode } from '../serialization/decode.js'
+import { withFiles } from '../serialization/file-values.js'
+import { dotted } from '../serialization/packing.js'
+import type { Callable } from '../support/callables.js'
+import { fieldsIn, parameterNames } from '../support/parameters.js'
+import { isLiteral } from './identity.js'
+import { difference } from './lenient-outputs.js'
+import { encodeInput, stepTargetOf, type Target, targetOf, type Undo } from './options.js'
+import { misused } from './warnings.js'
+
+type Fields = Record<string, unknown>
+
+/** What the node can add to the input of an undo. */
+const ADDED = ['output', 'key']
+
+/** The undo of a call as the API takes it. `recorded` are the arguments without those that the record leaves out. */
+export function undoOf(
+  undo: Undo<never> | undefined,
+  input: unknown,
+  args: unknown[],
+  place: string,
+  recorded = args,
+): object | undefined {
+  if (undo === undefined) return undefined
+  const { tool, input: given } = typeof undo === 'object' ? undo : { tool: undo, input: undefined }
+  const step = stepTargetOf(tool)
+  const target = step ?? targetOf(tool)
+  if (target ? target.kind !== 'tool' : typeof tool !== 'string' || !given) {
+    throw new TypeError(`invalid undo of ${place}; use a step at the top of a module, or a tool`)
+  }
+  const declared = Object.keys(target?.schema?.properties ?? {})
+  const shared = () =>
+    step?.untyped
+      ? untypedInput(step.untyped, (input ?? {}) as Fields, recorded, place)
+      : Object.fromEntries(Object.entries(input ?? {}).filter(([name]) => declared.includes(name)))
+  const fields = (typeof given === 'function' ? given(...(args as never)) : (given ?? shared())) as Fields
+  const extra = ADDED.filter((name) => declared.includes(name) && fields[name] === undefined)
+  const missing = target?.schema?.required?.find((name) => fields[name] === undefined && !extra.includes(name))
+  if (missing) {
+    throw new TypeError(
+      `the undo "${target?.name}" needs "${missing}", which the call of ${place} does not have; ` +
+        `pass undo: { tool, input: (...args) => ({ ${missing}: ... }) }`,
+    )
+  }
+  if (step?.untyped) checkPlain(fields, place)
+  return { tool: target?.name ?? tool, input: fields, with: extra.length ? extra : undefined, retry: step?.retry }
+}
+
+/**
+ * The node gives an undo `output: null` if its call has no output, which `.optional()` of zod would refuse. Returns a
+ * JSON Schema that accepts this, and a function that leaves the field out of such an input.
+ */
+export function allowingNoOutput<S extends NonNullable<Target['schema']>>(schema: S): [S, (input: unknown) => unknown] {
+  const { properties, required } = schema
+  const output = properties?.output as Fields | undefined
+  if (!output || required?.includes('output') || 'default' in output || takesNull(output))
+    return [schema, (input) => input]
+  const leaveOut = (input: unknown) =>
+    isLiteral(input) && input.output === null ? { ...input, output: undefined } : input
+  return [{ ...schema, properties: { ...properties, output: { anyOf: [output, { type: 'null' }] } } }, leaveOut]
+}
+
+function takesNull({ type, anyOf, oneOf = anyOf }: Fields): boolean {
+  return Array.isArray(oneOf) ? oneOf.some(takesNull) : !type || [type].flat().includes('null')
+}
+
+/** A step without a schema gets all fields of the call's one object, or else its arguments as `args`. */
+function untypedInput(undo: Callable, input: Fields, recorded: unknown[], place: string): Fields {
+  const [args, expected] = [[...recorded], fieldsIn(undo)]
+  const given = args.filter((value) => value !== undefined)
+  if (given.length < 2 && given.every(isLiteral)) return expected?.includes('args') ? { args, ...input } : input
+  const stray = parameterNames(undo)[0] ?? expected?.find((name) => name !== 'args' && !ADDED.includes(name))
+  if (!stray) return { args }
+  const advice = 'an undo gets one object, so write ({ args, output }) => ...'
+  throw misused(
+    new TypeError(`cannot call ${place}: it has positional arguments, and its undo expects "${stray}"; ${advice}`),
+  )
+}
+
+/** Without a schema, nothing would turn a string back into a date. */
+function checkPlain(fields: Fields, place: string): void {
+  const path = difference(fields, withFiles(decode(encodeInput(fields, place))), ['input'])
+  if (!path) return
+  const problem = `its undo gets the arguments as JSON, which changes ${dotted(path)}`
+  throw misused(new TypeError(`cannot call ${place}: ${problem}; pass plain data, such as a string for a date`))
+}
