@@ -4,6 +4,7 @@
 
 In these pages, a line `<!-- KIND: PATTERN ... -->` is followed by a table of that kind. Each row goes to the table with
 the longest pattern that matches its name. The name of a limit is `FILE.CONSTANT`. The text around the tables stays.
+python_reference.py writes the signatures in the reference of the Python SDK.
 """
 
 import math
@@ -14,10 +15,13 @@ from collections.abc import Callable, Iterator
 from fnmatch import fnmatchcase
 from pathlib import Path
 
+import python_reference
+
 ROOT = Path(__file__).resolve().parents[1]
 CORE = ROOT / "crates/core/src"
-PAGES = [ROOT / "docs" / name for name in ("events.md", "threads.md", "metrics.md", "limits.md")]
-TABLE = re.compile(r"(?m)^<!-- (\w+): (.*) -->\n(?:\n?\|.*\n)*")
+NAMES = ("events.md", "thread-reference.md", "metrics.md", "limits.md", "workflows-python-reference.md")
+PAGES = [ROOT / "docs" / name for name in NAMES]
+TABLE = re.compile(r"(?m)^<!-- (?!python)(\w+): (.*) -->\n(?:\n?\|.*\n)*")
 SIZES = {"GiB": 1 << 30, "MiB": 1 << 20, "KiB": 1 << 10, "bytes": 1}
 TIMES = {"days": 86_400, "hours": 3_600, "minutes": 60, "seconds": 1}
 # The name and the cells of each row.
@@ -163,7 +167,7 @@ def generated(page: str) -> str:
         lines = [titles, ["---"] * len(titles), *(cells for key in patterns.split() for cells in rows[kind][key])]
         return f"<!-- {kind}: {patterns} -->\n\n" + "".join(f"| {' | '.join(cells)} |\n" for cells in lines)
 
-    return TABLE.sub(table, page)
+    return python_reference.generated(TABLE.sub(table, page))
 
 
 def main(is_check: bool) -> None:
@@ -175,7 +179,7 @@ def main(is_check: bool) -> None:
             sys.exit(f"docs/{file.name} is out of date; run `python3 docs/generate.py`")
         else:
             # The negative control: an edited row does not stay.
-            edited = page.replace(" --- |\n| `", " --- |\n| `x", 1)
+            edited = re.sub(r"( --- \|\n\||-->\n\*) `", r"\g<0>x", page, count=1)
             assert generated(edited) != edited, f"not noticed: an edit of {file.name}"
 
 

@@ -40,12 +40,15 @@ class Retry(TypedDict, total=False):
     """How failed attempts are repeated, as in plans."""
 
     max_attempts: int
-    """Default: 3."""
+    """The number of attempts, including the first. Default: 3."""
     initial: Duration
     """The delay before the second attempt. Default: 1 s."""
     factor: float
+    """What each further delay is multiplied by. Default: 2."""
     max: Duration
+    """The longest delay. Default: 60 s."""
     jitter: bool
+    """Whether each delay is shortened at random, by up to half. Default: true."""
 
 
 class SharedOptions(TypedDict, total=False):
@@ -56,17 +59,18 @@ class SharedOptions(TypedDict, total=False):
     approvers: Approvers
     """Who may decide that approval, such as `{"groups": ["finance"]}`. It implies `approve`."""
     if_changed: IfChanged
-    """What happens if a replay makes this call with other arguments: `hold` the run for a person, `repeat` the call,
-    or `keep` the recorded result."""
+    """What happens if a replay makes this call with other arguments: `hold` the run for a person (the default),
+    `repeat` the call, or `keep` the recorded result."""
     retry: int | Retry
-    """The number of attempts, or a whole policy."""
+    """The number of attempts, 3 by default, or a whole policy."""
     timeout: Duration
-    """How long an attempt may take."""
+    """How long an attempt may take. It does not count the wait for an approval. A step has no limit by default."""
     undo: Undo
     """The step or tool that takes the call back if the run fails or is cancelled. It gets the call's arguments of the
     same names, and `output` and `key` if it has such parameters."""
     budget: Mapping[str, float | str]
-    """What a call of a workflow, a plan or a model may use, such as `{"usd": 1}`. A step's covers no call inside."""
+    """What a call of a workflow, a plan, an agent or a model may use, such as `{"usd": 1}`. On a step, it does not
+    limit the calls inside that step."""
 
 
 class RemoteOptions(SharedOptions, total=False):
@@ -75,6 +79,7 @@ class RemoteOptions(SharedOptions, total=False):
     start_within: Duration
     """How long the call may wait for its tool."""
     delivery: Literal["at_least_once", "at_most_once"]
+    """Whether a call that got no answer may be repeated. Default: only if its tool is idempotent."""
     child: bool
     """Whether a workflow or a plan gets a run of its own, with its own limits."""
 

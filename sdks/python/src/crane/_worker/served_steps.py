@@ -79,10 +79,15 @@ class ServedSteps:
         """Serves the steps that earlier or other workers have declared, until it is cancelled."""
         await asyncio.sleep(_FIRST_LOOK_SECONDS)
         while True:
-            for name in [name for name, steps in list(step_tools.at_top.items()) if steps and name not in self._known]:
+            await self.look(threads)
+            await asyncio.sleep(_LOOK_SECONDS)
+
+    async def look(self, threads: ThreadPool) -> None:
+        """Does so once. A replay worker only notes these steps, since a rehearsal asks which undos it would serve."""
+        for name, steps in list(step_tools.at_top.items()):
+            if steps and name not in self._known:
                 with suppress(Error):
                     await threads.run(lambda name=name: self._adopt(name))
-            await asyncio.sleep(_LOOK_SECONDS)
 
     def _claim(self, step: TopStep, workflow: str) -> None:
         if other := self._own.get(step.name):
@@ -105,8 +110,10 @@ class ServedSteps:
             return
         with self._lock:
             try:
-                if name not in self._known:
-                    step.check_name()
+                step.check_name()
+                if replay_worker.is_active():
+                    replay_worker.steps.add(f"tool:{step.tool.name}")
+                elif name not in self._known:
                     # This worker may have older code than the one that has declared the step.
                     self._declare(step.tool, workflow.name, replaces=False)
             except TypeError as error:
@@ -119,7 +126,8 @@ class ServedSteps:
         stored = self._request("PUT", target, encode(tool.declaration | {"output_schema": marked}))
         for option in PROTECTIONS:
             if (is_stored := stored.get(option) not in (None, False)) != bool(tool.settings.get(option)):
-                message = 'as an undo or a tool, step "%s" %s %s, since an earlier declaration holds; see /tools/%s'
+                message = 'as an undo or a tool, step "%s" %s %s, since an earlier declaration holds; to reset it, '
+                message += "send DELETE /tools/%s and restart the workers"
                 log.warning(message, tool.name, "keeps" if is_stored else "still lacks", option, tool.name)
         self._known.add(tool.name)
         self._add(tool, stored["schema"])

@@ -372,6 +372,8 @@ class Service:
             identity["new_runs"] = False
         hosting, served = None, {**self._tools, **self.workflows}
         steps = ServedSteps(served, nodes, takes_new_runs, lambda tool, schema: runner.add(tool, schema))
+        if self._replay_group:
+            await steps.look(threads)
         if self.workflows:
             # A version that is on its way out holds no run, so that each can be moved to another.
             stays = Limits(worker.max_stay if takes_new_runs else 0, worker.stay_memory)

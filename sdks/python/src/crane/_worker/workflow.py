@@ -50,11 +50,13 @@ class RunOptions(CallOptions, total=False):
     key: str
     """An idempotency key: the same key gives the same run."""
     labels: Mapping[str, str]
+    """Names and values by which you can find the run later."""
     priority: Priority
+    """Which waiting runs start first. Default: "normal"."""
     delay: Duration
     """How long the run waits before it starts."""
     at: datetime
-    """When it starts, with a time zone."""
+    """When the run starts, with a time zone."""
     on_behalf_of: str
     """The person for whom the program starts it. An approval with `not_submitter` excludes them too."""
 

@@ -59,9 +59,9 @@ class WorkflowSettings(TypedDict, total=False):
     """The settings of a workflow."""
 
     name: str
-    """Default: the function's name."""
+    """The name by which runs and lists know the workflow. Default: the function's name."""
     description: str
-    """Default: the function's docstring."""
+    """What the workflow does. Default: the function's docstring."""
     strict: bool
     """Whether every new call holds the run while a replay has left out a recorded one. Default: false."""
     match: Literal["conversation", "clock", "exact"]
@@ -74,7 +74,7 @@ class WorkflowSettings(TypedDict, total=False):
     hook: Hook
     """Lets a signed webhook start runs: `{"verify": "stripe", "secrets": ["STRIPE"]}`."""
     concurrency: str | Mapping[str, Any]
-    """The name of a parameter, such as "customer": runs with the same value take turns. The long form is
+    """The name of a parameter, such as "customer": runs with the same value run one at a time. The long form is
     `{"key": "${input.customer}", "limit": 1}`."""
     thread: str | ThreadSettings
     """The name of a parameter, such as "customer": runs with the same value are the turns of one thread. The long form

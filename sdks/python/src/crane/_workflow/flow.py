@@ -86,7 +86,7 @@ class Flow(Basics):
         self, flow: str, /, input: Input | None = None, *, output: type[T], **options: "Unpack[CallOptions]"
     ) -> Later[T]: ...
     def workflow(self, flow: str, /, input: Input | None = None, *, output: Any = Any, **options: Any) -> Any:
-        """Calls a workflow of another program by its name. One of this program is called like a function."""
+        """Calls a workflow of another program by its name. Call your own workflows like functions."""
         return perform(named(self._scope, "workflow", flow, input, output, options))
 
     def sleep(self, time: Duration | datetime, *, name: str | None = None) -> Later[None]:
@@ -144,7 +144,7 @@ class Flow(Basics):
         name: Any = None,
         files: Files = (),
     ) -> Any:
-        """Waits for a person's answer, which must fit `type`. `timeout` and `default` are those of `signal`."""
+        """Waits for a person's answer, which must fit `type`. `timeout` and `default` work as in `signal`."""
         text = waits.with_files(text, files)
         return perform(waits.answer(self._scope, "ask", text, type, default, {"timeout": timeout, "name": name}))
 
@@ -157,7 +157,7 @@ class Flow(Basics):
         self, name: str, type: Any = ..., *, timeout: Duration | None = None, default: Any = ...
     ) -> Later[Any]: ...
     def signal(self, name: str, type: Any = Any, *, timeout: Any = None, default: Any = NO_DEFAULT) -> Any:
-        """Waits for a signal, and returns its data. One that has arrived earlier counts.
+        """Waits for a signal, and returns its data. A signal that has arrived earlier counts too.
 
         After `timeout` it returns `default`, or raises `Expired` if there is none.
         """

@@ -39,7 +39,7 @@ class Basics(Unlisted):
 
     @property
     def run_id(self) -> str:
-        """The id of the run. In an evaluation, it is that of the run which is replayed."""
+        """The id of the run. In an evaluation, it is the id of the run that is replayed."""
         task = self._attempt.task
         return task["workflow"].get("replay_of", task["run_id"])
 
@@ -68,7 +68,7 @@ class Basics(Unlisted):
 
     @property
     def key(self) -> str:
-        """The same in all attempts of the current step. Unlike `reference`, it may change when the run is retried."""
+        """An id that all attempts of the current step share. Unlike `reference`, a retry of the run may change it."""
         return self._scope.key.replace(self._attempt.task["run_id"], self.run_id)
 
     @property

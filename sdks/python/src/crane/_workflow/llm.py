@@ -29,19 +29,22 @@ class LlmInput(TypedDict, total=False):
     prompt: object
     """The question. A value that is not a string is sent as JSON."""
     instructions: str
-    """The system prompt."""
+    """The system prompt, which tells the model its role and its rules."""
     messages: Sequence[str | Mapping[str, Any]]
-    """Messages before the prompt, or instead of it."""
+    """The conversation so far, which comes before the prompt or takes its place. Each message is a string from the
+    user, or a dictionary such as `{"role": "assistant", "content": "Hello."}`."""
     model: str | Sequence[str]
-    """The name of a model in crane.toml, or several in the order of failover."""
+    """The name of a model in crane.toml. With a list, Crane asks the next model when one fails. Default: the node's
+    default model."""
     max_output: int
-    """The longest answer, in tokens."""
+    """The longest answer, in tokens. A text that is cut off there still counts as the answer. Default: the model's
+    setting, or 4,096."""
     files: "Sequence[File | Mapping[str, Any] | str]"
-    """Images and PDFs that go with the prompt: files, or binary outputs of `http`."""
+    """Images, PDFs and texts that go with the prompt, as `crane.File`, binary outputs of `http` or `data:` URLs."""
     temperature: float
-    """From 0 to 2. By default none is sent."""
+    """How much the answers vary, from 0 (least) to 2. By default the provider decides."""
     reasoning: Literal["off", "low", "medium", "high"]
-    """How much the model thinks before it answers."""
+    """How much the model thinks before it answers, which takes time and tokens. By default the provider decides."""
 
 
 class LlmOptions(LlmInput, RemoteOptions, total=False):
@@ -52,7 +55,10 @@ class AgentInput(LlmInput, total=False):
     """What an agent is asked, and what it may use."""
 
     tools: Sequence[AgentTool]
+    """What the model may call: steps, tools, names of tools, patterns such as `"orders.*"`, and entries from
+    `for_agent`."""
     max_turns: int
+    """How many answers the model may give. The agent fails if the last one still calls tools. Default: 50."""
     continue_: ThreadName | Mapping[str, str] | str | None
     """The conversation to continue: that in the state of `ctx.thread`, or `{"run": ID, "step": ADDRESS}`."""
     steer: bool
