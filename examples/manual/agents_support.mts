@@ -1,14 +1,16 @@
 // An agent that sees only the orders of its customer.
 // prints: Order 7 of ada is on its way.
 
-import { tool, workflow } from 'crane-runtime'
+import { step, workflow } from 'crane-runtime'
 import { z } from 'zod'
 
-const findOrder = tool('find_order', {
-  description: 'Returns the state of an order.',
-  input: z.object({ customer: z.string(), order: z.number() }),
-  run: ({ customer, order }) => `Order ${order} of ${customer} is on its way.`,
-})
+const Query = z.object({ customer: z.string(), order: z.number() })
+
+const findOrder = step(
+  'find_order',
+  ({ customer, order }: z.infer<typeof Query>) => `Order ${order} of ${customer} is on its way.`,
+  { input: Query, description: 'Returns the state of an order.' },
+)
 
 const support = workflow('support', {
   input: z.object({ customer: z.string(), question: z.string() }),

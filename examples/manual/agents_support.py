@@ -4,13 +4,13 @@
 import crane
 
 
-@crane.tool
+@crane.step
 def find_order(customer: str, order: int) -> str:
     """Returns the state of an order."""
     return f"Order {order} of {customer} is on its way."
 
 
-@crane.tool(idempotent=False)  # so a person has to approve each call
+@crane.step(idempotent=False)  # so a person has to approve each call
 def refund(customer: str, order: int) -> str:
     """Pays an order back."""
     return f"Order {order} of {customer} is refunded."

@@ -3,22 +3,17 @@
 // prints: Order 7 is on its way.
 // prints: "RUN_FINISHED"
 
-import { type ChatPass, running, tool, workflow } from 'crane-runtime'
+import { type ChatPass, running, step, workflow } from 'crane-runtime'
 import { z } from 'zod'
 
 /** Stands for the application's own login. */
 const signedIn = (request: Request): string => request.headers.get('x-user') ?? 'ada'
 
-const findOrder = tool('find_order', {
-  input: z.object({ order: z.number() }),
-  run: ({ order }) => `Order ${order} is on its way.`,
-})
+const Order = z.object({ order: z.number() })
+type Order = z.infer<typeof Order>
 
-const refund = tool('refund', {
-  input: z.object({ order: z.number() }),
-  idempotent: false,
-  run: ({ order }) => `Order ${order} is refunded.`,
-})
+const findOrder = step('find_order', ({ order }: Order) => `Order ${order} is on its way.`, { input: Order })
+const refund = step('refund', ({ order }: Order) => `Order ${order} is refunded.`, { input: Order, idempotent: false })
 
 const support = workflow('support', {
   input: z.object({ customer: z.string(), text: z.string() }),

@@ -23,13 +23,13 @@ def signed_in() -> str:
     return "ada"
 
 
-@crane.tool
+@crane.step
 def find_order(order: int) -> str:
     """Returns the state of an order."""
     return f"Order {order} is on its way."
 
 
-@crane.tool(idempotent=False)
+@crane.step(idempotent=False)
 def refund(order: int) -> str:
     """Pays an order back."""
     return f"Order {order} is refunded."

@@ -22,7 +22,7 @@ async def payout(customer: str, order: int) -> None:
     await support.start_async(customer, notice=notice)
 
 
-@crane.tool
+@crane.step
 async def request_refund(customer: str, order: int) -> str:
     """Asks a manager to refund an order."""
     await payout.options(key=f"refund/{customer}/{order}").start_async(customer, order)
