@@ -167,7 +167,7 @@ impl Call {
         is_cut_short || Culprit::Only(self.machine).is_excused(self.from, to)
     }
 
-    /// Whether the manual promises that its cap counts it (docs/concurrency.md, "When nodes fail").
+    /// Whether the manual promises that its cap counts it (docs/worker-reference.md, "When nodes fail").
     fn has_place(&self, service: Service, is_new: bool) -> bool {
         if Culprit::Only(self.machine).is_excused(self.from, now()) {
             return false;
