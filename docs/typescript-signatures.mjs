@@ -44,7 +44,8 @@ function signature(node) {
   const file = node.getSourceFile()
   const upTo = (/** @type {number} */ end) =>
     file.text.slice(node.getStart(file, true), end).replace(/^( *)(export |declare |async )+/m, '$1')
-  if (!ts.isClassDeclaration(node)) return upTo('body' in node && node.body ? /** @type {Node} */ (node.body).pos : node.end)
+  if (!ts.isClassDeclaration(node))
+    return upTo('body' in node && node.body ? /** @type {Node} */ (node.body).pos : node.end)
   const members = visible(node.members).map((member) => `  ${signature(member)}\n`)
   return `${upTo(node.members.pos)}${members.length ? '\n' : ''}${members.join('')}}`
 }

@@ -145,7 +145,8 @@ for (const [role, use] of Object.entries(uses)) {
       const handle = await use(slow)
       const attempts: unknown[] = []
       for await (const event of client.events(handle)) {
-        if (event.type === 'step_started' && event.data.tool === 'slow') attempts.push(event.attempt)
+        if (event.type === 'step_started' && /(:undo|help\.1\.1\.1)$/.test(event.step ?? ''))
+          attempts.push(event.attempt)
       }
       assert.deepEqual(attempts, [1, 2])
     })

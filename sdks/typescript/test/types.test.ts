@@ -53,8 +53,8 @@ export function inferred(ctx: Flow): void {
   void ctx.call(tool, { n: '1' })
   // @ts-expect-error: a wrong field of a workflow
   void ctx.call(flow, { s: 1 })
-  // @ts-expect-error: an undo must be a step or a tool
-  void day.options({ undo: async () => 1 })
+  // @ts-expect-error: an undo must be a tool, or a step that takes an object
+  void day.options({ undo: find })
   // @ts-expect-error: the input of an undo gets the step's arguments
   void day.options({ undo: { tool, input: (ms: string) => ({ ms }) } })
   // @ts-expect-error: the result does not fit the schema

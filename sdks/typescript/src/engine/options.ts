@@ -46,7 +46,7 @@ export type Unchecked = any
 /** A step that takes one object, or nothing. */
 export interface AnyStep {
   (input: never): Promise<unknown>
-  readonly function: Unchecked
+  function(input: object): unknown
 }
 
 /** What a step gets as the undo of a call with the arguments `A` and the result `R`. */
