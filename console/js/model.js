@@ -242,7 +242,7 @@ export class Run {
     const waits = this.steps.map((step) => ({ id: step.id, period: this.waitOf(step) })).filter(({ period }) => period);
     const [sums, ends] = [new Map(), new Map()];
     for (const { id, period } of waits.sort((a, b) => a.period[0] - b.period[0])) {
-      for (let address = id; address; address = address.slice(0, Math.max(address.lastIndexOf("."), 0))) {
+      for (let address = id; address; address = this.byId.get(address)?.parent) {
         // Waits at the same time count once.
         const from = Math.max(period[0], ends.get(address) ?? 0);
         sums.set(address, (sums.get(address) ?? 0) + Math.max(period[1] - from, 0));

@@ -156,6 +156,8 @@ def test_the_wait_for_an_approval_is_not_the_time_of_its_tool(browser: Browser, 
             call = node.api("GET", f"/runs/{run}/steps/desk.1.1")
             waited = browser.run(f"""
                 const {{ Run }} = await import('{node.url}/console/js/model.js');
-                return new Run({json.dumps(node.api("GET", f"/runs/{run}?view=steps"))}).waited().get('desk')""")
-            assert waited >= call["waited_ms"] - 2
+                const run = new Run({json.dumps(node.api("GET", f"/runs/{run}?view=steps"))});
+                return Object.fromEntries(run.waited())""")
+            # The model's turn has asked for the call, and has not waited for it.
+            assert waited["desk"] - waited.get("desk.1", 0) >= call["waited_ms"] - 2
             browser.open("about:blank")

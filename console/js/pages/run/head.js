@@ -25,7 +25,7 @@ export function head(run, retried, reload) {
   const { done, total } = progress(view.calls ?? Object.fromEntries(tally(run.steps)));
   return [
     h(
-      ".row.spread",
+      ".run-head",
       {},
       h(
         ".stack.tight",
@@ -51,7 +51,7 @@ export function head(run, retried, reload) {
           labels(view.labels),
         ),
       ),
-      h(".row", {}, actions(view, retried), scoreButton(view, reload)),
+      h(".row.orders", {}, actions(view, retried), scoreButton(view, reload)),
     ),
     purpose(view),
     runNotice(view),

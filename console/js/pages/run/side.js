@@ -5,7 +5,7 @@ import { here, runLink } from "../../address.js";
 import { get, path } from "../../api.js";
 import { h, patch } from "../../dom.js";
 import { count, cut, dollars, duration, line, number, sum, waiting, words } from "../../format.js";
-import { elapsed, hasEnded, isCode, isInside, isProxied } from "../../model.js";
+import { elapsed, hasEnded, isCode, isInside, isProxied, standing } from "../../model.js";
 import { paced, poll } from "../../pace.js";
 import { SETTLEMENTS } from "../../parts/doubt.js";
 import { writing } from "../../parts/message.js";
@@ -86,7 +86,7 @@ export function sidePanel({ run, url, signal, chosen }) {
     content = read;
     drawContent();
   });
-  poll(signal, 1000, () => void (run.view.status === "waiting" && drawContent()));
+  poll(signal, 1000, () => void (standing(run.view)[0] === "waiting" && drawContent()));
 
   function drawContent() {
     const [upper, lower] = content();
