@@ -56,6 +56,16 @@ export interface components {
             /** @description How many of the runs have such calls. */
             runs_with_possible_effects?: number;
         };
+        /**
+         * @description The calls that a workflow has made itself, or the steps at the top of a plan. An inner workflow, an agent or a child
+         *     run is one call, and an undo is none.
+         */
+        CallCounts: components["schemas"]["StepCounts"] & {
+            /** @description How many have completed or were skipped. In a completed run all are done, including those whose error it has caught. */
+            done: number;
+            /** @description How many calls there are so far. */
+            total: number;
+        };
         /** @description Why a call with `reconcile` is in doubt, and how far its look-ups are. */
         CallDoubt: {
             /**
@@ -949,6 +959,12 @@ export interface components {
             possible_effects?: string[];
             /** @description Set if the run may have come further than the store has recorded. */
             rewound?: components["schemas"]["RunRewind"];
+            asking?: components["schemas"]["Waiting"] | null;
+            calls?: components["schemas"]["CallCounts"] | null;
+            /** @description The run that has started it with a key. A run that was started without a key has the label `started_by` instead. */
+            started_by?: string | null;
+            /** @description The workflow that it is a run of. */
+            workflow?: string | null;
             /** @description The person for whom an application acts. An approval with `not_submitter` excludes a caller with this name or subject. */
             on_behalf_of?: string | null;
         };
@@ -1113,6 +1129,12 @@ export interface components {
             undos_kept_back?: boolean;
             /** @description Set if the run may have come further than the store has recorded. */
             rewound?: components["schemas"]["RunRewind"];
+            asking?: components["schemas"]["Waiting"] | null;
+            calls?: components["schemas"]["CallCounts"] | null;
+            /** @description The run that has started it with a key. A run that was started without a key has the label `started_by` instead. */
+            started_by?: string | null;
+            /** @description The workflow that it is a run of. */
+            workflow?: string | null;
             /** @description The person for whom an application acts. An approval with `not_submitter` excludes a caller with this name or subject. */
             on_behalf_of?: string | null;
         };

@@ -701,6 +701,26 @@ class BulkPreview(BaseModel):
     runs_with_possible_effects: Annotated[int | None, Field(description="How many of the runs have such calls.")] = None
 
 
+class CallCounts(StepCounts):
+    """
+    The calls that a workflow has made itself, or the steps at the top of a plan. An inner workflow, an agent or a child
+    run is one call, and an undo is none.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    done: Annotated[
+        int,
+        Field(
+            description="How many have completed or were skipped. In a completed run all are done, including those whose error it has caught.",
+            ge=0,
+        ),
+    ]
+    total: Annotated[int, Field(description="How many calls there are so far.", ge=0)]
+
+
 class Divergence(BaseModel):
     """
     Why a workflow is held: its code does not make the calls that it has recorded.
@@ -1043,6 +1063,15 @@ class RunSummary(BaseModel):
     rewound: Annotated[
         RunRewind | None, Field(description="Set if the run may have come further than the store has recorded.")
     ] = None
+    asking: Waiting | None = None
+    calls: CallCounts | None = None
+    started_by: Annotated[
+        str | None,
+        Field(
+            description="The run that has started it with a key. A run that was started without a key has the label `started_by` instead."
+        ),
+    ] = None
+    workflow: Annotated[str | None, Field(description="The workflow that it is a run of.")] = None
     on_behalf_of: Annotated[
         str | None,
         Field(
@@ -1217,6 +1246,15 @@ class Run(BaseModel):
     rewound: Annotated[
         RunRewind | None, Field(description="Set if the run may have come further than the store has recorded.")
     ] = None
+    asking: Waiting | None = None
+    calls: CallCounts | None = None
+    started_by: Annotated[
+        str | None,
+        Field(
+            description="The run that has started it with a key. A run that was started without a key has the label `started_by` instead."
+        ),
+    ] = None
+    workflow: Annotated[str | None, Field(description="The workflow that it is a run of.")] = None
     on_behalf_of: Annotated[
         str | None,
         Field(
