@@ -43,6 +43,7 @@ VALUES = {
     "content": [SECRET[:6]],
     "plan": ["note", "rival-plan", "only", "graph"],
     "name": ["chat", "rival-flow"],
+    "workflow": ["rival-flow"],
     "tool": ["bank", "rival-tool"],
     "score": ["helpful>0"],
     "by": ["label:customer", "label:subscription", "plan", "model", "status", "code_version"],

@@ -28,7 +28,7 @@ use crate::api::state::Api;
 ///
 /// With `text`, `content`, `tool`, `retrying`, `paused`, `unknown_outcomes`, `failed_undos`, `warnings` or `waiting_for`
 /// a request reads a bounded number of runs. If it has not read all, the response has `x-next`, the page may be short or
-/// empty, and the total is a lower bound. `workflow` is another name of the filter `plan`.
+/// empty, and the total is a lower bound.
 #[utoipa::path(
     get, path = "/runs", tag = "runs", operation_id = "list_runs",
     params(

@@ -16,7 +16,7 @@ pub(in crate::api) struct AllFilters;
 
 impl IntoParams for AllFilters {
     fn into_params(_: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
-        Vec::from_iter(RunSelection::filters(FilterScope::Lookup).map(parameter))
+        parameters(FilterScope::Lookup)
     }
 }
 
@@ -25,8 +25,18 @@ pub(super) struct FeedFilters;
 
 impl IntoParams for FeedFilters {
     fn into_params(_: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
-        Vec::from_iter(RunSelection::filters(FilterScope::Everywhere).map(parameter))
+        parameters(FilterScope::Everywhere)
     }
+}
+
+fn parameters(scope: FilterScope) -> Vec<Parameter> {
+    let mut filters: Vec<RunFilter> = RunSelection::filters(scope).copied().collect();
+    if let Some(mut alias) = filters.iter().copied().find(|one| one.name == "plan") {
+        alias.name = "workflow";
+        alias.description = "Another name of the filter `plan`";
+        filters.push(alias);
+    }
+    filters.iter().map(parameter).collect()
 }
 
 fn parameter(filter: &RunFilter) -> Parameter {
