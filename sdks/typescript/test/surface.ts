@@ -9,6 +9,8 @@ interface Tree {
 }
 
 const REQUIRED = '(required)'
+// These have joined released unions. Each gets its own branch, or its members would seem required of the other options.
+const ADDED_OPTIONS = ['AnyStep', 'StepTaking']
 
 const files = process.argv.slice(2).map((file) => resolve(file))
 const program = ts.createProgram(files, {
@@ -70,7 +72,13 @@ function names(type: ts.Type, isInput: boolean): Tree {
 function describe(type: ts.Type, isInput: boolean, parents: ts.Type[]): Tree {
   if (type.isUnion()) {
     const options = type.types.filter((option) => !(option.flags & ts.TypeFlags.Undefined))
-    return Object.assign({}, ...options.map((option) => describe(option, isInput, parents))) as Tree
+    const trees = options.map((option) => {
+      const parts = option.isIntersection() ? option.types : [option]
+      const name = ADDED_OPTIONS.find((added) => parts.some((part) => part.symbol?.name === added))
+      const tree = describe(option, isInput, parents)
+      return name ? { [`or ${name}`]: tree } : tree
+    })
+    return Object.assign({}, ...trees) as Tree
   }
   if (type.flags & ts.TypeFlags.BooleanLiteral) return { boolean: {} }
   if (type.isLiteral()) return { [`=${checker.typeToString(type)}`]: {} }

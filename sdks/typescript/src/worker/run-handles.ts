@@ -23,7 +23,7 @@ export class Handle<O> {
   /** The name of its workflow, if the run is a turn of a thread. */
   readonly #turnOf: string | undefined
 
-  /** @internal `wait` gives the run's result, and `read` builds its value. A workflow's record stands between them. */
+  /** `wait` gives the run's result, and `read` builds its value. A workflow's record stands between the two. */
   constructor(
     runId: string,
     client: Client,

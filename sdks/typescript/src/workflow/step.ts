@@ -58,10 +58,14 @@ export interface StepSettings<A extends unknown[], R = never> extends Omit<Commo
   description?: string
 }
 
+interface StepTaking<I> {
+  function: (input: I) => unknown
+}
+
 /** Has the compiler check that `input` fits the step's argument, and that an undo takes what it will get. */
 interface Fitting<A extends unknown[], R> {
   input?: z.ZodType<A extends [] ? object : A[0]>
-  undo?: { function: (input: UndoInput<A, R>) => unknown } | AnyTool | { tool: unknown }
+  undo?: StepTaking<UndoInput<A, R>> | AnyTool | { tool: unknown }
 }
 
 /** A function whose calls in a workflow are recorded. Anywhere else it just runs. */
