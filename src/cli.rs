@@ -30,6 +30,7 @@ mod files;
 mod folder;
 mod format;
 mod health;
+mod help;
 mod hooks;
 mod interrupt;
 mod launch;
@@ -65,7 +66,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 use std::sync::LazyLock;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::telemetry::DEFAULT_FILTER;
 use crate::{commit, output, process, telemetry};
@@ -95,13 +96,15 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Start a node: HTTP API and metrics
+    /// Start a node, with its web console and HTTP API
     Serve(serve::Arguments),
-    /// Execute a plan, a workflow or a prompt, with a live view, and print its result
+    /// Run a workflow, a plan or a prompt, with a live view, and print its result
     Run(run::Arguments),
     /// List, show and change runs
     #[command(subcommand)]
     Runs(runs::Command),
+    /// Check before a deployment that the open runs would continue with the new code
+    Rehearse(Box<eval::Rehearse>),
     /// List and read threads, stop their turns, replace their state
     #[command(subcommand)]
     Threads(threads::Command),
@@ -142,7 +145,7 @@ enum Command {
     /// Back up and restore the store, recover a cluster
     #[command(subcommand)]
     Store(store::Command),
-    /// Check and draw plans
+    /// Check and draw a plan, which is a list of steps in YAML
     #[command(subcommand)]
     Plan(plan::Command),
     /// Store plans under a name, run, list, show and delete them
@@ -175,7 +178,7 @@ enum Command {
 
 /// Executes a command line (the program's name first) and returns the exit code.
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
-    let mut cli = match Cli::try_parse_from(arguments) {
+    let mut cli = match parse(arguments) {
         Ok(cli) => cli,
         Err(error) => {
             // Help and version go to standard output; a closed pipe there is not an error.
@@ -202,6 +205,12 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     }
 }
 
+fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Cli, clap::Error> {
+    let mut program = help::grouped(Cli::command());
+    let mut matches = program.try_get_matches_from_mut(arguments)?;
+    Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut program))
+}
+
 /// Starts logging, except for a server: its configuration, which is read later, sets the log up.
 fn start_logging(cli: &Cli) -> Result<(), telemetry::Error> {
     // The live view reports failed undos, unknown outcomes and held runs.
@@ -223,6 +232,7 @@ fn carry_out(cli: Cli) -> Result<u8, Failure> {
         Command::Serve(arguments) => block_on(serve::run(arguments, cli.log)),
         Command::Run(arguments) => block_on(run::run(arguments)),
         Command::Runs(command) => block_on(runs::run(command)),
+        Command::Rehearse(arguments) => block_on(arguments.run()),
         Command::Threads(command) => block_on(threads::run(command)),
         Command::Eval(command) => block_on(eval::run(command)),
         Command::Top(arguments) => block_on(top::run(arguments)),
@@ -256,8 +266,6 @@ fn carry_out(cli: Cli) -> Result<u8, Failure> {
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
-
     use super::*;
 
     #[test]

@@ -14,6 +14,8 @@
 mod bars;
 pub(crate) mod calls;
 mod loops;
+pub(crate) mod names;
+mod progress;
 mod sentence;
 #[cfg(test)]
 mod tests;
@@ -26,6 +28,7 @@ use crane_core::{Address, Record, Run, RunId, StepIndex};
 use crate::output::{self, Paint};
 use bars::Bars;
 use loops::{Shown, Standing};
+use progress::Progress;
 pub(crate) use sentence::{callee, thread_of};
 use text::StepText;
 pub use text::harmless;
@@ -41,8 +44,8 @@ pub struct Live {
     is_verbose: bool,
     /// Whether people are asked on the same terminal: then a question needs no line.
     asks: bool,
-    /// Steps of the plan that have ended and all of them, of a single run.
-    progress: (usize, usize),
+    /// Of a single run.
+    progress: Progress,
     loops: Shown,
     calls: Calls,
     versions: workflows::Versions,
@@ -77,7 +80,7 @@ impl Live {
             several,
             is_verbose: false,
             asks: false,
-            progress: (0, 0),
+            progress: Progress::default(),
             loops: Shown::default(),
             calls: Calls::default(),
             versions: workflows::Versions::default(),
@@ -137,18 +140,11 @@ impl Live {
     }
 
     fn begins_with(&mut self, run: &Run, state: &str) {
-        let (ended, total) = progress(run);
+        self.progress = Progress::of(run);
+        let (ended, total) = self.progress.counts();
         let steps = (0..run.steps.len()).map(StepIndex::from_position);
-        let calls = steps
-            .clone()
-            .filter(|step| run.recorded_call(*step).is_some())
-            .count();
         let text = match total {
-            1 if calls > 0 => format!(
-                "run {} {state}; it has recorded {}",
-                run.id,
-                output::counted(calls, "call")
-            ),
+            0 if run.plan.is_some() => format!("run {} {state}", run.id),
             0 => format!("run {} {state}; it has no plan yet", run.id),
             _ => format!("run {} {state}; {ended} of {total} steps are done", run.id),
         };
@@ -160,7 +156,6 @@ impl Live {
                 output::note(&format!("{name}: {}", sentence::held(held, self.paint)));
             }
         }
-        self.progress = (ended, total);
         self.show_progress(run);
     }
 
@@ -199,18 +194,8 @@ impl Live {
                 None => output::note(&line),
             }
         }
-        match (&record.event, step) {
-            // Their steps were counted before.
-            (Event::StepUndoing | Event::ChildAccepted | Event::ChildEnded(_), _) => {}
-            // One more, instead of a new count: a plan may have 10,000 steps.
-            (_, Some(step)) if step.position() < self.progress.1 => {
-                let ended = run.step(step).is_some_and(|state| state.status.is_ended());
-                self.progress.0 += usize::from(ended);
-            }
-            (Event::RunAccepted(_) | Event::RunPlanned { .. } | Event::RunReopened { .. }, _) => {
-                self.progress = progress(run);
-            }
-            _ => {}
+        if !self.several {
+            self.progress.note(run, record);
         }
         self.show_progress(run);
     }
@@ -317,7 +302,10 @@ impl Live {
         if let Some(bars) = &self.bars
             && !self.several
         {
-            bars.set_progress(self.progress, self.calls.text(run.id));
+            // The bar of a workflow counts its own calls. The text also counts those inside of them.
+            let says_more = run.workflow_name().is_none() || self.calls.is_long(run.id);
+            let calls = says_more.then(|| self.calls.text(run.id));
+            bars.set_progress(self.progress.counts(), calls.unwrap_or_default());
         }
     }
 }
@@ -330,11 +318,4 @@ fn is_repetition(run: &Run, record: &Record, index: StepIndex) -> bool {
         Event::StepStarted { .. } => run.step(index).is_some_and(|state| state.turns > 0),
         _ => false,
     }
-}
-
-/// Number of steps of the plan that have ended (completed, failed, skipped or cancelled), and of all.
-fn progress(run: &Run) -> (usize, usize) {
-    let total = run.plan.as_deref().map_or(0, |plan| plan.root.steps.len());
-    let own = run.steps.iter().take(total);
-    (own.filter(|step| step.status.is_ended()).count(), total)
 }

@@ -30,7 +30,7 @@ def unknown_word(mention):
         if option := re.match(r"--?[a-zA-Z][\w-]*", word):
             if not re.search(rf"(?m)^ {{2,6}}(-\w, )?{option[0]}(?![\w-])", help_of(*command)):
                 return word
-        elif re.fullmatch(r"[a-z][\w-]*", word) and "\nCommands:\n" in help_of(*command):
+        elif re.fullmatch(r"[a-z][\w-]*", word) and re.search(r"(?mi)^(\w+ )*commands:$", help_of(*command)):
             command.append(word)
             if not help_of(*command):
                 return word

@@ -12,6 +12,8 @@ use clap::Subcommand;
 
 use super::failure::Failure;
 
+pub(super) use run::rehearse::Rehearse;
+
 /// Replay recorded runs with a new plan, model or code, and see what gets better
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
@@ -24,11 +26,7 @@ pub(super) enum Command {
 /// Executes one of the commands.
 pub(super) async fn run(command: Command) -> Result<u8, Failure> {
     match command {
-        // The exit code 1 means that a threshold was missed, and nothing else.
-        Command::Run(arguments) => match Box::pin(arguments.run()).await {
-            Err(Failure::Failed(message)) => Err(Failure::Usage(message)),
-            outcome => outcome,
-        },
+        Command::Run(arguments) => Box::pin(arguments.run()).await,
         Command::Export(arguments) => Box::pin(arguments.run()).await,
     }
 }

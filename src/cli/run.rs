@@ -3,6 +3,7 @@
 //! `crane plans run` is the same command with the name of a stored plan.
 
 mod files;
+mod parameters;
 mod resume;
 
 use std::path::PathBuf;
@@ -24,14 +25,14 @@ use crate::output::{self, counted};
 use crate::plan_file::Document;
 use files::InputFiles;
 
-/// Execute a plan, a workflow or a prompt, with a live view, and print its result
+/// Run a workflow, a plan or a prompt, with a live view, and print its result
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Examples:\n  crane run examples/order.yaml --input price=3\n  \
+    after_help = "Examples:\n  crane run --work \"python app.py\" --workflow hello --input name=Ada\n  \
+    crane run examples/order.yaml --input price=3\n  \
     crane run read.yaml --file scan=invoice.pdf\n  \
     crane run --prompt \"calculate (10 + 5) * 2\"\n  crane run --resume\n  \
     crane run --work \"python shop.py\" plan.yaml\n  \
-    crane run --work \"python app.py\" --workflow hello --input name=Ada\n  \
     crane run examples/order.yaml --server http://127.0.0.1:8080 --detach\n\n\
     To run a stored plan: crane plans run NAME\n\n\
     Exit codes: 0 completed, 1 failed or cancelled, 2 usage or invalid plan, \
@@ -180,6 +181,7 @@ impl StartOptions {
             let lacks_worker = is_alone && request.workflow.is_some();
             let client = &connection.client;
             files.upload(client, &mut request).await?;
+            Box::pin(parameters::check(client, &request, key)).await?;
             let submit = async || client.submit_for(&request, person, key).await;
             let mut submitted = connection.with_late_tools(submit).await;
             if let Err(refusal) = &submitted

@@ -17,6 +17,7 @@ mod score;
 mod send;
 mod settle;
 mod show;
+pub(super) mod summaries;
 mod waiting;
 
 use clap::Subcommand;
@@ -37,6 +38,7 @@ pub(super) use show::list as table_of_runs;
 #[derive(Debug, Subcommand)]
 #[command(
     after_help = "Examples:\n  crane runs list --status failed --label team=red\n  \
+    crane runs list --workflow payout --status held\n  \
     crane runs list --waiting-for breaker,no_worker\n  \
     crane runs show last\n  \
     crane runs show 0199d3a0 --step draft\n  \

@@ -37,10 +37,11 @@ use crate::server::tls::Tls;
 use crate::server::{self, Server, systemd};
 use crate::{metrics, output, telemetry};
 
-/// Start a node: HTTP API and metrics
+/// Start a node, with its web console and HTTP API
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Press Ctrl-C or send SIGTERM to stop the node: it waits for running steps first. \
+    after_help = "To see the console, open the node's address in a browser: http://127.0.0.1:8080 by default.\n\n\
+    Press Ctrl-C or send SIGTERM to stop the node: it waits for running steps first. \
     Repeat to stop it at once.\n\n\
     For a cluster, give each node its own name and address, and all of them the same seeds \
     (see docs/cluster.md):\n  \

@@ -19,11 +19,11 @@ const KEY_CHARS: usize = 40;
 #[derive(Debug, Args)]
 #[command(
     after_help = "All stored runs that match are counted, except replays and deliveries.\n\nExamples:\n  \
-    crane stats --by label:customer --since 2026-01-01T00:00:00Z\n  crane stats --by model --plan support\n  \
-    crane stats --by plan --score 'helpful<0.5' --json"
+    crane stats --by label:customer --since 2026-01-01T00:00:00Z\n  crane stats --by model --workflow support\n  \
+    crane stats --by workflow --score 'helpful<0.5' --json"
 )]
 pub(super) struct Arguments {
-    /// A row for each value of label:NAME, or for each plan, model, status or code_version
+    /// A row for each value of label:NAME, or for each workflow, plan, model, status or code_version
     #[arg(long, value_name = "GROUP")]
     by: Option<String>,
 
@@ -46,6 +46,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     let target = arguments.place.find()?;
     let read = target.open(Access::Read, async |connection| {
         let (client, by) = (&connection.client, arguments.by.as_deref());
+        // A node files the runs of a workflow under the plan of that name.
+        let by = by.map(|by| if by == "workflow" { "plan" } else { by });
         let query = arguments.filters.query(client).await?;
         Ok(client.figures(&query, by).await?)
     });
@@ -63,7 +65,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     }
     if selection.partial {
         output::note(
-            "these figures are partial: the search has read only the newest runs; narrow it with --since, --label or --plan",
+            "these figures are partial: the search has read only the newest runs; narrow it with --since, --label or --workflow",
         );
     }
     Ok(0)

@@ -30,7 +30,7 @@ pub(super) const REASON_CHARS: usize = 40;
     With -o ids each line has the id of a run and the address of the step that waits."
 )]
 pub(super) struct Arguments {
-    /// Only waits of this kind: approval, ask, signal, diverged (a workflow that is held) or outcome (a call in doubt); may be repeated, or separated by commas
+    /// Only waits of this kind: approval, ask, signal, held (a workflow whose code has changed; also called diverged) or outcome (a call in doubt); may be repeated, or separated by commas
     #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = kind)]
     kind: Vec<WaitKind>,
 
@@ -56,7 +56,20 @@ pub(super) struct Arguments {
 }
 
 fn kind(text: &str) -> Result<WaitKind, String> {
-    request::one_of(&OpenWaits::KINDS, OpenWaits::name, text)
+    request::one_of(
+        &OpenWaits::KINDS,
+        |kind| spoken(OpenWaits::name(kind)),
+        spoken(text),
+    )
+}
+
+/// The kind of a wait as the manual calls it.
+fn spoken(kind: &str) -> &str {
+    if kind == WaitKind::Diverged.as_str() {
+        "held"
+    } else {
+        kind
+    }
 }
 
 /// Executes the command.
@@ -139,8 +152,8 @@ pub(super) fn reason(wait: &Waiting) -> String {
     let host = wait.origin.as_deref().map(host_of);
     let callee = model.as_deref().or(host).or(wait.tool.as_deref());
     match wait.text.as_deref().or(callee) {
-        Some(subject) => format!("{}: {subject}", wait.kind),
-        None => wait.kind.clone(),
+        Some(subject) => format!("{}: {subject}", spoken(&wait.kind)),
+        None => spoken(&wait.kind).to_owned(),
     }
 }
 
@@ -164,7 +177,7 @@ pub(super) async fn reason_of(client: &Client, run: &RunSummary) -> Option<Strin
 
 /// The kind of a wait, with the groups that may decide it.
 fn shown_kind(wait: &OpenWait) -> String {
-    let (kind, approvers) = (OpenWaits::name(wait.kind), wait.approvers.as_ref());
+    let (kind, approvers) = (spoken(OpenWaits::name(wait.kind)), wait.approvers.as_ref());
     match approvers.filter(|approvers| !approvers.groups.is_empty()) {
         Some(approvers) => format!("{kind} by {}", approvers.groups.join(" or ")),
         None => kind.to_owned(),

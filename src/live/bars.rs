@@ -9,7 +9,7 @@ use crane_core::{Attempt, Event, Record, Run, RunId, StepIndex, StepStatus};
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use super::loops::{Key, Standing};
-use super::sentence;
+use super::{names, sentence};
 use crate::output::foreign::for_display;
 use crate::output::{self, one_line};
 
@@ -124,6 +124,9 @@ impl Bars {
         // The workflow's own bar stands for its function.
         let is_suspended = matches!(record.event, Event::CodeSuspended { .. });
         match status {
+            _ if names::is_wrapper(run, step) && run.hold(step).is_none() => {
+                self.remove((run.id, step))
+            }
             StepStatus::Running if is_quiet || run.executor(step).is_body_of_parent() => {
                 self.remove((run.id, step))
             }

@@ -9,7 +9,7 @@ use crane_core::run::view::without_credentials;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Address, Attempt, Json, Record, Run, StepIndex, StepStatus};
 
-use super::calls;
+use super::{calls, names};
 use crate::output::{Paint, counted, divergence, duration, micros, one_line, spending};
 
 /// Longest error in a line, in characters; `crane runs show` has the whole.
@@ -28,9 +28,6 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
             "runs again from the top".to_owned()
         }
         Event::CodeDiverged(why) => held(why, paint),
-        Event::CodeSuspended { resumes: false, .. } => {
-            paint.dim("suspended until one of its calls ends")
-        }
         Event::CallsUnmatched { steps, .. } => format!(
             "{} without its recorded {}",
             paint.warn("ends"),
@@ -100,7 +97,7 @@ fn of_run(run: &Run, record: &Record, paint: Paint) -> Option<String> {
             run.queued_for()?.key
         ),
         Event::RunAccepted(_) if run.plan.is_none() => format!("run {id} accepted"),
-        Event::RunAccepted(_) => format!("run {id} accepted: {}", counted(run.steps.len(), "step")),
+        Event::RunAccepted(_) => format!("run {id} accepted: {}", work(run)),
         Event::RunPlanned { .. } => {
             format!("run {id} planned: {}", counted(run.steps.len(), "step"))
         }
@@ -144,6 +141,13 @@ fn of_run(run: &Run, record: &Record, paint: Paint) -> Option<String> {
             _ => return None,
         },
     })
+}
+
+fn work(run: &Run) -> String {
+    match run.workflow_name() {
+        Some(name) => format!("workflow {}", one_line(name, CALL_CHARS)),
+        None => counted(run.steps.len(), "step"),
+    }
 }
 
 /// Of the call of an agent or a workflow, the plan shows neither the tool nor the input.
@@ -355,7 +359,7 @@ fn ended(run: &Run, paint: Paint) -> String {
 
 /// The name of a step for people.
 pub(super) fn address(run: &Run, index: StepIndex) -> Address {
-    run.address(index).unwrap_or_else(|| Address::new("?"))
+    names::name(run, index).unwrap_or_else(|| Address::new("?"))
 }
 
 /// The number of the attempt, unless it is the first.

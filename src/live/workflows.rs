@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crane_core::event::WaitKind;
 use crane_core::{Event, Record, Run, RunId, StepIndex};
 
+use super::names;
 use crate::output::counted;
 
 /// Calls of a run that have all their lines.
@@ -64,6 +65,13 @@ impl Calls {
         }
     }
 
+    /// Whether the run has so many calls that some are only counted.
+    pub(super) fn is_long(&self, run: RunId) -> bool {
+        self.0
+            .get(&run)
+            .is_some_and(|count| count.quiet_from.is_some())
+    }
+
     /// Whether the step is a call that is only counted.
     pub(super) fn is_quiet(&self, run: &Run, step: StepIndex) -> bool {
         let from = self.0.get(&run.id).and_then(|count| count.quiet_from);
@@ -106,16 +114,15 @@ impl Versions {
     }
 }
 
-/// Whether an event of a workflow's function tells nothing that those of the workflow and its calls do not.
+/// Whether an event of a function or a wrapper tells nothing that those of the run and its calls do not.
 pub(super) fn is_routine(run: &Run, record: &Record) -> bool {
-    let Some((_, attempt)) = record
-        .step
-        .filter(|(step, _)| run.executor(*step).is_body_of_parent())
-    else {
+    let Some((step, attempt)) = record.step.filter(|(step, _)| {
+        run.executor(*step).is_body_of_parent() || names::is_wrapper(run, *step)
+    }) else {
         return false;
     };
     match record.event {
-        Event::StepStarted { .. } => attempt.0 <= 1,
+        Event::StepStarted { .. } => attempt.0 <= 1 || names::is_wrapper(run, step),
         Event::StepTaken { .. }
         | Event::StepCompleted { .. }
         | Event::StepFailed { .. }

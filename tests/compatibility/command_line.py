@@ -32,7 +32,7 @@ def surface(help_text: Help, command: tuple[str, ...] = ()) -> Tree:
     own: Tree = {f"{REQUIRED} one of group {n + 1}": leaves(REQUIRED) for n in range(groups)}
     tree: Tree = {" ".join(("crane", *command)): own}
     for title, body in _SECTION.findall(text):
-        if title == "Commands":
+        if title.lower().endswith("commands"):
             own["a command"] = marked({}, "<COMMAND>" in demanded)
             for name in re.findall(r"^  (?!help\b)([a-z][\w-]*)", body, re.MULTILINE):
                 tree |= surface(help_text, (*command, name))

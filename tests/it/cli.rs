@@ -18,6 +18,7 @@ mod interruptions;
 mod keys;
 mod outputs;
 mod refusals;
+mod rehearsals;
 mod secrets;
 mod showing;
 mod stalls;

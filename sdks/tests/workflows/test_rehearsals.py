@@ -1,8 +1,7 @@
-"""`crane eval run --open` says what new code would do to open runs, and does nothing itself."""
+"""`crane rehearse` says what new code would do to open runs, and does nothing itself."""
 
 import json
 import os
-import shlex
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -37,8 +36,8 @@ def alone(language: str, tmp_path: Path, provider: Provider) -> Iterator[Site]:
 def rehearse(site: Site, *options: str, app: str = "interpreter", code: int = 1, **more: Any) -> str:
     """Returns what the command prints."""
     settings = {"flow": "replayed", "ready": "ready", "lease": 300, "slots": 64, "workflow_slots": 1000, **more}
-    work = shlex.join([*command(site.language, app), json.dumps(settings)])
-    words = [crane.testing.binary(), "eval", "run", "--open", "--server", site.server.url, "--work", work, *options]
+    work = [*command(site.language, app), json.dumps(settings)]
+    words = [crane.testing.binary(), "rehearse", "--server", site.server.url, *options, "--", *work]
     ended = subprocess.run(words, cwd=site.folder, capture_output=True, text=True, check=False)
     assert ended.returncode == code, ended.stdout + ended.stderr
     return ended.stdout

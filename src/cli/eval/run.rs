@@ -1,12 +1,15 @@
 //! `crane eval run`: starts an evaluation, follows it, and turns its report into an exit code.
 
+pub(super) mod rehearse;
+
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use axum::http::Method;
 use clap::Args;
 use crane_api_types::EvaluationRequest;
-use crane_client::{Client, Error};
+use crane_client::{Client, Error, StatusCode};
 use crane_core::money::Usd;
 use crane_core::plan::{Finding, check_id};
 use crane_core::replay::OnMiss;
@@ -34,8 +37,8 @@ use crate::plan_file::Document;
     after_help = "Examples:\n  crane eval run --last 200 --plan new.yaml --score judge.yaml --min helpful=0.9\n  \
     crane eval run --label kind=support --last 200 --model smart=cheap --usd 5\n  \
     crane eval run --scored 'helpful<0.5' --work \"python app.py\"\n  \
-    crane eval run --open --work \"python app.py\"\n  \
     crane eval run --cases cases.jsonl --plan new.yaml --max-diverged 0.05\n\n\
+    To try new code on the open runs: crane rehearse -- python app.py\n\n\
     Exit codes: 0 passed, 1 a threshold was missed or an open run would not continue, 2 invalid or incomplete, 130 interrupted (and cancelled)"
 )]
 pub(crate) struct Arguments {
@@ -51,8 +54,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "COMMAND", value_parser = WorkerConfig::of_line)]
     work: Option<WorkerConfig>,
 
-    /// Rehearse a deployment: replay the open runs, or those that are selected, with the code of --work up to the ends
-    /// of their records; no model and no step is called
+    /// Rehearse a deployment with the code of --work, as `crane rehearse` does
     #[arg(long, requires = "work", conflicts_with_all = [
         "new_plan", "models", "scorers", "usd", "min", "max_cost_ratio", "max_diverged", "on_miss", "baseline", "cases",
     ])]
@@ -61,6 +63,10 @@ pub(crate) struct Arguments {
     /// File with a token for that command, if the token of this one lacks the role work
     #[arg(long, value_name = "FILE", requires = "work")]
     work_token_file: Option<PathBuf>,
+
+    /// Whether a token without that role is an error. Otherwise it is a warning, since the code may have its own token.
+    #[arg(skip)]
+    needs_work_role: bool,
 
     /// A scorer: a plan file, or the name of a stored plan or a workflow; may be repeated
     #[arg(long = "score", value_name = "FILE|NAME")]
@@ -178,6 +184,14 @@ impl Prepared {
 
 impl Arguments {
     pub(super) async fn run(&self) -> Result<u8, Failure> {
+        // The exit code 1 means that the evaluation has not passed, and nothing else.
+        match Box::pin(self.carry_out()).await {
+            Err(Failure::Failed(message)) => Err(Failure::Usage(message)),
+            outcome => outcome,
+        }
+    }
+
+    async fn carry_out(&self) -> Result<u8, Failure> {
         let (target, access) = match self.cases {
             Some(_) => (
                 self.place.local(&WorkOptions::default(), false)?,
@@ -233,6 +247,24 @@ impl Arguments {
             (true, false) => FAILED,
             (true, true) => 0,
         })
+    }
+
+    /// Tells the user if the token that the replay worker inherits may not work, which a web server would only log.
+    async fn check_work_role(&self, client: &Client) -> Result<(), Failure> {
+        // This route needs the role, and changes nothing.
+        if self.work.is_some()
+            && self.work_token_file.is_none()
+            && let Ok((status, ..)) = client.relay(Method::GET, "/proxy", None, None).await
+            && status == StatusCode::FORBIDDEN
+        {
+            let problem = "the token lacks the role work, without which the new code gets no replays; \
+                give it the roles operate and work, or add --work-token-file FILE with a worker's token";
+            if self.needs_work_role {
+                return Err(Failure::usage(problem));
+            }
+            output::note(&format!("warning: {problem}"));
+        }
+        Ok(())
     }
 
     fn is_json(&self) -> bool {
@@ -294,6 +326,7 @@ impl Arguments {
             }
         }
         let mut request = self.selection.add_to(request, client).await?;
+        Box::pin(self.check_work_role(client)).await?;
         let token_file = self.work_token_file.as_deref();
         let start = |worker| ReplayWorker::start(worker, token_file, (target, connection));
         let mut worker = self.work.as_ref().map(start).transpose()?;

@@ -85,7 +85,7 @@ impl ReplayWorker {
         };
         let ending = status.map_or_else(|error| format!("was lost: {error}"), process::ending);
         Failure::failed(format!(
-            "worker {} {ending} before the evaluation ended; check its output above, and that it calls worker.run()",
+            "worker {} {ending} before the evaluation ended; check its output above, and that it calls crane.serve() or worker.run()",
             self.name
         ))
     }

@@ -8,6 +8,9 @@ use crane_client::{Client, RunQuery};
 use super::reference::Reference;
 use crate::cli::failure::Failure;
 
+/// The id of `--workflow`, which is another name of the filter `plan`.
+const WORKFLOW: &str = "workflow";
+
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Filters {
     given: RunSelection,
@@ -18,6 +21,11 @@ pub(crate) struct Filters {
 impl Filters {
     /// The id of the group of all these options.
     pub(crate) const GROUP: &str = "Filters";
+
+    /// Whether this is the id of an option that [`RunSelection`] declares.
+    pub(crate) fn is_declared(id: &str) -> bool {
+        offered().any(|filter| filter.name == id)
+    }
 
     /// The query with these filters, and without a page.
     pub(crate) async fn query(&self, client: &Client) -> Result<RunQuery, Failure> {
@@ -72,8 +80,21 @@ fn option(filter: &'static RunFilter) -> Arg {
 impl Args for Filters {
     fn augment_args(command: Command) -> Command {
         let group = ArgGroup::new(Self::GROUP).multiple(true);
-        let group = group.args(offered().map(|filter| filter.name));
-        command.args(offered().map(option)).group(group)
+        let group = group
+            .args(offered().map(|filter| filter.name))
+            .arg(WORKFLOW);
+        let workflow = offered()
+            .filter(|filter| filter.name == "plan")
+            .map(|plan| {
+                let option = option(plan).id(WORKFLOW).long(WORKFLOW);
+                option
+                    .help("Only runs of this workflow")
+                    .conflicts_with(plan.name)
+            });
+        command
+            .args(workflow)
+            .args(offered().map(option))
+            .group(group)
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -84,7 +105,10 @@ impl Args for Filters {
 impl FromArgMatches for Filters {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
         let mut filters = Self::default();
-        for &RunFilter { name, kind, .. } in offered() {
+        // Statuses come last and together, so that `held` is refused beside another status or a wait in any order.
+        let mut ordered = Vec::from_iter(offered());
+        ordered.sort_by_key(|filter| matches!(filter.kind, FilterKind::Status));
+        for &RunFilter { name, kind, .. } in ordered {
             let mut add = |text: &str| filters.given.add(name, text);
             let added = match kind {
                 FilterKind::Flag if matches.get_flag(name) => add("true"),
@@ -94,6 +118,13 @@ impl FromArgMatches for Filters {
                     filters.runs.extend(run.map(|run| (name, run.clone())));
                     continue;
                 }
+                FilterKind::Status => match matches.get_many::<String>(name) {
+                    Some(texts) => add(&Vec::from_iter(texts.cloned()).join(",")),
+                    None => continue,
+                },
+                _ if name == "plan" && matches.contains_id(WORKFLOW) => matches
+                    .get_one::<String>(WORKFLOW)
+                    .map_or(Ok(()), |text| add(text)),
                 _ => (matches.get_many::<String>(name).into_iter().flatten())
                     .try_for_each(|text| add(text)),
             };
@@ -136,6 +167,7 @@ mod tests {
             ("--status=done", "it must be one of"),
             ("--status=", "it must not be empty"),
             ("--waiting-for=,", "it must not be empty"),
+            ("--workflow=a --plan=b", "cannot be used with"),
             ("--label=team", "NAME=VALUE"),
             ("--since=today", "2026-01-31T08:00:00Z"),
             ("--tool=a --tool=b", "multiple times"),

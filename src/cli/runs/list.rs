@@ -1,12 +1,12 @@
 //! `crane runs list`: its arguments, and how a page of runs is printed.
 
 use clap::Args;
-use crane_api_types::RunSummary;
 use crane_client::{Page, RunQuery};
 use crane_core::RunId;
 
 use super::filters::Filters;
 use super::show;
+use super::summaries::Listed;
 use crate::cli::failure::Failure;
 use crate::cli::format::{Format, print_lines};
 use crate::cli::session::{Access, LocalNode};
@@ -54,7 +54,7 @@ pub(super) async fn run(arguments: List) -> Result<u8, Failure> {
             ..arguments.filters.query(client).await?
         };
         if arguments.output != Format::Json {
-            let page = client.summaries(&query).await?;
+            let page = client.overviews(&query).await?;
             let table = Box::pin(show::list(client, &page.runs)).await;
             return Ok((page, table, Vec::new(), unfinished));
         }
@@ -84,13 +84,13 @@ pub(super) async fn run(arguments: List) -> Result<u8, Failure> {
             output::print(&table)?;
             note_next_page(&page, limit, offset);
             if let Some(count) = unfinished
-                && page.runs.iter().any(|run| !run.status.is_ended())
+                && page.runs.iter().any(|(run, _)| !run.status.is_ended())
             {
                 output::note(&not_executed(count, &target.option()));
             }
         }
         Format::Json => output::print_json(&json)?,
-        Format::Ids => print_lines(page.runs.iter().map(|run| run.run_id.to_string()))?,
+        Format::Ids => print_lines(page.runs.iter().map(|(run, _)| run.run_id.to_string()))?,
     }
     if let Some(next) = page.next {
         output::note(&format!(
@@ -109,12 +109,12 @@ fn why_empty(total: usize, next: Option<RunId>) -> &'static str {
     }
 }
 
-fn note_next_page(page: &Page<RunSummary>, limit: usize, offset: usize) {
+fn note_next_page(page: &Page<Listed>, limit: usize, offset: usize) {
     let (total, shown) = (page.total, page.runs.len());
     if shown == limit
         && page.next.is_none()
         && offset + shown < total
-        && let Some(last) = page.runs.last().map(|run| run.run_id)
+        && let Some(last) = page.runs.last().map(|(run, _)| run.run_id)
     {
         output::note(&format!(
             "{total} runs in total; next page: --before {last}"

@@ -18,9 +18,9 @@ use crane_core::run::view::{self, LoopProgress};
 use crane_core::{Json, Run, RunStatus, StepIndex, StepStatus, Timestamp};
 use serde_json::Value;
 
-use super::waiting;
+use super::{summaries, waiting};
 use crate::cli::{waits, watch};
-use crate::live::{calls, thread_of};
+use crate::live::{calls, names, thread_of};
 use crate::output::{COLORS, Table, caveats, duration, fitted, one_line, seconds, spending};
 
 pub(super) use events::{EventPrinter, print_events};
@@ -55,11 +55,14 @@ pub(super) async fn status(client: &Client, run: &api::RunSummary) -> String {
             "incomplete"
         });
     }
-    COLORS.run(run.status)
+    match summaries::is_held(run) {
+        true => COLORS.warn("held"),
+        false => COLORS.run(run.status),
+    }
 }
 
 /// Several runs, a line each.
-pub(in crate::cli) async fn list(client: &Client, runs: &[api::RunSummary]) -> String {
+pub(in crate::cli) async fn list(client: &Client, runs: &[summaries::Listed]) -> String {
     let columns = [
         "RUN",
         "STATUS",
@@ -69,23 +72,21 @@ pub(in crate::cli) async fn list(client: &Client, runs: &[api::RunSummary]) -> S
         "VERSION",
         "WAITS FOR",
         "SCORES",
-        "GOAL",
+        summaries::title(runs),
         "PREVIEW",
     ];
     let mut table = Table::new(columns).optional(&["VERSION", "TOOK", "CREATED"]);
-    let goal_chars = match runs.iter().any(|run| run.preview.is_some()) {
+    let goal_chars = match runs.iter().any(|(run, _)| run.preview.is_some()) {
         true => CELL_CHARS / 2,
         false => CELL_CHARS,
     };
-    for run in runs {
+    for (run, overview) in runs {
         let scores = run.scores.iter();
         let scores = Vec::from_iter(scores.map(|(name, score)| format!("{name}={}", score.value)));
         let goal = one_line(&run.goal, goal_chars);
-        let steps = run.steps;
-        let done = steps.completed + steps.skipped;
-        let all =
-            done + steps.failed + steps.cancelled + steps.pending + steps.running + steps.waiting;
+        let (done, all) = summaries::progress(run, overview);
         let wait = waits::reason_of(client, run).await;
+        let wait = wait.or_else(|| overview.asking.as_ref().map(waits::reason));
         table.row([
             run.run_id.to_string(),
             status(client, run).await
@@ -165,8 +166,17 @@ fn took(created_at: Timestamp, completed_at: Option<Timestamp>) -> String {
     }
 }
 
-fn goal(run: &Run) -> String {
-    goal_or_error(&view::goal(run), run.error.as_deref())
+/// The workflow of a run and how far it is, or else its goal.
+fn purpose(run: &Run) -> Vec<(&'static str, String)> {
+    let Some(name) = run.workflow_name() else {
+        let goal = goal_or_error(&view::goal(run), run.error.as_deref());
+        return vec![("goal", one_line(&goal, CELL_CHARS))];
+    };
+    let (done, total) = run.call_progress();
+    vec![
+        ("workflow", one_line(name, CELL_CHARS)),
+        ("steps", format!("{done} of {total} done")),
+    ]
 }
 
 /// One run and its steps, or some of them unless `all` are asked for.
@@ -197,9 +207,8 @@ pub(super) fn run(
     line("undone", watch::names(run, undone).unwrap_or_default());
     let unmatched = Vec::from_iter(run.unmatched_calls().map(|step| step.as_str()));
     line("unmatched", one_line(&unmatched.join(", "), CELL_CHARS));
-    let about = settings(run).chain(relatives(run));
+    let about = settings(run).chain(relatives(run)).chain(purpose(run));
     about.for_each(|(name, value)| line(name, value));
-    line("goal", one_line(&goal(run), CELL_CHARS));
     if let Some(accepted) = &run.accepted {
         let labels: Vec<String> = accepted
             .labels
@@ -260,7 +269,7 @@ fn steps(run: &Run, all: bool) -> Vec<String> {
     );
     let table = table.render();
     let errors = waiting::cut_errors(run, &table);
-    let mut lines = vec![String::new(), table];
+    let mut lines = Vec::from_iter((!listed.is_empty()).then(|| format!("\n{table}")));
     lines.extend(listed::rest(run, &listed));
     lines.extend(waiting::holds(run));
     lines.extend(questions);
@@ -337,8 +346,13 @@ fn step_table(run: &Run, all: bool) -> (Table, Vec<StepIndex>) {
         .cut_at(CELL_CHARS);
     let (mut listed, now) = (Vec::new(), Clock::system().now());
     for index in listed::steps(run, all) {
+        let subject = if all {
+            index
+        } else {
+            names::subject(run, index)
+        };
         let (Some(step), Some(state), Some(address)) =
-            (run.definition(index), run.step(index), run.address(index))
+            (run.definition(index), run.step(index), run.address(subject))
         else {
             continue;
         };
@@ -351,14 +365,14 @@ fn step_table(run: &Run, all: bool) -> (Table, Vec<StepIndex>) {
                 format!("{} incl. approval", duration(completed.since(started)))
             }
             (Some(started), Some(completed)) => duration(completed.since(started)),
-            (Some(started), None) if step.is_call() && is_active => {
+            (Some(started), None) if is_active => {
                 format!("{} so far", duration(now.since(started)))
             }
             _ => String::new(),
         };
         table.row([
             address.to_string(),
-            run.recorded_call(index)
+            run.recorded_call(subject)
                 .map(|call| &call.target)
                 .or(run.tool(index))
                 .map_or_else(String::new, |tool| one_line(tool.as_str(), CELL_CHARS)),

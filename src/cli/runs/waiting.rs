@@ -12,11 +12,11 @@ use crane_core::plan::nearest;
 use crane_core::run::ModelUse;
 use crane_core::run::StepState;
 use crane_core::run::view::http_origin;
-use crane_core::{Address, Run, RunId, RunStatus, StepIndex, StepStatus};
+use crane_core::{Run, RunId, RunStatus, StepIndex, StepStatus};
 
 use crate::cli::tools::reset::pause_hint;
 use crate::cli::{models, waits, watch};
-use crate::live::{callee, calls};
+use crate::live::{callee, calls, names};
 use crate::output::{self, divergence, one_line};
 
 /// Most waiting steps inside of groups and loops that are asked for: one page.
@@ -104,7 +104,7 @@ fn next_attempt(run: &Run, step: StepIndex) -> Option<String> {
 pub(super) fn deadline(run: &Run) -> Option<String> {
     let deadlines = watch::steps(run).filter_map(|step| Some((run.gives_up_at(step)?, step)));
     let (at, step) = deadlines.min()?;
-    let address = run.address(step)?;
+    let address = names::name(run, step)?;
     Some(format!(
         "\n{address} waits for its tool until {at}, and fails if it is not called by then; \
          after each attempt this limit starts again"
@@ -186,16 +186,18 @@ pub(super) fn is_suspended(run: &Run, step: StepIndex) -> bool {
         && run.step(step).is_some_and(waits_for_calls)
 }
 
-/// The first functions that are held, each with its address.
-fn held(run: &Run) -> impl Iterator<Item = (Address, &Divergence)> {
+/// The first functions that are held, each with the reason.
+fn held(run: &Run) -> impl Iterator<Item = (StepIndex, &Divergence)> {
     let held = watch::steps(run).filter_map(|step| Some((step, run.divergence(step)?)));
-    held.filter_map(|(step, why)| Some((run.address(step)?, why)))
-        .take(WHOLE_ERRORS)
+    held.take(WHOLE_ERRORS)
 }
 
 /// What each held workflow has recorded, beside what its code does.
 pub(super) fn holds(run: &Run) -> impl Iterator<Item = String> {
-    held(run).map(|(step, why)| format!("\n{step} is held: {}", divergence::describe(why)))
+    held(run).filter_map(|(step, why)| {
+        let name = names::name(run, step)?;
+        Some(format!("\n{name} is held: {}", divergence::describe(why)))
+    })
 }
 
 /// The errors of waiting steps that `table` has cut, each once and whole: the cause is at their end.
@@ -205,7 +207,10 @@ pub(super) fn cut_errors(run: &Run, table: &str) -> Vec<String> {
         let state = run.step(step)?;
         let waits = state.status == StepStatus::Waiting;
         let error = state.error.as_ref().filter(|_| waits)?;
-        let (address, message) = (run.address(step)?, one_line(&error.message, usize::MAX));
+        let (address, message) = (
+            names::name(run, step)?,
+            one_line(&error.message, usize::MAX),
+        );
         let is_new = !table.contains(&message) && seen.insert(message.clone());
         is_new.then(|| format!("\n{address} waits after this error: {message}"))
     });
@@ -224,7 +229,7 @@ fn held_up_tools(run: &Run, kind: WaitKind) -> BTreeSet<&str> {
 /// Why the workers that serve the tools of some steps do not take them.
 fn refusals(run: &Run, option: &str) -> Vec<String> {
     let refused = watch::steps(run).filter_map(|step| {
-        let (address, text) = (run.address(step)?, run.unserved_text(step)?);
+        let (address, text) = (names::name(run, step)?, run.unserved_text(step)?);
         let text = one_line(text, usize::MAX);
         Some(format!(
             "hint: {address} waits, since {text}; start a worker that does\n\
@@ -311,8 +316,9 @@ fn asked_file(run: &Run) -> Option<FileId> {
 
 /// Where to look next. A request that fails only makes a hint less exact.
 pub(super) async fn hints(run: &Run, client: &Client, option: &str) -> Vec<String> {
-    let mut hints = Vec::from_iter(held(run).map(|(step, why)| {
-        watch::how_to_end_hold(run.id, &step, &divergence::choices(why), option)
+    let mut hints = Vec::from_iter(held(run).filter_map(|(step, why)| {
+        let (step, choices) = (run.address(step)?, divergence::choices(why));
+        Some(watch::how_to_end_hold(run.id, &step, &choices, option))
     }));
     let asked = run.outcome_questions().filter_map(|step| run.address(step));
     hints.extend(

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use crane_actors::clock::Clock;
+use crane_client::{Client, RunOverview, RunSummary};
 use crane_core::limits::{PAGE_RUNS, START_WAIT};
 use crane_core::run::Extent;
 use crane_store::leases::{Leases, NodeLease};
@@ -17,7 +18,7 @@ use crate::cli::check::database_options;
 use crate::cli::failure::Failure;
 use crate::cli::format::{Format, print_lines};
 use crate::cli::remote::attend;
-use crate::cli::runs::{Reference, table_of_runs};
+use crate::cli::runs::{Reference, summaries, table_of_runs};
 use crate::cli::session::{self, Access};
 use crate::cli::target::{Place, Target};
 use crate::config::{Config, PostgresConfig};
@@ -164,6 +165,17 @@ async fn until_leases_end(store: &dyn Leases, place: &str) -> Result<(), Failure
     Ok(())
 }
 
+/// The table of these runs. One that cannot be read again is shown without its workflow's counts.
+async fn table(client: &Client, runs: &[RunSummary]) -> String {
+    let mut listed = Vec::new();
+    for run in runs {
+        let json = client.summary_json(run.run_id).await.ok();
+        let read = json.and_then(|json| summaries::read(&json).ok());
+        listed.push(read.unwrap_or_else(|| (run.clone(), RunOverview::default())));
+    }
+    table_of_runs(client, &listed).await
+}
+
 async fn list(target: &Target, format: Format) -> Result<(), Failure> {
     let read = target.open(Access::Read, async |connection| {
         let client = &connection.client;
@@ -176,7 +188,7 @@ async fn list(target: &Target, format: Format) -> Result<(), Failure> {
         }
         let table = match format {
             Format::Table if runs.is_empty() => "no unfinished run is concerned".to_owned(),
-            Format::Table => Box::pin(table_of_runs(client, &runs)).await,
+            Format::Table => Box::pin(table(client, &runs)).await,
             Format::Json | Format::Ids => String::new(),
         };
         Ok((shown, runs, table))

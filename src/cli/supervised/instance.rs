@@ -83,7 +83,7 @@ impl WorkerCommand {
             if *startup == Startup::Pending {
                 *startup = Startup::Failed(format!(
                     "{ending} before it asked for tasks, in {} tries; check its command and its output above, \
-                     and that it calls worker.run()",
+                     and that it calls crane.serve() or worker.run()",
                     limits::WORKER_STARTS
                 ));
             }

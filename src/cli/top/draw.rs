@@ -1,6 +1,6 @@
 //! Draws the screen of `crane top`. Strings from runs and nodes lose their control characters here.
 
-use crane_api_types::{Member, RunSummary, StatsPoint};
+use crane_api_types::{Member, StatsPoint};
 use crane_core::breaker::{Mode, State};
 use crane_core::{RunStatus, Timestamp};
 use ratatui::buffer::{Buffer, Cell};
@@ -13,6 +13,7 @@ use ratatui::widgets::{Row, StatefulWidget, Table, TableState, Widget};
 use super::overview::{Overview, RunCount};
 use super::state::TopState;
 use crate::cli::place::quoted_word;
+use crate::cli::runs::summaries::{self, Listed};
 use crate::cli::{cluster, waits};
 use crate::output::foreign::controls_display;
 use crate::output::{self, one_line};
@@ -101,8 +102,9 @@ fn overview(
         .runs
         .iter()
         .map(|run| run_row(run, overview.at, detail.width.into()));
+    let title = summaries::title(&overview.runs);
     let runs = Table::new(rows, widths)
-        .header(Row::new(["RUN", "STATUS", "AGE", "GOAL", "DETAIL"]).style(bold))
+        .header(Row::new(["RUN", "STATUS", "AGE", title, "DETAIL"]).style(bold))
         .row_highlight_style(Style::new().reversed());
     StatefulWidget::render(
         runs,
@@ -294,13 +296,18 @@ fn node_row(member: &Member) -> Row<'static> {
     row(cells, member.state != "alive" || !member.store_ok)
 }
 
-fn run_row(run: &RunSummary, now: Timestamp, detail_width: usize) -> Row<'static> {
-    let detail = match (&run.error, &run.waiting_for) {
+fn run_row((run, overview): &Listed, now: Timestamp, detail_width: usize) -> Row<'static> {
+    let steps = overview
+        .calls
+        .as_ref()
+        .map_or(run.steps, |calls| calls.by_status);
+    let wait = run.waiting_for.as_ref().or(overview.asking.as_ref());
+    let detail = match (&run.error, wait) {
         (Some(error), _) => without_middle(error, detail_width),
         (None, Some(wait)) => waits::reason(wait),
         (None, None) => format!(
             "steps: {} completed, {} running",
-            run.steps.completed, run.steps.running
+            steps.completed, steps.running
         ),
     };
     let age = output::duration(now.since(run.created_at));

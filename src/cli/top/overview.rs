@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use axum::http::{HeaderMap, Method};
 use crane_actors::clock::Clock;
-use crane_api_types::{Cluster, LanguageModel, RunSummary, Stats, Supervision, Tool};
+use crane_api_types::{Cluster, LanguageModel, Stats, Supervision, Tool};
 use crane_client::Client;
-use crane_core::{RunCommand, RunId, RunStatus, Timestamp};
+use crane_core::{Json, RunCommand, RunId, RunStatus, Timestamp};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::cli::health;
+use crate::cli::runs::summaries::{self, Listed};
 use crate::cli::watch::with_flags;
 
 /// Most active runs on the screen, and most failed ones.
@@ -39,7 +40,7 @@ pub(super) struct Overview {
     /// The health checks of the node that are not healthy.
     pub(super) trouble: Vec<String>,
     /// The oldest active runs, then the newest failed ones.
-    pub(super) runs: Vec<RunSummary>,
+    pub(super) runs: Vec<Listed>,
     /// The last minute.
     pub(super) stats: Stats,
     pub(super) cluster: Cluster,
@@ -84,13 +85,13 @@ impl Overview {
             .sum::<usize>()
             .saturating_sub(RUNS);
         let list = format!("/runs?view=summary&limit={RUNS}");
-        let mut runs: Vec<RunSummary> = get(
+        let mut runs = listed(
             client,
             &format!("{list}&status=pending,running,waiting&offset={newer}"),
         )
         .await?;
-        let failed: Vec<RunSummary> = get(client, &format!("{list}&status=failed")).await?;
-        runs.retain(|run| failed.iter().all(|failed| failed.run_id != run.run_id));
+        let failed = listed(client, &format!("{list}&status=failed")).await?;
+        runs.retain(|(run, _)| failed.iter().all(|(failed, _)| failed.run_id != run.run_id));
         Ok(Self {
             at: Clock::system().now(),
             counts,
@@ -163,6 +164,12 @@ async fn count(client: &Client, filter: &str) -> Result<RunCount, String> {
         runs: total.ok_or_else(|| format!("invalid response to {path}: missing x-total-count"))?,
         is_partial: headers.contains_key(crane_api_types::NEXT),
     })
+}
+
+async fn listed(client: &Client, path: &str) -> Result<Vec<Listed>, String> {
+    let runs: Vec<Json> = get(client, path).await?;
+    let runs: Result<_, _> = runs.iter().map(summaries::read).collect();
+    runs.map_err(|error| format!("invalid response to {path}: {error}"))
 }
 
 async fn get<T: DeserializeOwned>(client: &Client, path: &str) -> Result<T, String> {

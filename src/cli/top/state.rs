@@ -36,7 +36,10 @@ impl TopState {
     }
 
     fn selected_run(&self) -> Option<RunId> {
-        self.overview.runs.get(self.selected).map(|run| run.run_id)
+        self.overview
+            .runs
+            .get(self.selected)
+            .map(|(run, _)| run.run_id)
     }
 
     fn select(&mut self, position: usize) {
@@ -57,7 +60,7 @@ impl TopState {
             .overview
             .runs
             .iter()
-            .position(|run| Some(run.run_id) == id);
+            .position(|(run, _)| Some(run.run_id) == id);
         self.select(moved.unwrap_or(self.selected));
     }
 

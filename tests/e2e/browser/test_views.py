@@ -53,7 +53,7 @@ def test_a_failed_tool_shows_its_traceback_and_log(browser: Browser, node: Desk)
 def test_a_failed_workflow_shows_the_traceback_of_its_function(browser: Browser, node: Desk) -> None:
     ended = node.crane("run", "--workflow", "support", "--input", "model=unknown", "-o", "json", code=1)
     run = json.loads(ended.stdout)["run_id"]
-    assert f"crane runs show {run} --step support:code --server" in ended.stderr
+    assert f"crane runs show {run} --step support --server" in ended.stderr
     assert ", in support" in node.crane("runs", "show", run, "--step", "support", code=1).stderr
     browser.open(f"{node.url}/#/runs/{run}")
     browser.see(".traceback", ", in support")

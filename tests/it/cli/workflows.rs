@@ -24,7 +24,7 @@ fn shows_both_calls_of_a_held_workflow_and_takes_the_decision() {
     let mut run = home.start("run --workflow order --input card=visa");
     Function::diverge(&node, "visa");
     run.wait_for("order.charge.1: calls charge {\"card\":\"visa\"");
-    run.wait_for("order:code: held");
+    run.wait_for("order: held");
     let command = run.wait_for("--data keep");
 
     let shown = home.crane("runs show last").stdout;
@@ -47,8 +47,27 @@ fn shows_both_calls_of_a_held_workflow_and_takes_the_decision() {
             .contains("order:code")
     );
 
+    assert!(
+        shown.contains("\norder is held") && !shown.contains(":code"),
+        "{shown}"
+    );
+    assert!(home.crane("waits --kind held").stdout.contains(" held "));
+    let listed = home
+        .crane("runs list --workflow order --status held")
+        .stdout;
+    assert!(
+        listed.contains(" held ") && !listed.contains("diverged"),
+        "{listed}"
+    );
+    assert_eq!(home.crane("runs list --workflow other").stdout, "");
+    for more in ["--status failed", "--waiting-for approval"] {
+        let mixed = home.crane(&format!("runs list --status held {more}"));
+        assert_eq!(mixed.code, Some(2), "{mixed:?}");
+    }
+
     let answered = home.crane(command.split_once(": crane ").unwrap().1);
     assert_eq!(answered.code, Some(0), "{answered:?}");
+    assert_eq!(home.crane("runs list --status held").stdout, "");
     let mut function = Function::take(&node);
     let record = function.send(json!({}));
     assert_eq!(
@@ -100,7 +119,7 @@ fn shows_code_versions_and_what_no_worker_accepts() {
     run.wait_for("order.");
     home.crane("runs signal last a");
     Function::take_as(&node, "v2").wait_for("b");
-    run.wait_for("order:code: taken by a worker, with code version v2");
+    run.wait_for("order: taken by a worker, with code version v2");
     has_row(&home.crane("runs show last").stdout, "version v2");
     let step = home.crane("runs show last --step order").stderr;
     assert!(
@@ -122,7 +141,7 @@ fn shows_code_versions_and_what_no_worker_accepts() {
     let poll = json!({
         "session": "s", "tools": [{"name": "order", "schema": hash}], "workflow_slots": 1, "new_runs": false, "wait": "50ms",
     });
-    let hint = "order:code waits, since no worker accepts its input: amount is required";
+    let hint = "order waits, since no worker accepts its input: amount is required";
     crate::program::process::eventually("the field", || {
         node.post_with("/work", "x-crane-code-version: v3\r\n", &poll);
         home.crane("runs show last").stderr.contains(hint)
@@ -250,4 +269,63 @@ fn shows_lists_and_counts_warnings_and_names_the_paths_of_changes() {
     let metrics = node.ask("GET", "/metrics", "", b"");
     let count = r#"crane_run_warnings_total{kind="changed_value"} 2"#;
     assert!(metrics.text().contains(count));
+}
+
+#[test]
+fn shows_and_counts_only_the_calls_of_the_function() {
+    let home = Home::new();
+    let node = serve(&home);
+    let mut run = home.start("run --workflow order");
+    run.wait_for("accepted: workflow order");
+    Function::take(&node).wait_for("go");
+    run.wait_for("waiting for the signal go");
+    let steps = |options: &str| {
+        let shown = home.crane(&format!("runs show last{options}")).stdout;
+        shown.lines().filter(|row| row.starts_with("order")).count()
+    };
+    assert_eq!((steps(""), steps(" --all")), (1, 3));
+    let shown = home.crane("runs show last").stdout;
+    for part in ["workflow   order", "0 of 1 done", " so far"] {
+        assert!(shown.contains(part), "{part} in {shown}");
+    }
+    let listed = home.crane("runs list").stdout;
+    assert!(
+        listed.contains(" 0/1 ") && listed.contains("WORKFLOW") && !listed.contains("GOAL"),
+        "{listed}"
+    );
+    assert!(
+        home.crane("stats --by workflow")
+            .stdout
+            .contains("\norder ")
+    );
+
+    home.crane("runs cancel last");
+    let live = run.end().stderr;
+    assert!(!live.contains("order:"), "{live}");
+}
+
+#[test]
+fn plans_run_checks_the_input_of_a_workflow_unless_the_run_could_succeed() {
+    let home = Home::new();
+    let node = serve(&home);
+    let start = |options: &str| home.crane(&format!("plans run order --detach {options}"));
+    let expected = home.crane("run --workflow order --input card=1").stderr;
+    for options in ["--input card=1", "--input card=1 --key k"] {
+        let refused = start(options);
+        assert_eq!((refused.code, &refused.stderr), (Some(2), &expected));
+    }
+    assert_eq!(home.crane("runs list -o ids").stdout, "");
+
+    let first = start("--key k");
+    let schema = json!({"workflow": {}, "input_schema": {"required": ["amount"]}}).to_string();
+    let json = "content-type: application/json\r\n";
+    node.ask("PUT", "/api/v1/tools/order", json, schema.as_bytes());
+    assert_eq!(start("--key other").code, Some(2));
+    let again = start("--key k");
+    assert_eq!((again.code, again.stdout), (Some(0), first.stdout));
+    let later = start("--delay 1h");
+    assert!(
+        later.code == Some(0) && later.stderr.contains("amount"),
+        "{later:?}"
+    );
 }

@@ -4,8 +4,9 @@ use crane_api_types::BulkPreview;
 use crane_client::Client;
 use crane_core::RunId;
 
+use crate::cli::runs::show;
 use crate::cli::waits;
-use crate::output::{COLORS, Table, one_line};
+use crate::output::{Table, one_line};
 
 /// Longest goal, in characters.
 const GOAL_CHARS: usize = 100;
@@ -16,7 +17,7 @@ pub(super) async fn table(preview: &BulkPreview, client: &Client) -> Option<Stri
         return None;
     }
     let others = preview.count.saturating_sub(preview.examples.len());
-    let mut table = Table::new(["RUN", "STATUS", "WAITS FOR", "GOAL"]);
+    let mut table = Table::new(["RUN", "STATUS", "WAITS FOR", "WORKFLOW/GOAL"]);
     for &id in &preview.examples {
         table.row(row(client, id).await);
     }
@@ -33,7 +34,7 @@ async fn row(client: &Client, id: RunId) -> [String; 4] {
     let wait = waits::reason_of(client, &run).await;
     [
         id.to_string(),
-        COLORS.run(run.status),
+        Box::pin(show::status(client, &run)).await,
         one_line(wait.as_deref().unwrap_or("-"), waits::REASON_CHARS),
         one_line(&run.goal, GOAL_CHARS),
     ]

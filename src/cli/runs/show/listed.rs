@@ -1,8 +1,12 @@
 //! Which steps of a run its table lists, and in which order.
 
+use std::collections::BTreeSet;
+
 use crane_core::{Run, StepIndex, StepStatus};
 
+use crate::cli::runs::waiting;
 use crate::cli::watch;
+use crate::live::names;
 use crate::output::counted;
 
 /// Steps inside of one group, loop or agent that a table shows.
@@ -37,6 +41,14 @@ pub(super) fn steps(run: &Run, all: bool) -> Vec<StepIndex> {
     }
     let undos = inner.iter().copied().filter(is_undo);
     listed.extend(undos.take(if all { usize::MAX } else { INNER_STEPS }));
+    if !all {
+        let shown = BTreeSet::from_iter(listed.iter().copied());
+        listed.retain(|step| {
+            // The row of a function that is stuck takes the place of its workflow's row.
+            let is_replaced = run.code_of(*step).is_some_and(|code| shown.contains(&code));
+            run.hold(*step).is_some() || !(is_replaced || names::is_wrapper(run, *step))
+        });
+    }
     listed
 }
 
@@ -44,16 +56,17 @@ pub(super) fn steps(run: &Run, all: bool) -> Vec<StepIndex> {
 pub(super) fn rest(run: &Run, listed: &[StepIndex]) -> Option<String> {
     let is_call = |step: &StepIndex| run.recorded_call(*step).is_some();
     let all = watch::steps(run).filter(is_call).count();
-    let shown = listed.iter().copied().filter(is_call).count();
+    let shown = listed.iter().map(|step| names::subject(run, *step));
+    let shown = BTreeSet::from_iter(shown.filter(is_call)).len();
     let calls = counted(all, "call");
     (shown < all).then(|| format!("\n{shown} of {calls} are listed; to list all steps, add --all"))
 }
 
-/// Whether a step is in progress or has failed. The function of a workflow is, only if its workflow does not say it all.
+/// Whether a step is in progress or has failed. The function of a workflow counts only while it is stuck.
 fn is_notable(run: &Run, step: StepIndex) -> bool {
     run.step(step).is_some_and(|state| match state.status {
-        StepStatus::Running | StepStatus::Waiting => true,
-        StepStatus::Failed => !run.executor(step).is_body_of_parent(),
+        StepStatus::Waiting => !waiting::is_suspended(run, step),
+        StepStatus::Running | StepStatus::Failed => !run.executor(step).is_body_of_parent(),
         StepStatus::Pending
         | StepStatus::Completed
         | StepStatus::Skipped

@@ -5,6 +5,7 @@ use crane_client::Client;
 use crane_core::{Run, StepStatus};
 
 use crate::cli::watch;
+use crate::live::names;
 use crate::output::{self, Paint};
 
 /// Most attempts whose tracebacks are printed.
@@ -85,7 +86,7 @@ pub(in crate::cli::runs) async fn hint(run: &Run, client: &Client, option: &str)
             step,
         ))
     });
-    let address = run.address(failed.max()?.2)?;
+    let address = names::name(run, failed.max()?.2)?;
     let step = attempts(run, client, address.as_str()).await?;
     (!texts(run, &step).is_empty()).then(|| watch::how_to_see_traceback(run.id, &address, option))
 }

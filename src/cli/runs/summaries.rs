@@ -1,0 +1,46 @@
+//! What all lists say about a run in the same way: what it carries out, how far it is, and whether it is held.
+
+use crane_api_types::{RunOverview, RunSummary};
+use crane_core::Json;
+use crane_core::event::WaitKind;
+
+/// A run as a list has it.
+pub(in crate::cli) type Listed = (RunSummary, RunOverview);
+
+/// Reads a summary as the node has written it.
+pub(in crate::cli) fn read(json: &Json) -> serde_json::Result<Listed> {
+    Ok((
+        serde_json::from_str(json.as_str())?,
+        serde_json::from_str(json.as_str())?,
+    ))
+}
+
+/// The title of the column that has the workflows of these runs, or the goals of their plans.
+pub(in crate::cli) fn title(runs: &[Listed]) -> &'static str {
+    match runs
+        .iter()
+        .filter(|(_, more)| more.workflow.is_some())
+        .count()
+    {
+        0 => "GOAL",
+        count if count == runs.len() => "WORKFLOW",
+        _ => "WORKFLOW/GOAL",
+    }
+}
+
+/// How many steps are done, and how many there are. Of a workflow, only its own calls count.
+pub(in crate::cli) fn progress(run: &RunSummary, overview: &RunOverview) -> (usize, usize) {
+    if let Some(calls) = &overview.calls {
+        return (calls.done, calls.total);
+    }
+    let steps = run.steps;
+    let done = steps.completed + steps.skipped;
+    let others = steps.failed + steps.cancelled + steps.pending + steps.running + steps.waiting;
+    (done, done + others)
+}
+
+/// Whether the run waits for a decision about its changed code.
+pub(in crate::cli) fn is_held(run: &RunSummary) -> bool {
+    let wait = run.waiting_for.as_ref();
+    wait.is_some_and(|wait| wait.kind == WaitKind::Diverged.as_str())
+}

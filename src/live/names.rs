@@ -1,0 +1,21 @@
+//! The steps that Crane adds around the calls of a workflow, and the names under which people see them.
+
+use crane_core::{Address, Run, StepIndex};
+
+/// Whether this is the one step that carries out the workflow of a run, and so stands for the run itself.
+pub(crate) fn is_wrapper(run: &Run, step: StepIndex) -> bool {
+    step.position() == 0 && run.workflow_name().is_some()
+}
+
+/// The workflow if `step` is its function, and otherwise `step` itself.
+pub(crate) fn subject(run: &Run, step: StepIndex) -> StepIndex {
+    let workflow = run
+        .added_by(step)
+        .filter(|_| run.executor(step).is_body_of_parent());
+    workflow.unwrap_or(step)
+}
+
+/// The name of a step in a sentence. A command that changes the step needs [`Run::address`] instead.
+pub(crate) fn name(run: &Run, step: StepIndex) -> Option<Address> {
+    run.address(subject(run, step))
+}
