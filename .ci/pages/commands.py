@@ -44,7 +44,7 @@ def adapt(command):
         return f"book {bare}"
     if bare.startswith("crane work "):
         return f"work {bare}"
-    if bare.startswith("crane run --work"):
+    if bare.startswith("crane run --work "):
         bare = f"stop\n{bare}"
     if re.search(r"\bID\b", bare):
         bare = f"new_run {shlex.quote(bare)}\n" + re.sub(r"\bID\b", "${ID}", bare)
