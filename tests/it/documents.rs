@@ -122,7 +122,7 @@ fn every_field_test_and_kind_of_error_is_documented() {
 
 #[test]
 fn every_type_of_event_is_documented() {
-    let documents = ["events", "threads"].map(page);
+    let documents = ["events", "thread-reference"].map(page);
     let lines = documents.iter().flat_map(|document| {
         let (_, events) = document.split_once("\n## Events\n").unwrap();
         events.split("\n## ").next().unwrap().lines()
