@@ -134,7 +134,7 @@ impl Live {
         let state = if run.is_paused() {
             "paused"
         } else {
-            sentence::verdict(run).unwrap_or(run.status().as_str())
+            sentence::verdict(run).unwrap_or(names::status(run))
         };
         self.begins_with(run, &format!("is {state}"));
     }

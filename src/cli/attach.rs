@@ -148,7 +148,7 @@ fn greet(contact: &Contact, note: &Note) -> io::Result<()> {
         server,
         token,
         // A browser sends the part behind `#` to no server.
-        console: format!("{server}/#/runs?token={token}"),
+        console: format!("{server}/#/?token={token}"),
         group: note.group(),
         session: note.session(),
         key: note.key(),

@@ -14,7 +14,7 @@ use super::request;
 use super::session::Access;
 use super::target::Place;
 use super::watch;
-use crate::live::calls;
+use crate::live::{calls, names};
 use crate::output::{self, Table, one_line, seconds};
 
 /// Longest question in a table, in characters.
@@ -193,7 +193,7 @@ fn table(waits: &[ListedWait]) -> String {
     for ListedWait { wait, .. } in waits {
         table.row([
             wait.run_id.to_string(),
-            wait.step.to_string(),
+            names::of_address(wait.step.as_str()).to_owned(),
             shown_kind(wait),
             seconds(wait.since),
             wait.expires_at.map_or_else(String::new, seconds),
@@ -217,7 +217,8 @@ fn table(waits: &[ListedWait]) -> String {
         } else {
             "asks"
         };
-        Some(format!("{} {} {verb}: {text}", wait.run_id, wait.step))
+        let step = names::of_address(wait.step.as_str());
+        Some(format!("{} {step} {verb}: {text}", wait.run_id))
     });
     let parts: Vec<String> = std::iter::once(table.render()).chain(whole).collect();
     parts.join("\n\n")

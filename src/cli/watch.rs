@@ -16,6 +16,7 @@ use super::format::Shape;
 use super::place::{quoted_word, sender_option};
 use super::screen::Screen;
 use super::target::Target;
+use crate::live::names;
 use crate::output;
 
 pub(super) use advice::{
@@ -261,7 +262,7 @@ pub(super) fn has_failed_undos(run: &Run) -> bool {
 
 /// The status of a run, with its pause and its undos.
 pub(super) fn state(run: &Run) -> String {
-    format!("{}{}", run.status().as_str(), state_details(run))
+    format!("{}{}", names::status(run), state_details(run))
 }
 
 /// What [`state`] adds to the status.

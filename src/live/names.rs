@@ -1,6 +1,7 @@
-//! The steps that Crane adds around the calls of a workflow, and the names under which people see them.
+//! The steps that Crane adds around the calls of a workflow, and the names that people see for steps and statuses.
 
-use crane_core::{Address, Run, StepIndex};
+use crane_core::event::WaitKind;
+use crane_core::{Address, Run, RunStatus, StepIndex};
 
 /// Whether this is the one step that carries out the workflow of a run, and so stands for the run itself.
 pub(crate) fn is_wrapper(run: &Run, step: StepIndex) -> bool {
@@ -18,4 +19,19 @@ pub(crate) fn subject(run: &Run, step: StepIndex) -> StepIndex {
 /// The name of a step in a sentence. A command that changes the step needs [`Run::address`] instead.
 pub(crate) fn name(run: &Run, step: StepIndex) -> Option<Address> {
     run.address(subject(run, step))
+}
+
+/// As [`name`], for a caller that has only the address.
+pub(crate) fn of_address(address: &str) -> &str {
+    address.strip_suffix(":code").unwrap_or(address)
+}
+
+/// The status of a run in a sentence.
+pub(crate) fn status(run: &Run) -> &'static str {
+    match run.status() {
+        RunStatus::Waiting if run.open_waits().any(|(_, kind)| kind == WaitKind::Diverged) => {
+            "held"
+        }
+        status => status.as_str(),
+    }
 }

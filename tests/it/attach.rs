@@ -119,6 +119,7 @@ fn the_token_outlasts_a_reload_but_not_a_night() {
         address
     };
     let first = visit();
+    assert!(first.contains("/#/?token="), "{first}");
     assert_eq!(visit(), first);
     let notes = fs::File::open(home.path("crane-data/attach/notes")).unwrap();
     let left = notes.metadata().unwrap().modified().unwrap();

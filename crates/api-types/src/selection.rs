@@ -116,7 +116,8 @@ filters! {
     paused: Option<bool> = FLAG, Everywhere;
     /// Only runs with a call whose outcome is unknown and not marked as checked. A list of them includes child runs
     unknown_outcomes: Option<bool> = FLAG, Everywhere;
-    /// Only failed or cancelled runs, child runs included, with an undo that has failed or is kept back
+    /// Only failed or cancelled runs, child runs included, with an undo that has failed or is kept back, unless they
+    /// are marked as checked
     failed_undos: Option<bool> = FLAG, Everywhere;
     /// Only runs with warnings
     warnings: Option<bool> = FLAG, Everywhere;

@@ -21,7 +21,7 @@ import crane
 APPS = Path(__file__).parent / "apps"
 T = TypeVar("T")
 
-_CONSOLE = re.compile(r"the console is at (http://[\d.:]+)/#/runs\?token=(\w+)")
+_CONSOLE = re.compile(r"the console is at (http://[\d.:]+)/#/\?token=(\w+)")
 
 
 class Project:

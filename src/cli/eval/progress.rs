@@ -1,6 +1,7 @@
-//! The progress bar of an evaluation.
+//! What the user sees while an evaluation runs.
 
 use std::convert::Infallible;
+use std::time::Duration;
 
 use crane_client::Client;
 use crane_core::{RunId, limits};
@@ -11,6 +12,8 @@ use crate::output;
 
 /// Asking takes at most one part in so many of the time, since the node reads the whole evaluation for it.
 const IDLE_PARTS: u32 = 10;
+/// How long a rehearsal may go without a verdict before it says what it waits for.
+const QUIET: Duration = Duration::from_secs(5);
 
 /// Takes the bar off the terminal when it is dropped.
 struct Bar(ProgressBar);
@@ -42,4 +45,25 @@ pub(super) async fn show(client: &Client, id: RunId) -> Infallible {
         }
         sleep(limits::EVALUATION_POLL.max(asked.elapsed() * IDLE_PARTS)).await;
     }
+}
+
+/// Says once what a rehearsal waits for, when its verdicts stop coming.
+pub(super) async fn explain_stall(client: &Client, id: RunId) -> Infallible {
+    let mut done = 0;
+    let left = loop {
+        sleep(QUIET).await;
+        match client.evaluation(id).await {
+            Ok(now) if now.done == done && done < now.total => break now.total - done,
+            Ok(now) => done = now.done,
+            // Those who follow the run report an outage.
+            Err(_) => {}
+        }
+    };
+    output::note(&format!(
+        "waiting for the new code to replay {}; it has {} seconds to start serving each run's workflow\n\
+         hint: if you have renamed or removed a workflow, its open runs still need it under the old name",
+        output::counted(left, "run"),
+        limits::EVALUATION_WORKER_WAIT.as_secs()
+    ));
+    std::future::pending().await
 }

@@ -348,6 +348,7 @@ impl Arguments {
             run = Box::pin(watch::to_the_end(client, Run::empty(id), None)) => Ok(run?),
             failure = worker_ended => Err(failure),
             never = progress::show(client, id) => match never {},
+            never = Box::pin(progress::explain_stall(client, id)), if self.open => match never {},
         };
         let run = match ended {
             Ok(run) => run,

@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use super::reference::Reference;
 use super::repeats::Guard;
+use super::waiting;
 use crate::cli::failure::Failure;
 use crate::cli::format::Shape;
 use crate::cli::launch::{Beginning, Launch, Started};
@@ -17,6 +18,7 @@ use crate::cli::session::Access;
 use crate::cli::supervised::WorkOptions;
 use crate::cli::target::{Place, Target};
 use crate::cli::{request, watch};
+use crate::live::names;
 
 #[derive(Debug, Args)]
 pub(crate) struct Retry {
@@ -122,6 +124,7 @@ impl Retry {
 /// wake an unfinished run of a data directory, and its steps would start.
 fn require_retryable(run: &Run, target: &Target) -> Result<(), Failure> {
     let (id, option) = (run.id, target.option_with_workers());
+    let holds = waiting::how_to_end_holds(run, &target.option());
     let advice = match run.status() {
         RunStatus::Failed | RunStatus::Cancelled => return Ok(()),
         RunStatus::Completed => {
@@ -133,10 +136,11 @@ fn require_retryable(run: &Run, target: &Target) -> Result<(), Failure> {
                 None => "there is nothing to retry".to_owned(),
             }
         }
+        _ if !holds.is_empty() => holds.join("\n"),
         _ if target.is_local() => format!("to resume it: crane run --resume {id}{option}"),
         _ => "it continues automatically".to_owned(),
     };
-    let status = run.status().as_str();
+    let status = names::status(run);
     Err(Failure::failed(format!("run {id} is {status}; {advice}")))
 }
 

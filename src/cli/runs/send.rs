@@ -9,15 +9,16 @@ use crane_core::{Address, Run, RunId, RunStatus, StepStatus, Timestamp, number};
 use serde_json::{Value, json};
 
 use super::control::{Change, change};
-use super::last;
 use super::reference::Reference;
 use super::settle::Settling;
+use super::{last, waiting};
 use crate::cli::failure::Failure;
 use crate::cli::format::Format;
 use crate::cli::request;
 use crate::cli::session::Access;
 use crate::cli::target::{Place, SenderPlace, Target};
 use crate::cli::watch;
+use crate::live::names;
 use crate::output::{self, one_line};
 
 /// Steps that are named when several wait.
@@ -142,7 +143,9 @@ fn answer(text: &str) -> Result<Value, String> {
     match is_resolution(text) {
         true => Ok(text.into()),
         false => json_text(text).map_err(|problem| {
-            format!("{problem}\na workflow that is held takes keep, repeat or fail")
+            format!(
+                "{problem}\nif the run is held, `crane runs show` lists the answers that it takes"
+            )
         }),
     }
 }
@@ -261,6 +264,16 @@ fn question(run: &Run, to: &str) -> Option<String> {
     Some(one_line(text, QUESTION_CHARS))
 }
 
+/// The address of the function of this workflow, if that is held and the workflow itself asks nothing.
+fn held_function(run: &Run, workflow: &str) -> Option<String> {
+    let workflow = run
+        .find(workflow)
+        .filter(|step| run.hold(*step).is_none())?;
+    let code = run.code_of(workflow)?;
+    run.divergence(code)?;
+    Some(run.address(code)?.to_string())
+}
+
 /// Refuses a question that a deployment has asked in place of another, which is the one that the caller may have read.
 fn refuse_replacement(run: &Run, to: &str) -> Result<(), Failure> {
     let step = run.find(to);
@@ -297,7 +310,7 @@ impl Sending {
                 step,
                 since,
                 question,
-            } = Box::pin(self.receiver(client, id)).await?;
+            } = Box::pin(self.receiver(client, id, &connection.option)).await?;
             let (run, verb) = self
                 .message
                 .send(client, id, Asker { step: &step, since })
@@ -311,7 +324,7 @@ impl Sending {
             }
             let sentence = match self.message {
                 Message::Signal(_) => format!("{verb} signal {step} to run {id}"),
-                _ => format!("{verb} step {step} of run {id}"),
+                _ => format!("{verb} step {} of run {id}", names::of_address(&step)),
             };
             Ok(Change {
                 is_due: matches!(run.status, RunStatus::Pending | RunStatus::Running),
@@ -324,7 +337,10 @@ impl Sending {
     /// The run that gets the message. For an approval or an answer, `last` is the run that waits for it.
     async fn find(&self, client: &Client) -> Result<RunId, Failure> {
         let fits = |wait: &OpenWait| {
-            self.to.as_deref().is_none_or(|to| to == wait.step.as_str())
+            let step = wait.step.as_str();
+            self.to
+                .as_deref()
+                .is_none_or(|to| to == step || to == names::of_address(step))
                 && self.since.is_none_or(|since| since == wait.since)
         };
         let kinds = self.message.kinds();
@@ -375,7 +391,12 @@ impl Sending {
         }
     }
 
-    async fn receiver(&self, client: &Client, id: RunId) -> Result<Receiver, Failure> {
+    async fn receiver(
+        &self,
+        client: &Client,
+        id: RunId,
+        option: &str,
+    ) -> Result<Receiver, Failure> {
         if let Some(to) = &self.to
             && (self.since.is_some() || matches!(self.message, Message::Signal(_)))
         {
@@ -395,8 +416,8 @@ impl Sending {
             run => run?,
         };
         let to = match &self.to {
-            Some(to) => to.clone(),
-            None => self.message.only_step(&run)?,
+            Some(to) => held_function(&run, to).unwrap_or_else(|| to.clone()),
+            None => self.message.only_step(&run, option)?,
         };
         if self.to.is_none()
             && self.since.is_none()
@@ -477,7 +498,7 @@ impl Message {
     }
 
     /// The address of the only step that waits for a message like this one.
-    fn only_step(&self, run: &Run) -> Result<String, Failure> {
+    fn only_step(&self, run: &Run, option: &str) -> Result<String, Failure> {
         let id = run.id;
         let what = match self.kinds() {
             [WaitKind::Approval] => "an approval",
@@ -490,7 +511,8 @@ impl Message {
             [only] => Ok(only.to_string()),
             [] if run.open_waits().any(|(_, kind)| kind == WaitKind::Diverged) => {
                 Err(Failure::failed(format!(
-                    "run {id} is held; decide with `crane runs answer` and --data keep, repeat or fail"
+                    "run {id} is held\n{}",
+                    waiting::how_to_end_holds(run, option).join("\n")
                 )))
             }
             [] if run.calls_in_doubt().next().is_some() => Err(Failure::failed(format!(

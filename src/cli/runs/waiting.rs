@@ -200,6 +200,14 @@ pub(super) fn holds(run: &Run) -> impl Iterator<Item = String> {
     })
 }
 
+/// For each held workflow, the commands that it accepts.
+pub(super) fn how_to_end_holds(run: &Run, option: &str) -> Vec<String> {
+    Vec::from_iter(held(run).filter_map(|(step, why)| {
+        let (step, choices) = (run.address(step)?, divergence::choices(why));
+        Some(watch::how_to_end_hold(run.id, &step, &choices, option))
+    }))
+}
+
 /// The errors of waiting steps that `table` has cut, each once and whole: the cause is at their end.
 pub(super) fn cut_errors(run: &Run, table: &str) -> Vec<String> {
     let mut seen = BTreeSet::new();
@@ -316,10 +324,7 @@ fn asked_file(run: &Run) -> Option<FileId> {
 
 /// Where to look next. A request that fails only makes a hint less exact.
 pub(super) async fn hints(run: &Run, client: &Client, option: &str) -> Vec<String> {
-    let mut hints = Vec::from_iter(held(run).filter_map(|(step, why)| {
-        let (step, choices) = (run.address(step)?, divergence::choices(why));
-        Some(watch::how_to_end_hold(run.id, &step, &choices, option))
-    }));
+    let mut hints = how_to_end_holds(run, option);
     let asked = run.outcome_questions().filter_map(|step| run.address(step));
     hints.extend(
         asked

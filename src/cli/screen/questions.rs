@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use super::answer;
 use crate::cli::place::{quoted_word, sender_option};
 use crate::cli::watch::{how_to_end_hold, how_to_settle};
-use crate::live::{calls, harmless};
+use crate::live::{calls, harmless, names};
 use crate::output::{divergence, one_line};
 
 /// A step of a run.
@@ -138,7 +138,7 @@ impl Question {
                 .map(|(word, what)| format!("\n{word}: {what}"));
             return format!(
                 "{}{run} is held: {}{}\nIf the code is wrong, press Ctrl-C, fix it, and use `crane runs try-now`.",
-                self.step,
+                names::of_address(self.step.as_str()),
                 self.text,
                 String::from_iter(choices)
             );

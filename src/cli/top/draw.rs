@@ -310,10 +310,14 @@ fn run_row((run, overview): &Listed, now: Timestamp, detail_width: usize) -> Row
             steps.completed, steps.running
         ),
     };
+    let status = match summaries::is_held(run) {
+        true => "held",
+        false => run.status.as_str(),
+    };
     let age = output::duration(now.since(run.created_at));
     let cells = [
         run.run_id.to_string(),
-        run.status.as_str().to_owned(),
+        status.to_owned(),
         age,
         run.goal.clone(),
         detail,

@@ -177,6 +177,37 @@ fn stops_listing_an_unknown_outcome_when_it_is_checked() {
 }
 
 #[test]
+fn stops_listing_a_failed_undo_when_it_is_checked() {
+    let home = Home::new();
+    let fail = "tool: fail, input: {kind: permanent}";
+    let plan = format!(
+        "steps: [{{id: a, tool: echo, undo: {{{fail}}}}}, {{id: b, depends_on: [a], {fail}}}]"
+    );
+    home.file("p.yaml", plan);
+    let newest = || {
+        home.crane("runs list --failed-undos --limit 1 -o ids")
+            .stdout
+    };
+    let [older, newer] = [(); 2].map(|()| {
+        home.crane("run p.yaml");
+        newest()
+    });
+    assert!(!older.is_empty() && older != newer, "{older} {newer}");
+    home.crane("runs mark-checked last");
+    assert_eq!(newest(), older);
+    home.crane("runs mark-checked last --withdraw");
+    assert_eq!(newest(), newer);
+}
+
+#[test]
+fn refuses_a_filter_that_an_old_node_would_ignore() {
+    let (home, old) = (Home::new(), crate::program::Server::start());
+    let listing = home.start(&format!("runs list --failed-undos --server {}", old.url));
+    old.request().answer("200 OK", "[]");
+    assert_notes(&listing.end(), 1, "too old for --failed-undos");
+}
+
+#[test]
 fn offers_to_ask_again_when_a_step_was_rejected() {
     on_both(|home| {
         home.file("p.yaml", "steps: [{id: ok, wait: {approval: 'Pay?'}}]");

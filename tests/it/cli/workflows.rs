@@ -42,7 +42,7 @@ fn shows_both_calls_of_a_held_workflow_and_takes_the_decision() {
         "{shown}"
     );
     assert!(
-        home.crane("waits --kind diverged")
+        home.crane("waits --kind diverged -o ids")
             .stdout
             .contains("order:code")
     );
@@ -76,6 +76,47 @@ fn shows_both_calls_of_a_held_workflow_and_takes_the_decision() {
     );
     function.send(json!({"end": {"output": "paid"}}));
     assert_eq!(run.end().stdout.trim(), "\"paid\"");
+}
+
+/// A node with one run, which is held.
+fn with_held_run(home: &Home) -> Serving {
+    let node = serve(home);
+    home.crane("run --workflow order --detach");
+    Function::diverge(&node, "visa");
+    node
+}
+
+#[test]
+fn commands_agree_about_a_held_run() {
+    let home = Home::new();
+    let node = with_held_run(&home);
+    let top = format!("top --server {}", node.url());
+    let repeat = "so that the effect happens again: crane runs answer";
+    let cases = [
+        ("runs list --status hold", ", held"),
+        (top.as_str(), " held "),
+        ("waits", " order "),
+        ("runs retry last", "is held; to run the code again"),
+        ("runs show last --step x", "are order, order.charge.1\n"),
+        ("runs show last", repeat),
+        ("runs approve last", repeat),
+        ("runs answer last --data kep", "`crane runs show` lists"),
+        ("runs answer last order --data keep", "answered step order "),
+    ];
+    let wrong = Vec::from_iter(cases.into_iter().filter_map(|(line, part)| {
+        let ended = home.crane(line);
+        let text = ended.stdout + &ended.stderr;
+        (!text.contains(part)).then_some((line, text))
+    }));
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
+fn watch_says_that_a_run_is_held() {
+    let home = Home::new();
+    let _node = with_held_run(&home);
+    let line = home.start("runs watch last").wait_for("steps are done");
+    assert!(line.contains(" is held; "), "{line}");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 import { may, mayStart } from "../../access.js";
 import { param, runLink, runsLink } from "../../address.js";
-import { get, listRuns, path, post } from "../../api.js";
+import { listRuns, path, post } from "../../api.js";
 import { h } from "../../dom.js";
 import { count, cut, line } from "../../format.js";
 import { errorOf, hasEnded } from "../../model.js";
@@ -38,7 +38,6 @@ export function endedRuns(signal, learn) {
     const draw = async (refresh) => {
       const filter = { [name]: "true", label: param("label") };
       const found = await listRuns({ ...filter, limit: MOST_READ }, signal);
-      if (name === "failed_undos") found.items = await unchecked(found.items, signal);
       learn({ [name]: found });
       return found.items.length ? card(title, note(advice), rows(found, filter, refresh)) : [];
     };
@@ -50,19 +49,6 @@ export function endedRuns(signal, learn) {
     searches,
     panel("Latest failures", signal, () => failures(signal)),
   );
-}
-
-/**
- * The runs that nobody has marked as checked. Only the whole view of a run has its marks.
- * @type {(runs: {run_id: string}[], signal: AbortSignal) => Promise<object[]>}
- */
-async function unchecked(runs, signal) {
-  const open = [];
-  for (const run of runs) {
-    const mark = (await get(path`/runs/${run.run_id}`, signal)).outcome_checks?.at(-1);
-    if (!mark || mark.withdrawn) open.push(run);
-  }
-  return open;
 }
 
 /** @param {AbortSignal} signal */

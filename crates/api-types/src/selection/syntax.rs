@@ -67,7 +67,7 @@ pub(super) const ID_PREFIX: Syntax<String> = (FilterKind::IdPrefix, |text| {
 pub(super) const STATUS: Syntax<RunStatus> = (FilterKind::Status, |text| {
     let names = RunStatus::ALL.map(RunStatus::as_str).join(", ");
     let status = RunStatus::ALL.into_iter().find(|one| one.as_str() == text);
-    must(status, &format!("one of {names}"))
+    must(status, &format!("one of {names}, {}", super::HELD))
 });
 pub(super) const LABEL: Syntax<String> = (FilterKind::Label, |text| {
     let has_name = text.find('=').is_some_and(|end| end > 0);

@@ -6,7 +6,9 @@
 //!
 //! Unknown outcomes must not be overlooked, so stores do list the runs that may have one, and a search reads all of these.
 
+use std::ops::Deref;
 use std::pin::pin;
+use std::sync::LazyLock;
 
 use bytes::Bytes;
 use crane_core::event::WaitKind;
@@ -88,7 +90,36 @@ impl Router {
             let read = self.read_match(id, &match_request(search)).await?;
             read.map(|run| run.text)
         };
-        Ok(summary.filter(|summary| summary_matches(summary, search)))
+        match summary {
+            Some(summary) if self.summary_matches(id, &summary, search).await? => Ok(Some(summary)),
+            _ => Ok(None),
+        }
+    }
+
+    /// Whether the response to [`Inspection::Match`] also meets the conditions that [`Search::matches`] ignores.
+    async fn summary_matches(
+        &self,
+        id: RunId,
+        text: &[u8],
+        search: &Search,
+    ) -> Result<bool, RouteError> {
+        let summary = LazyLock::new(|| serde_json::from_slice::<Value>(text).unwrap_or_default());
+        if text.is_empty() || !members_match(&summary, search) {
+            return Ok(false);
+        }
+        let Some(wanted) = search.failed_undos() else {
+            return Ok(true);
+        };
+        let needs_person = has_failed_undos(&summary) && !Box::pin(self.is_checked(id)).await?;
+        Ok(wanted == needs_person)
+    }
+
+    /// Whether a person has marked a run as checked. Neither its summary nor its digest has the mark.
+    async fn is_checked(&self, id: RunId) -> Result<bool, RouteError> {
+        match self.runtime.load(id).await {
+            Err(error) if error.is_damage() => Ok(false),
+            read => Ok(read?.is_some_and(|run| run.outcomes_checked().is_some())),
+        }
     }
 
     /// Whether a run is stored with these labels, and is no delivery, replay or scorer, nor a child of one. No event is
@@ -134,7 +165,7 @@ impl Router {
         if listed.may_have_digest()
             && let Some(summary) = self.digested(id, search).await
         {
-            return Ok(summary_matches(&summary, search));
+            return self.summary_matches(id, &summary, search).await;
         }
         let request = match_request(search);
         let mut read = self.read_match(id, &request).await?;
@@ -150,7 +181,10 @@ impl Router {
             };
             read = readable(run_of(id, response))?;
         }
-        Ok(read.is_some_and(|run| summary_matches(&run.text, search)))
+        match read {
+            Some(run) => self.summary_matches(id, &run.text, search).await,
+            None => Ok(false),
+        }
     }
 
     async fn read_match(
@@ -289,53 +323,35 @@ fn owner_decides(summary: &[u8], wanted: &[WaitKind]) -> bool {
     wanted.iter().copied().any(is_of_owner) && wait_kind(summary).is_some_and(is_of_owner)
 }
 
-/// Whether the response to [`Inspection::Match`] also meets the conditions that [`Search::matches`] ignores.
-fn summary_matches(summary: &[u8], search: &Search) -> bool {
+/// Whether a summary has the members that a search asks for. Most searches ask for none, and it is not parsed for them.
+fn members_match(summary: &impl Deref<Target = Value>, search: &Search) -> bool {
     let is_wanted = |kind: WaitKind| search.waiting_for.contains(&kind);
-    let is_as_asked = |wanted: bool| wanted == has_unknown_outcomes(summary);
-    !summary.is_empty()
-        && (search.waiting_for.is_empty() || wait_kind(summary).is_some_and(is_wanted))
-        && search.unknown_outcomes.is_none_or(is_as_asked)
+    let previews = ["input", "result"]
+        .into_iter()
+        .filter_map(|value| summary["preview"][value].as_str());
+    (search.waiting_for.is_empty() || wait_kind_in(summary).is_some_and(is_wanted))
+        && search
+            .unknown_outcomes
+            .is_none_or(|wanted| wanted == summary["unknown_outcome_count"].is_u64())
         && search
             .warnings
-            .is_none_or(|wanted| wanted == has_warnings(summary))
-        && search
-            .failed_undos()
-            .is_none_or(|wanted| wanted == has_failed_undos(summary))
-        && has_names_and_content(summary, search)
-}
-
-fn has_names_and_content(summary: &[u8], search: &Search) -> bool {
-    if search.plan.is_none() && search.code_version.is_none() && search.content.is_none() {
-        return true;
-    }
-    let summary: Value = serde_json::from_slice(summary).unwrap_or_default();
-    let previews = ["input", "result"].map(|value| summary["preview"][value].as_str());
-    (search.plan.as_deref()).is_none_or(|plan| summary["plan_name"] == plan)
+            .is_none_or(|wanted| wanted == summary["warnings"].is_array())
+        && (search.plan.as_deref()).is_none_or(|plan| summary["plan_name"] == plan)
         && (search.code_version.as_deref()).is_none_or(|version| summary["code_version"] == version)
-        && search.admits_previews(previews.into_iter().flatten())
+        && search.admits_previews(previews)
 }
 
 /// What a run waits for, according to the JSON of its summary.
 pub(crate) fn wait_kind(summary: &[u8]) -> Option<WaitKind> {
-    let mut summary: Value = serde_json::from_slice(summary).ok()?;
-    serde_json::from_value(summary.pointer_mut("/waiting_for/kind")?.take()).ok()
+    wait_kind_in(&serde_json::from_slice(summary).ok()?)
 }
 
-/// Whether a run has calls with an unknown outcome, according to the JSON of its summary.
-fn has_unknown_outcomes(summary: &[u8]) -> bool {
-    serde_json::from_slice::<Value>(summary)
-        .is_ok_and(|summary| summary["unknown_outcome_count"].is_u64())
+fn wait_kind_in(summary: &Value) -> Option<WaitKind> {
+    serde_json::from_value(summary["waiting_for"]["kind"].clone()).ok()
 }
 
-/// Whether a run has warnings, according to the JSON of its summary.
-fn has_warnings(summary: &[u8]) -> bool {
-    serde_json::from_slice::<Value>(summary).is_ok_and(|summary| summary["warnings"].is_array())
-}
-
-/// Whether a run has ended with an undo that has failed or is kept back, according to the JSON of its summary.
-fn has_failed_undos(summary: &[u8]) -> bool {
-    let summary: Value = serde_json::from_slice(summary).unwrap_or_default();
+/// Whether a run has ended with an undo that has failed or is kept back.
+fn has_failed_undos(summary: &Value) -> bool {
     summary["completed_at"].is_string()
         && (summary["undo"]["failed"].as_u64() > Some(0) || summary["undos_kept_back"] == true)
 }

@@ -1,6 +1,6 @@
 //! `crane rehearse`: the evaluation that tells what new code would do to the open runs.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Arg, Args};
 
@@ -82,6 +82,14 @@ impl Rehearse {
 
 /// The worker with exactly these words, which the user's shell has split already.
 fn worker(words: &[String]) -> Result<WorkerConfig, Failure> {
+    if let [line] = words
+        && line.contains(' ')
+        && !Path::new(line).exists()
+    {
+        return Err(Failure::usage(format!(
+            "there is no program {line:?}; write the command without quotes: crane rehearse -- {line}"
+        )));
+    }
     let quoted = words
         .iter()
         .map(|word| format!("'{}'", word.replace('\'', "'\"'\"'")));

@@ -10,6 +10,8 @@ use super::traces;
 use crate::cli::failure::{FAILED, Failure};
 use crate::cli::format::Format;
 use crate::cli::runs::waiting;
+use crate::cli::watch;
+use crate::live::names;
 use crate::output::{self, Paint};
 
 /// Steps that are named when the user has named an unknown one.
@@ -24,15 +26,7 @@ pub(in super::super) fn print_step(
 ) -> Result<u8, Failure> {
     let found = run.find(id).and_then(|step| Some((step, run.step(step)?)));
     let Some((step, state)) = found else {
-        let steps = run.plan.as_deref().map_or(&[][..], |plan| &plan.root.steps);
-        let named = steps.iter().take(NAMED).map(|step| step.id.as_str());
-        let named: Vec<&str> = named.collect();
-        let more = if steps.len() > NAMED { ", ..." } else { "" };
-        return Err(Failure::failed(format!(
-            "unknown step {id:?}; the steps of run {} are {}{more}",
-            run.id,
-            named.join(", ")
-        )));
+        return Err(unknown(run, id));
     };
     let traces = detail.filter(|_| format == Format::Table);
     let traces = traces.map(|detail| traces::texts(run, detail));
@@ -82,6 +76,21 @@ pub(in super::super) fn print_step(
         );
     }
     Ok(code)
+}
+
+/// The error for an address that the run does not have.
+fn unknown(run: &Run, id: &str) -> Failure {
+    let steps = watch::steps(run).filter(|step| names::subject(run, *step) == *step);
+    let mut addresses = steps.filter_map(|step| Some(run.address(step)?.to_string()));
+    let named = Vec::from_iter(addresses.by_ref().take(NAMED)).join(", ");
+    let more = addresses.next().map_or(
+        "",
+        |_| ", ...; to list them all, use --all instead of --step",
+    );
+    Failure::failed(format!(
+        "unknown step {id:?}; the steps of run {} are {named}{more}",
+        run.id
+    ))
 }
 
 /// The code versions of the attempts of a function, each with the first attempt that it has had.

@@ -16,7 +16,7 @@ use crate::token::Caller;
 
 /// Marks the unknown outcomes of an ended run as checked, so that `unknown_outcomes=true` no longer lists it.
 ///
-/// It also takes a run with undos left, and retention no longer spares the run.
+/// It also takes a run with undos left, which `failed_undos=true` then leaves out. Retention no longer spares the run.
 /// Status, result and events stay the same. Another comment corrects the mark; a repeat with the same comment, or
 /// without one, returns it. It holds for all such calls of the run, until the run is opened again or `withdraw` ends it.
 #[utoipa::path(
