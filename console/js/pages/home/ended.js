@@ -21,7 +21,7 @@ export const ENDED = {
   },
   unknown_outcomes: {
     title: "Unknown outcomes",
-    advice: "A call of these runs may have had its effect. Check what it has done.",
+    advice: "A call of these runs has ended, and may have had its effect. Check what it has done.",
   },
 };
 const [MOST_READ, MOST_SHOWN] = [20, 5];
