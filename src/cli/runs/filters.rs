@@ -1,6 +1,5 @@
 //! The options by which commands select runs: one for each filter that [`RunSelection`] declares.
 
-use axum::http::Method;
 use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Args, Command, Error, FromArgMatches};
 use crane_api_types::{FilterKind, FilterScope, RunFilter, RunSelection};
@@ -30,9 +29,6 @@ impl Filters {
 
     /// The query with these filters, and without a page.
     pub(crate) async fn query(&self, client: &Client) -> Result<RunQuery, Failure> {
-        if self.given.failed_undos.is_some() {
-            Box::pin(require_flag(client, "failed_undos")).await?;
-        }
         let mut query = RunQuery {
             selection: self.given.clone(),
             ..RunQuery::default()
@@ -43,19 +39,6 @@ impl Filters {
         }
         Ok(query)
     }
-}
-
-/// Fails if the node would ignore this filter and list all runs. A node that knows it refuses an invalid value.
-async fn require_flag(client: &Client, name: &str) -> Result<(), Failure> {
-    let path = format!("/runs?view=summary&limit=1&{name}=probe");
-    let (status, ..) = client.relay(Method::GET, &path, None, None).await?;
-    if status.is_success() {
-        let option = name.replace('_', "-");
-        return Err(Failure::failed(format!(
-            "the node is too old for --{option}; upgrade it, or ask an upgraded node"
-        )));
-    }
-    Ok(())
 }
 
 fn offered() -> impl Iterator<Item = &'static RunFilter> {

@@ -200,14 +200,6 @@ fn stops_listing_a_failed_undo_when_it_is_checked() {
 }
 
 #[test]
-fn refuses_a_filter_that_an_old_node_would_ignore() {
-    let (home, old) = (Home::new(), crate::program::Server::start());
-    let listing = home.start(&format!("runs list --failed-undos --server {}", old.url));
-    old.request().answer("200 OK", "[]");
-    assert_notes(&listing.end(), 1, "too old for --failed-undos");
-}
-
-#[test]
 fn offers_to_ask_again_when_a_step_was_rejected() {
     on_both(|home| {
         home.file("p.yaml", "steps: [{id: ok, wait: {approval: 'Pay?'}}]");
