@@ -3,8 +3,10 @@
 // Events only move statuses and times. All that needs the rules of a run (what a retry reopens, what was spent, why the
 // run waits) comes with the next snapshot, so these rules exist only in the node.
 
-/** Statuses of steps, the most urgent first. */
-export const STATUSES = ["failed", "running", "waiting", "cancelled", "pending", "completed", "skipped"];
+/** Statuses of steps. */
+const STATUSES = ["failed", "running", "waiting", "cancelled", "pending", "completed", "skipped"];
+/** What steps are drawn as, the most urgent first. */
+const LOOKS = ["failed", "undo_failed", "running", "waiting", "cancelled", "pending", "undone", "completed", "skipped"];
 
 const STATUS_AFTER = {
   step_started: "running",
@@ -69,11 +71,17 @@ export const progress = (counts) => ({
 export const elapsed = (item) =>
   (hasEnded(item) ? Date.parse(item.completed_at) : Date.now()) - Date.parse(item.started_at);
 
+/**
+ * The status that a step is drawn with. To the node, a step stays completed whatever has become of its undo.
+ * @param {{status: string, undoing?: string}} step
+ */
+export const lookOf = ({ status, undoing }) => (status === "completed" && undoing) || status;
+
 /** `[status, how many]` for each status that occurs, the most urgent first. */
-export function tally(steps) {
+export function tally(steps, statusOf = lookOf) {
   const counts = {};
-  for (const { status } of steps) counts[status] = (counts[status] ?? 0) + 1;
-  return STATUSES.filter((status) => counts[status]).map((status) => [status, counts[status]]);
+  for (const status of steps.map(statusOf)) counts[status] = (counts[status] ?? 0) + 1;
+  return LOOKS.filter((status) => counts[status]).map((status) => [status, counts[status]]);
 }
 
 export class Run {
@@ -103,6 +111,7 @@ export class Run {
     this.counted = snapshot.calls ? this.steps.filter((step) => step.own) : this.steps;
     this.#nameGathering();
     this.#nameDoubts();
+    this.#nameUndos();
     this.#recent = this.#recent.filter((event) => event.seq > snapshot.seq);
     for (const event of this.#recent) this.#fold(event);
   }
@@ -132,6 +141,15 @@ export class Run {
       for (const around of [this.view, ...this.steps.filter((step) => isInside(call.id, step.id))]) {
         if (around.waiting_for?.kind === "retry") around.waiting_for = call.waiting_for;
       }
+    }
+  }
+
+  /** Notes in `undoing` how the undo of a step has ended. After a retry, the node no longer counts earlier undos. */
+  #nameUndos() {
+    for (const step of this.steps) {
+      const hasFailed = this.view.undo?.failed && this.byId.get(`${step.id}:undo`)?.status === "failed";
+      if (step.undone) step.undoing = "undone";
+      else if (hasFailed) step.undoing = "undo_failed";
     }
   }
 

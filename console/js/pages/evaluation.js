@@ -55,8 +55,9 @@ export async function evaluationPage(root, signal, id) {
 /** @type {(title: string, run: Run, state: Element) => Element} */
 function head(title, run, state) {
   const { run_id: id } = run;
+  const kind = title.toLowerCase();
   const cancel = () =>
-    dialog("Cancel this evaluation?", h("p", {}, "It then has no verdict."), "Cancel evaluation", () =>
+    dialog(`Cancel this ${kind}?`, h("p", {}, "It then has no verdict."), `Cancel ${kind}`, () =>
       request(path`/runs/${id}`, { method: "DELETE" }),
     );
   return h(

@@ -5,6 +5,7 @@ import { here, param, runLink } from "../address.js";
 import { list, query } from "../api.js";
 import { h } from "../dom.js";
 import { cut, runWaiting } from "../format.js";
+import { standing } from "../model.js";
 import { panel } from "../parts/panel.js";
 import { clearButton, shownMark, wording } from "../parts/rewind.js";
 import { badge, card, empty, facts, labels, moment, note, table } from "../parts/widgets.js";
@@ -29,12 +30,13 @@ function about(mark) {
   const { title, doubt, standstill } = wording(mark);
   return card(
     title,
+    h("p", {}, "A rewound store has lost its latest records, for example because a backup was restored."),
     h("p", {}, "These runs may have come further than their records show. ", doubt, standstill),
     facts([
       ["Marked", moment(mark.at)],
       ["Cause", mark.cause],
     ]),
-    h(".row", {}, h("a.button", { href: "#/waiting" }, "Open questions"), clearButton(mark)),
+    h(".row", {}, h("a.button", { href: "#/waiting" }, "What needs a person"), clearButton(mark)),
   );
 }
 
@@ -49,14 +51,14 @@ async function listed(mark, signal) {
     return [
       run.run_id,
       [h(".row", {}, name, labels(run.labels)), note(cut(runWaiting(run) || "", 200))],
-      badge(run.status),
+      badge(...standing(run)),
       moment(run.created_at),
       clearButton(run.rewound ?? mark, run.run_id),
     ];
   });
   const nothing = next || param("before") ? "No rewound runs on this page." : "No rewound run is open any more.";
   return [
-    h(".card.threads", {}, rows.length ? table(["Run", "Status", "Created", "Rewind"], rows) : empty(nothing)),
+    h(".card.rewound-runs", {}, rows.length ? table(["Run", "Status", "Created", "Rewind"], rows) : empty(nothing)),
     h(
       ".row",
       {},

@@ -281,6 +281,7 @@ class RunList {
           run.joined && h("a.label", { href: runLink(run.joined) }, "joined a turn"),
           labels(run.labels, (label) => narrow("label", label)),
           scoreTags(run.scores),
+          run.calls_in_doubt && !run.completed_at && h("span.badge", { "data-status": "waiting" }, WAITS.outcome),
           run.unknown_outcome_count > 0 && h("span.badge", { "data-status": "waiting" }, "unknown outcome"),
           run.undo?.failed > 0 && h("span.badge", { "data-status": "failed" }, "failed undo"),
           run.undos_kept_back && h("span.badge", { "data-status": "waiting" }, "undos kept back"),

@@ -30,6 +30,8 @@ export async function signInPage(root, problem) {
     form(() => leaveFor(name, sessionStorage.getItem("prompt") ?? ""), submit(`Sign in with ${name}`));
   const token = h("input", { type: "password", required: true, pattern: "[ -~]+", autocomplete: "current-password" });
   const hasProviders = names.length > 0;
+  const command = h("code", {}, "crane config token");
+  const advice = ["This node needs an API token. Its administrator creates one with ", command, "."];
   document.title = "Sign in · Crane";
   root.replaceChildren(
     h(
@@ -38,7 +40,7 @@ export async function signInPage(root, problem) {
       h("h1", {}, "Sign in"),
       problem && h("p.callout", { role: "alert", "data-status": "failed" }, problem),
       names.map(offer),
-      h(hasProviders ? "p.soft.or" : "p.soft", {}, hasProviders ? "or" : "This node needs an API token."),
+      h(hasProviders ? "p.soft.or" : "p.soft", {}, hasProviders ? "or" : advice),
       form(
         () => useToken(token.value.trim()),
         field("Token", token),

@@ -57,7 +57,7 @@ export function doubt({ outcome, isLooking }) {
     note(
       isLooking
         ? "Crane is looking the call up, and asks a person only if it finds nothing."
-        : "Look for the call in the other system before you answer. Until then, nothing is repeated or undone.",
+        : "The call is in doubt. Look for it in the other system before you answer. Until then, nothing is repeated or undone.",
     ),
   ];
 }

@@ -14,7 +14,7 @@ const SMALLEST_SCALE = 0.8;
 
 /**
  * The picture of `graph`; of a large one only the part around the node `center`.
- * `describe(node)` returns any of `{status, counts, time, href, isChosen, isCritical, isDimmed}`.
+ * `describe(node)` returns any of `{status, counts, caption, href, isChosen, isCritical, isDimmed}`.
  */
 export function picture(graph, describe, center = graph.nodes[0]) {
   const isLarge = graph.nodes.length > MOST_BOXES;
@@ -84,7 +84,7 @@ function drawBox(box) {
     s("rect", { width, height, rx: 7 }),
     s("text.sign", { x: 9, y: frame ? 19 : 25 }, SIGNS[status]),
     s("text", { x: 27, y: frame ? 19 : 18 }, cut(frame ? `${label} · ${kind}` : label, Math.floor((width - 30) / 7))),
-    !frame && s("text.soft", { x: 27, y: 33 }, cut(box.time || `${detail} ${kind}`.trim(), 19)),
+    !frame && s("text.soft", { x: 27, y: 33 }, cut(box.caption || `${detail} ${kind}`.trim(), 19)),
   );
 }
 

@@ -15,13 +15,14 @@ import { button } from "./widgets.js";
 
 const CERTAIN = {
   title: "The store was rewound",
-  doubt: "At-most-once calls may have been made before, so each is looked up or asked about first.",
+  doubt: "At-most-once calls may have been made before, so each is in doubt until a look-up or a person settles it.",
   standstill: " Deadlines and undos wait until the rewind is cleared.",
   clearing: "Deadlines that have passed expire at once, and undos start. Answer the open questions first.",
 };
 const POSSIBLE = {
   title: "The store may have been rewound",
-  doubt: "Calls with the option reconcile may have been made before, so each is looked up or asked about first.",
+  doubt:
+    "Calls with the option reconcile may have been made before, so each is in doubt until a look-up or a person settles it.",
   standstill: "",
   clearing: "This only removes the warning.",
 };

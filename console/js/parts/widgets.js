@@ -14,6 +14,8 @@ export const SIGNS = {
   failed: "✕",
   skipped: "–",
   cancelled: "■",
+  undone: "↶",
+  undo_failed: "!",
 };
 
 export const sign = (status) => h("span.sign", { "data-status": status, "aria-hidden": "true" }, SIGNS[status]);

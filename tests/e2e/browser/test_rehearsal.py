@@ -43,10 +43,11 @@ def test_a_rehearsal_shows_its_verdicts_and_both_calls(browser: Browser, node: D
     )
 
     browser.open(f"{node.url}/#/evaluations")
-    browser.see("[data-head=Cases]", "1 continues · 1 would be held")
+    browser.see("[data-head=Cases]", "continues: 1 · would be held: 1")
     browser.click("a.name", "rehearsal of new code")
     browser.see(".verdict", "1 of 2 open runs would continue")
-    browser.see("#case", "4300")
+    browser.see("#case mark", "4200")
+    browser.see("#case mark", "4300")
     browser.see("#case", "Recorded call sale.charge.1")
     assert browser.run("return document.querySelectorAll('main img').length") == 0
     browser.audit("console-rehearsal")

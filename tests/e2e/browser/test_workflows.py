@@ -116,9 +116,24 @@ def test_a_failed_undo_needs_a_person_until_it_is_checked(browser: Browser, agen
     browser.click(".runs a.name")
     browser.see(".callout", "the hotel takes no cancellations")
     browser.see("#side h2", "mail.1")
+    shows_how_each_undo_has_ended(browser)
     browser.click("#top a", "Home")
     browser.click("button", "Mark as checked")
     browser.fill("dialog input", "cancelled by phone")
     browser.click("dialog [type=submit]")
     browser.see(".need", "Failed undos0")
     assert agency.api("GET", f"/runs/{run}")["outcome_checks"][0]["comment"] == "cancelled by phone"
+
+
+def shows_how_each_undo_has_ended(browser: Browser) -> None:
+    browser.see("#graph .box")
+    for selector in ("#graph .box", ".step:not([data-key$=':undo'])"):
+        assert each(browser, selector, "dataset.status") == ["completed", "undone", "undo_failed", "failed"]
+    for step, ending in [("book.1", "undone"), ("book.2", "undo failed")]:
+        browser.see(f"#graph [data-key='stay.{step}'] text", ending)
+        browser.click("#timeline .chip", f"{ending}1")
+        browser.until("document.querySelectorAll('.step').length === 1")
+        browser.click(f".step[data-key='stay.{step}']", ending)
+        browser.see("#side h2", step)
+        assert each(browser, "#side h2 ~ .badge", "lastChild.data") == [ending]
+    browser.see("#side .callout", "the hotel takes no cancellations")

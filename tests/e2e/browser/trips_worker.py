@@ -43,7 +43,8 @@ async def reminded(ctx: crane.Flow) -> None:
 
 @worker.tool
 def give_back(room: str) -> None:
-    raise crane.Permanent("the hotel takes no cancellations")
+    if room == "suite":
+        raise crane.Permanent("the hotel takes no cancellations")
 
 
 @crane.step(undo=give_back)
@@ -53,6 +54,8 @@ def book(room: str) -> None:
 
 @worker.workflow
 def stay() -> str:
+    search("hotel")
+    book("garage")
     book("suite")
     return mail("Grace")
 

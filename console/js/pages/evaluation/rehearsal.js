@@ -4,8 +4,9 @@ import { here, param, runLink } from "../../address.js";
 import { get, path } from "../../api.js";
 import { h, patch } from "../../dom.js";
 import { count, dollars, line, number } from "../../format.js";
+import { sideBySide } from "../../parts/differences.js";
 import { value } from "../../parts/value.js";
-import { badge, chip, note, soft, tile } from "../../parts/widgets.js";
+import { badge, chip, note, soft } from "../../parts/widgets.js";
 
 /**
  * @typedef {{source: string, verdict: string, workflow: string | null, replay: string | null, reason?: string}} Case
@@ -22,7 +23,7 @@ const VERDICTS = {
   pays_again: { status: "waiting", meaning: "The run would ask a model anew, and leave a paid answer unused." },
   repeats_a_step: { status: "waiting", meaning: "The run would make a recorded call again, with another input." },
   asks_again: { status: "waiting", meaning: "The run would ask again for an approval, an answer or a signal." },
-  would_be_held: { status: "failed", meaning: "The guard would hold the run until a person decides." },
+  would_be_held: { status: "failed", meaning: "Crane would hold the run until a person decides." },
   cannot_start: { status: "failed", meaning: "No worker with the new code would take the run." },
 };
 
@@ -33,28 +34,18 @@ const verdictOf = (verdict) => badge(VERDICTS[verdict]?.status ?? "pending", spe
 
 /** @param {Summary} summary */
 export const tallyVerdicts = ({ verdicts }) =>
-  line(...Object.entries(verdicts).map(([name, runs]) => `${number(runs)} ${spelled(name)}`));
+  line(...Object.entries(verdicts).map(([name, runs]) => `${spelled(name)}: ${number(runs)}`));
 
 /** @param {Summary & {cases: Case[]}} report */
 export function rehearsalFindings(report) {
   const { passed, verdicts, cost_usd: usd, cases } = report;
-  const bar = Object.entries(verdicts).map(([name, runs]) =>
-    h("i", { "data-status": VERDICTS[name]?.status, style: { flexGrow: runs } }),
+  return h(
+    "p.callout.verdict",
+    { "data-status": passed ? "completed" : "failed" },
+    h("b", {}, passed ? "Passed." : "Not passed."),
+    ` With the new code, ${number(verdicts.continues ?? 0)} of ${count(cases.length, "open run")} would continue.`,
+    verdicts.pays_again > 0 && ` The estimated cost of asking models again is ${dollars(usd)}.`,
   );
-  return [
-    h(
-      "p.callout.verdict",
-      { "data-status": passed ? "completed" : "failed" },
-      h("b", {}, passed ? "Passed." : "Not passed."),
-      ` With the new code, ${number(verdicts.continues ?? 0)} of ${count(cases.length, "open run")} would continue.`,
-    ),
-    h(
-      ".tiles.of-evaluation",
-      {},
-      tile("Open runs", number(cases.length), h("span.shares", {}, bar), soft(tallyVerdicts(report))),
-      verdicts.pays_again > 0 && tile("Paid again, estimated", dollars(usd)),
-    ),
-  ];
 }
 
 /**
@@ -114,10 +105,7 @@ export function verdictsPanel(cases, signal) {
         }))
       : one;
     if (one !== shown) return;
-    const calls = [
-      call && value(`New call of ${call.target}`, call.input),
-      ...(recorded ?? []).map((old) => value(`Recorded call ${old.step}`, old.input)),
-    ];
+    const calls = changedCalls(call, recorded ?? []);
     const link = h("a.end", { href: runLink(one.source) }, "Show the run");
     const head = h(".row", {}, verdictOf(one.verdict), note(VERDICTS[one.verdict]?.meaning), link);
     detail.replaceChildren(h(".stack", {}, head, reason && h("p", {}, reason), calls));
@@ -128,6 +116,19 @@ export function verdictsPanel(cases, signal) {
   return h(".stack", {}, chips, h(".chooser", {}, list, detail));
 }
 
+/**
+ * The new call beside the recorded call of the same target, and then the other recorded calls.
+ * @type {(call: Call | null | undefined, recorded: Call[]) => unknown}
+ */
+function changedCalls(call, recorded) {
+  const earlier = recorded.find((old) => old.target === call?.target);
+  const others = recorded.filter((old) => old !== earlier).map((old) => value(`Recorded call ${old.step}`, old.input));
+  if (!call) return others;
+  const title = `New call of ${call.target}`;
+  if (!earlier) return [value(title, call.input), others];
+  return [sideBySide([`Recorded call ${earlier.step}`, title], [earlier.input, call.input]), others];
+}
+
 /** @type {(one: Case, isChosen: boolean) => Element} */
 const row = ({ source, workflow, verdict }, isChosen) =>
   h(
@@ -136,7 +137,7 @@ const row = ({ source, workflow, verdict }, isChosen) =>
     h(
       "a",
       { href: here({ case: source }), "aria-current": isChosen, "data-item": true },
-      h("span.gist", {}, source),
-      h("span.row", {}, verdictOf(verdict), workflow),
+      h("span.row.spread", {}, h("b", {}, workflow), verdictOf(verdict)),
+      h("span.gist", {}, soft(source)),
     ),
   );

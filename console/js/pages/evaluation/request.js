@@ -47,7 +47,7 @@ export function describe(request) {
   const { scorers, usd, on_miss: onMiss, baseline } = request;
   const names = (scorers ?? []).map((one) => (typeof one === "string" ? one : (one.name ?? "a plan")));
   const pairs = [
-    ["Change", changesOf(request)],
+    ["Change", !request.open && changesOf(request)],
     ["Runs", selectionOf(request)],
     ["Scorers", names.join(", ")],
     ["Budget", usd != null && dollars(usd)],

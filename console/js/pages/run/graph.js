@@ -3,8 +3,8 @@
 import { here, param } from "../../address.js";
 import { get, query } from "../../api.js";
 import { h, patch } from "../../dom.js";
-import { duration } from "../../format.js";
-import { elapsed, isActive, tally } from "../../model.js";
+import { duration, words } from "../../format.js";
+import { elapsed, isActive, lookOf, tally } from "../../model.js";
 import { paced } from "../../pace.js";
 import { picture } from "../../parts/graph.js";
 import { untouched } from "../../parts/rows.js";
@@ -54,12 +54,15 @@ export function graphPanel({ run, url, signal, chosen }) {
     const describe = (node) => {
       const steps = node.steps.map((id) => run.byId.get(id)).filter(Boolean);
       const [counts, own] = [tally(steps), run.byId.get(node.id)];
-      const worst = steps.find((step) => step.status === counts[0][0]);
-      const step = worst?.status === "failed" ? worst : (own ?? worst);
+      const worst = steps.find((step) => lookOf(step) === counts[0][0]);
+      // A loop stays completed when its items are undone.
+      const hasUndos = worst?.undoing && own?.status === "completed";
+      const step = worst?.status === "failed" || hasUndos ? worst : (own ?? worst);
+      const time = own?.called_by && own.started_at && duration(elapsed(own));
       return {
         counts,
-        time: own?.called_by && own.started_at && duration(elapsed(own)),
-        status: step?.status ?? node.status,
+        caption: own?.undoing ? words(own.undoing) : time,
+        status: step ? lookOf(step) : node.status,
         href: step && here({ step: step.id }),
         isChosen: node === selected,
         isCritical: critical.has(node.id) || node.steps.some((id) => critical.has(id)),

@@ -22,7 +22,7 @@ import { isAnswerable } from "./questions.js";
 /** `retried` is called after a retry, and `reload` after a new score or verdict. */
 export function head(run, retried, reload) {
   const { view } = run;
-  const { done, total } = progress(view.calls ?? Object.fromEntries(tally(run.steps)));
+  const { done, total } = progress(view.calls ?? Object.fromEntries(tally(run.steps, (step) => step.status)));
   return [
     h(
       ".run-head",
@@ -143,7 +143,7 @@ function actions(view, retried) {
       [
         h("p", {}, "Running steps are stopped. Finished steps are kept unless they have an undo. You can retry later."),
         view.calls_in_doubt &&
-          h("p.error", {}, "A call is in doubt. Its outcome stays unknown, and the undos are kept back."),
+          h("p.error", {}, "A call is in doubt. It ends with an unknown outcome, and the undos are kept back."),
       ],
       "Cancel run",
       () => request(url, { method: "DELETE" }),

@@ -132,6 +132,8 @@ function stepFacts(step, parent, run, child, failure) {
   const { view } = run;
   const link = (id) => stepLink(run, id);
   const { usage, depends_on: needs = [] } = step;
+  const undoing = run.byId.get(step.id)?.undoing;
+  const undo = undoing && run.byId.get(`${step.id}:undo`);
   const parts = step.id === run.wrapper?.id ? view.calls : step.parts;
   return [
     h(
@@ -141,12 +143,15 @@ function stepFacts(step, parent, run, child, failure) {
         ".row",
         {},
         h("h2", { title: step.id }, run.nameOf(step.id)),
-        badge(step.status),
+        !(undoing && step.status === "completed") && badge(step.status),
+        undoing && badge(undoing, words(undoing)),
         step.kept && soft("kept from the source"),
       ),
       h("a.button.quiet", { href: here({ step: "-" }) }, "Overview"),
     ),
     step.error && excerpt(step.error, (text) => h("p.callout", { "data-status": "failed" }, text)),
+    undoing === "undo_failed" &&
+      h("p.callout", { "data-status": "failed" }, `The undo has failed: ${cut(undo.error ?? "", 400)}`),
     failure,
     isCode(step) &&
       step.status === "waiting" &&
@@ -175,7 +180,7 @@ function stepFacts(step, parent, run, child, failure) {
             : step.tool_name),
       ],
       ["Child run", step.child_run && h("a", { href: runLink(step.child_run) }, step.child_run)],
-      ["Undone by", step.undone && link(`${step.id}:undo`)],
+      ["Undo", undo && link(undo.id)],
       ["Part of", parent && link(parent)],
       [
         "After",

@@ -3,7 +3,7 @@
 import { here, param } from "../../address.js";
 import { h, patch } from "../../dom.js";
 import { count, duration, line, number, words } from "../../format.js";
-import { elapsed, isActive, isUndo, tally } from "../../model.js";
+import { elapsed, isActive, isUndo, lookOf, tally } from "../../model.js";
 import { SETTLEMENTS } from "../../parts/doubt.js";
 import { untouched, virtualList } from "../../parts/rows.js";
 import { chip, empty, searchField, sign } from "../../parts/widgets.js";
@@ -17,7 +17,7 @@ export function stepFilter() {
   const [text, status] = [param("find").toLowerCase(), param("status")];
   if (!text && !status) return null;
   const hasStatus = (step) =>
-    status === "unfinished" ? !["completed", "skipped"].includes(step.status) : step.status === status;
+    status === "unfinished" ? !["completed", "skipped"].includes(lookOf(step)) : lookOf(step) === status;
   return (step) =>
     (!status || hasStatus(step)) &&
     `${step.id} ${step.target ?? step.tool_name ?? step.plan_name ?? ""}`.toLowerCase().includes(text);
@@ -41,7 +41,7 @@ export function timelinePanel({ run, signal, chosen }) {
       chips,
       toggle("", "all"),
       toggle("unfinished", "hide done"),
-      tally(run.counted).map(([status, many]) => toggle(status, sign(status), status, h("b", {}, number(many)))),
+      tally(run.counted).map(([status, many]) => toggle(status, sign(status), words(status), h("b", {}, number(many)))),
     );
     patch(
       nothing,
@@ -73,10 +73,12 @@ function nameOf(run, step) {
 }
 
 function row(run, step, isChosen, waited) {
-  const { id, status, started_at: start, attempts } = step;
+  const { id, started_at: start, attempts } = step;
+  const status = lookOf(step);
   const percent = (ms) => `${Math.min((100 * ms) / Math.max(elapsed(run.view), 1), 100).toFixed(1)}%`;
   const style = { left: percent(Date.parse(start) - Date.parse(run.view.started_at)), width: percent(elapsed(step)) };
   const detail = line(
+    step.undoing && words(step.undoing),
     kindOf(step),
     step.edited && "edited",
     SETTLEMENTS[step.settled]?.word,
@@ -89,7 +91,7 @@ function row(run, step, isChosen, waited) {
     "a.step",
     {
       href: here({ step: id }),
-      title: line(id, status, detail),
+      title: line(id, step.status, detail),
       "data-key": id,
       "data-item": true,
       "data-status": status,
