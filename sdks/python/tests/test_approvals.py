@@ -99,6 +99,19 @@ def test_shows_defaults_files_and_literal_text(office: Office):
     assert office.server.question(office.pay("guarded")).text == "Pay 70000?"
 
 
+@pytest.mark.parametrize("in_thread", [False, True])
+def test_async_code_calls_a_plain_step_that_asks(office: Office, in_thread: bool):
+    pay = office.payers["step"].options(approve=True)
+
+    async def program() -> object:
+        return await asyncio.to_thread(pay, 7) if in_thread else pay(7)
+
+    run = office.start(program)
+    office.server.approve(run, by="eve")
+    run.result()
+    assert office.bank.approvers == ["eve"]
+
+
 def test_edit_does_not_release_a_call_that_has_asked(office: Office):
     rules, judged = [LARGE], list[int]()
     small = office.payment("keyed", approve=Approve(when=lambda claim: bool(judged.append(claim))))

@@ -2,10 +2,11 @@
 
 import asyncio
 import json
+import sqlite3
 import subprocess
 import sys
 from collections.abc import Callable, Generator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
@@ -33,6 +34,10 @@ def give_back(claim: int, cents: int, output: str | None = None) -> Receipt:
 
 async def hang(claim: int, cents: int) -> None:
     await asyncio.Event().wait()
+
+
+def unbook(db: sqlite3.Connection, output: str) -> Receipt:
+    return Receipt(db.execute("INSERT INTO returned VALUES (?)", [output]).rowcount)
 
 
 def find_given(claim: int) -> Receipt:
@@ -156,7 +161,6 @@ REFUSED: dict[str, Callable[[], list[Any]]] = {
     "its Approve has a function": lambda: [top("lambda_back", approve=crane.Approve(when=lambda cents: cents > 1))],
     "`ignore` works only": lambda: [top("ignoring_back", ignore=["cents"])],
     "`undo` works only": lambda: [top("undone_back", undo=hold_seat)],
-    "`transaction` works only": lambda: [crane.transaction(lambda: None)(give_back)],
     "`idempotent` in options": lambda: [hold_seat.options(idempotent=False)],
     r"the step at .*test_step_tools.py:\d+ has the same name": lambda: [top("twin"), crane.step(hang, name="twin")],
     "a tool of this worker has the same name": lambda: [top("wire")],
@@ -173,6 +177,56 @@ def test_refuses_before_any_call(office: Office, role: str, problem: str):
     with pytest.raises(TypeError, match=problem.replace("a built-in tool", "(a built-in tool|the step at .*)")):
         use(office, role, steps[0]).result()
     body.assert_not_called()
+
+
+@pytest.mark.parametrize("callee", ["step", "workflow", "child"])
+def test_transaction_undoes_a_call_again_after_a_retry(office: Office, tmp_path: Path, callee: str):
+    step = crane.transaction(lambda: sqlite3.connect(tmp_path / "app.db"), name=f"unbook_{callee}")(unbook)
+    inner = office.add(lambda: hold_seat(7, 5))
+
+    def program() -> None:
+        if callee == "step":
+            hold_seat.options(undo=step)(7, 5)
+        else:
+            office.blocking.options(undo=step, child=callee == "child")(inner)
+        raise Declined("no")
+
+    with closing(sqlite3.connect(tmp_path / "app.db")) as db:
+        db.execute("CREATE TABLE returned (seat text)")
+        office.client.retry(office.client.wait(run := office.start(program)))
+        counts = office.client.wait(run).undo
+        assert counts and not counts.failed
+        assert db.execute("SELECT seat FROM returned").fetchall() == [("seat 1",)] * 2
+
+
+def test_refuses_a_transaction_for_an_agent(office: Office):
+    with pytest.raises(TypeError, match=r"call give_back\(...\) from the workflow"):
+        use(office, "tool", crane.transaction(lambda: None)(give_back)).result()
+
+
+@pytest.mark.parametrize("may_list", [True, False])
+def test_finds_declared_steps_with_one_request_or_else_by_name(may_list: bool):
+    steps = {name: top(name) for name in (f"listed_{may_list}_{number}" for number in range(20))}
+    stored = {"name": min(steps), "schema": "1", "output_schema": {"$comment": "step of workflow trip"}}
+    read: list[str] = []
+
+    def request(method: str, target: str, *_: object) -> bytes:
+        read.extend([target] if method == "GET" else [])
+        if target == "/tools" and may_list:
+            return json.dumps([{"name": "echo"}, stored]).encode()
+        if target.partition("?")[0] != f"/tools/{min(steps)}":
+            raise crane.ApiError(403 if target == "/tools" else 404, b"{}")
+        return json.dumps(stored).encode()
+
+    async def run(function: Callable[[], object]) -> object:
+        return function()
+
+    own = {"trip": crane.Worker().tool(give_back, name="trip")}
+    served = ServedSteps(own, Mock(request=request), True, add := Mock())
+    for _ in range(2):
+        asyncio.run(served.look(Mock(run=run)))
+    assert [call.args[0].name for call in add.call_args_list] == [min(steps)]
+    assert read == ["/tools"] * 2 if may_list else read.count("/tools") == 1
 
 
 def test_leaves_the_tool_of_another_program_alone(office: Office):

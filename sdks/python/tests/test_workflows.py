@@ -255,6 +255,8 @@ ADVICE: dict[str, Callable[[crane.Flow], Awaitable[object]]] = {
     "is not awaited; put `await` before it": kept_wait,
     r"call blocking\(...\) like a function": run_in_workflow,
     "make @crane.step its outermost decorator": lambda ctx: ctx.call(functools.wraps(nap)(lambda: None)),
+    "cannot call 42; pass a step": lambda ctx: ctx.call(42),  # pyright: ignore
+    "invalid tool 42 of an agent; use a step": lambda ctx: ctx.agent("a", prompt="x", tools=[42]),  # pyright: ignore
     "is a call of double that is not awaited": lambda _: double(double(1)),  # pyright: ignore
     "has a default but no timeout": lambda ctx: ctx.signal("paid", default=None),
     "ctx.llm has no prompt": lambda ctx: ctx.llm("What is 2 + 2?"),

@@ -54,6 +54,14 @@ async function book(db, script) {
 }
 
 const books = Object.fromEntries(Object.entries(databases).map(([name, one]) => [name, transaction('book', one, book)]))
+const asUndo = { input: z.object({ script: z.array(z.string()) }), retry: { max_attempts: 10, initial: 200 } }
+const undos = Object.fromEntries(
+  Object.entries(databases).map(([name, one]) => {
+    const undo = transaction(`undo_${name}`, one, (db, { script }) => book(db, script), asUndo)
+    return [name, { undo, 'control undo': step(`control_${name}`, (call) => undo.function(call), asUndo) }]
+  }),
+)
+const reserve = step('reserve', () => note('reserved'))
 const other = step('other', () => note('other'))
 const unbook = worker.tool('unbook', { input: z.object({}), run: () => note('undone') })
 const sibling = step('sibling', async () => {
@@ -68,6 +76,10 @@ worker.options.aroundStep = async (run) => {
     note('returned')
   }
   if (current().labels.raise && current().attempt === 1) throw new Error('after the commit')
+  if (current().labels.undo && current().key.includes(':undo')) {
+    if (current().labels.undo === 'wait') await gate('after')
+    else if (!isOpen(current().runId, 'mended')) throw new Permanent('after the commit')
+  }
   if (current().labels.after) await gate('after')
 }
 
@@ -75,6 +87,10 @@ worker.workflow(settings.flow, {
   lease: 300_000,
   input: z.object({ library: z.string(), script: z.array(z.string()), options: z.any(), way: z.string() }),
   async run({ library, script, options, way }, ctx) {
+    if (way in undos[library]) {
+      await reserve.options({ undo: undos[library][way] })({ script })
+      throw new Permanent('a later failure')
+    }
     if (way === 'leak') {
       await step('leak', () => databases.pg.query('BEGIN').then(ignore))()
     }

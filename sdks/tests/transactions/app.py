@@ -108,6 +108,11 @@ async def book_async(db: Any, script: list[str]) -> Any:
 def after_commit(sleep: Callable[[float], object]) -> Iterator[Any]:
     if "raise" in crane.current().labels and crane.current().attempt == 1:
         raise ConnectionError("after the commit")
+    if "undo" in crane.current().labels and ":undo" in crane.current().key:
+        if crane.current().labels["undo"] == "wait":
+            yield from gate("after", sleep)
+        elif not world.is_open(crane.current().run_id, "mended"):
+            raise crane.Permanent("after the commit")
     if "after" in crane.current().labels:
         yield from gate("after", sleep)
 
@@ -142,6 +147,11 @@ async def sibling() -> None:
     raise ValueError("the sibling has failed")
 
 
+@crane.step
+def reserve(script: list[str]) -> None:
+    note("reserved")
+
+
 @worker.tool
 def unbook() -> None:
     note("undone")
@@ -149,6 +159,9 @@ def unbook() -> None:
 
 @worker.workflow(name=world.settings["flow"], lease=300)
 async def flow(ctx: crane.Flow, library: str, script: list[str], options: dict[str, Any], way: str) -> Any:
+    if way in ("undo", "control undo"):
+        await ctx.call(reserve.options(undo=UNDOS[way][library].options(**options)), script)
+        raise crane.Permanent("a later failure")
     chosen = crane.step(BOOKS[library].function, name="book") if way == "control" else BOOKS[library]
     call = ctx.call(chosen.options(undo=None if way == "no undo" else unbook, **options), script)
     output = (await asyncio.gather(call, sibling()))[0] if way == "sibling" else await call
@@ -162,6 +175,13 @@ async def flow(ctx: crane.Flow, library: str, script: list[str], options: dict[s
 BOOKS = {
     library: crane.transaction(database, name="book")(book_async if library.startswith("async") else book)
     for library, database in DATABASES.items()
+}
+UNDOS = {
+    "undo": {
+        library: crane.transaction(database, name=f"undo_{library}")(inspect.unwrap(BOOKS[library]))
+        for library, database in DATABASES.items()
+    },
+    "control undo": {library: crane.step(one.function, name=f"control_{library}") for library, one in BOOKS.items()},
 }
 worker.around_step = lambda: after_async() if asyncio._get_running_loop() else after()
 world.serve()

@@ -36,6 +36,8 @@ const find = step('find', ({ customer }: { customer: string }) => `orders of ${c
   description: 'Finds orders.',
   pure: true,
 })
+const database = { dialect: 'sqlite', transaction() {}, query() {} } as never
+const row = transaction('row', database, () => 1, { input })
 const unserved = step('unserved', () => 1)
 
 const model = await startModel()
@@ -162,16 +164,19 @@ for (const [role, use] of Object.entries(uses)) {
   })
 }
 
+it('says what to write in place of a step that an agent cannot call', async () => {
+  await assert.rejects((await asking(payLarge)).result(), /approve: 'always'/)
+  await assert.rejects((await asking(row)).result(), /call the transaction from the workflow/)
+})
+
 describe('the definition of such a step', () => {
   it('is refused if it would lose an option', async () => {
-    const database = { dialect: 'sqlite', transaction() {}, query() {} } as never
     const refusals = [
       [book, /its option undo/],
       [step('ignoring', () => 1, { ignore: ['token'] }), /its option ignore/],
       [step('two', (a: number, b: number) => a + b), /several parameters/],
       [step('no name', () => 1), /cannot have that name/],
-      [transaction('row', database, () => 1), /a transaction commits/],
-      [payLarge, /the function "when"/],
+      [payLarge, /the function "when".*ask for every undo/],
     ] as const
     for (const [undo, message] of refusals) assert.throws(() => step('a', () => 1, { undo: undo as never }), message)
     assert.throws(() => step('a', (text: string) => text, { input: z.string() }), /use z\.object/)

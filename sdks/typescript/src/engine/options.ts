@@ -160,13 +160,13 @@ export interface StepTarget extends Target {
 }
 
 /** For each definition of a step, the function behind `stepTargetOf`. */
-export const stepTargets = new WeakMap<object, (asksAlways: boolean) => StepTarget>()
+export const stepTargets = new WeakMap<object, (entry?: { approve?: unknown }) => StepTarget>()
 
-/** Returns the tool of a step, or throws if it cannot be one. With `asksAlways`, its approval may have functions. */
-export function stepTargetOf(fn: unknown, asksAlways = false): StepTarget | undefined {
+/** Returns the tool of a step, or throws if it cannot be one. `entry` has the settings of an agent, if it is for one. */
+export function stepTargetOf(fn: unknown, entry?: { approve?: unknown }): StepTarget | undefined {
   if (typeof fn !== 'function' || !stepNames.has(fn)) return undefined
   const find = stepTargets.get(fn)
-  if (find) return find(asksAlways)
+  if (find) return find(entry)
   const problem = `step "${fn.name}" cannot be an undo or a tool of an agent with .options()`
   throw misused(new TypeError(`${problem}; pass the step itself, and put the options into its definition`))
 }

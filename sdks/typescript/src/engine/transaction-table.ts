@@ -51,7 +51,7 @@ export class Row<C> {
     readonly database: Database<C>,
     readonly what: string,
     readonly reference: string,
-    task: Task,
+    task: Pick<Task, 'run_id' | 'tenant'>,
     timeoutMs: number,
   ) {
     this.#isSqlite = database.dialect === 'sqlite'
@@ -92,6 +92,11 @@ export class Row<C> {
       throw error
     }
     return !!(await this.#first(db, `${STORE} RETURNING 1`, ...values))
+  }
+
+  /** Follows an error of the function. Another try is safe only if it has not ended the transaction before. */
+  async checkOpen(db: C, id: string): Promise<void> {
+    if (!(await this.store(db, id, null).catch(() => true))) throw this.endedEarly()
   }
 
   /** The error for a row that is gone, or committed without a result. */

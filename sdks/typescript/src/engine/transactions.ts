@@ -124,8 +124,7 @@ export class Transaction<C> {
     try {
       result = await this.scope.call!.request.body!.write(await this.fn(db))
     } catch (error) {
-      // Another try is safe only if the function has not ended the transaction before it threw.
-      if (!(await row.store(db, id, null).catch(() => true))) throw row.endedEarly()
+      await row.checkOpen(db, id)
       if (!(error instanceof InvalidOutput)) throw error
       throw new Permanent(`cannot record the output of ${row.what}, so it is rolled back: ${error.reason}`)
     }

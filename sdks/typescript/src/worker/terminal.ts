@@ -230,7 +230,11 @@ function choices({ divergence }: OpenWait): Record<string, string> {
   if (!divergence?.call) return { repeat: 'to let the code end without the recorded calls', fail }
   return divergence.may_keep === false
     ? { fail, repeat: 'to make the new call, once you know that the earlier one had no effect' }
-    : { keep: 'to use the recorded result', repeat: 'to make the new call as well', fail }
+    : {
+        keep: 'to use the recorded result',
+        repeat: 'to make the new call as well, so that the effect happens again',
+        fail,
+      }
 }
 
 function prompt(wait: OpenWait): string | undefined {

@@ -140,7 +140,7 @@ function agentTool(
 ): unknown {
   const { tool, timeout, approveTimeout, input, ...rest }: AgentTool =
     typeof entry === 'object' ? entry : { tool: entry }
-  const step = stepTargetOf(tool, rest.approve === 'always')
+  const step = stepTargetOf(tool, rest)
   if (step?.untyped) {
     throw new TypeError(`step "${step.name}" has no schema for the model; give it the option input: z.object({ ... })`)
   }

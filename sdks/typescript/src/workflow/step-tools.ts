@@ -43,7 +43,7 @@ export const stepTools = new Map<string, Required<Source>>()
 export function addStep(step: object, name: string, fn: AnyFunction, settings: Settings): void {
   const source = { name, fn, settings, definer: isInTask() ? undefined : new Definer() }
   sources.set(step, source)
-  stepTargets.set(step, (asksAlways) => targetFor(source, asksAlways))
+  stepTargets.set(step, (entry) => targetFor(source, entry))
   if (settings.input !== undefined) serve(source)
   const undo = sources.get(Object(typeof settings.undo === 'object' ? settings.undo?.tool : settings.undo) as object)
   if (!undo || !source.definer) return
@@ -65,21 +65,27 @@ function serve(source: Source): void {
   for (const worker of workers()) worker.renew()
 }
 
-function targetFor(source: Source, asksAlways: boolean): StepTarget {
+function targetFor(source: Source, entry?: { approve?: unknown }): StepTarget {
   const { name, fn, settings, tool } = source
+  if (entry && settings.isTransaction) {
+    const reason = 'the model could be told of a failure after a commit, and write again'
+    const advice = 'have the agent return the values with its option output, and call the transaction from the workflow'
+    throw misused(new TypeError(`transaction "${name}" cannot be a tool of ctx.agent, because ${reason}; ${advice}`))
+  }
   if (!tool) {
     checkServable(source)
     const advice = 'give it the option input: z.object({ ... }), which describes its argument'
     throw refusal(name, `no worker serves it outside of its workflow; ${advice}`)
   }
-  if (!asksAlways) checkApproval(source)
+  if (entry?.approve !== 'always') checkApproval(source, !!entry)
   return { ...targetOf(tool)!, retry: policyOf(settings.retry), untyped: settings.input ? undefined : fn }
 }
 
 function toolOf({ name, fn, settings }: Source): Tool<never, unknown> {
   const { input = UNDO_INPUT, output, description, idempotent, pure, reconcile, timeout = Infinity } = settings
   return defineTool(name, {
-    ...{ input, output, description, idempotent, pure },
+    ...{ input, description, idempotent, pure },
+    output: settings.isTransaction ? undefined : output,
     timeout: timeout === Infinity ? NO_TIMEOUT : timeout,
     approve: ruleFor(settings),
     reconcile:
@@ -102,20 +108,21 @@ function ruleFor({ approve, approvers }: Settings): ApproveRule | boolean | unde
   return { ...rule, text: rule.text?.replaceAll('${', () => '$${') }
 }
 
-function checkApproval({ name, settings: { approve } }: Source): void {
+function checkApproval({ name, settings: { approve } }: Source, isForAgent = false): void {
   const [field] = Object.entries(approve ?? {}).find(([, term]) => typeof term === 'function') ?? []
   if (!field) return
-  const advice = "use a plain value, or let an agent ask for each call with { tool, approve: 'always' }"
+  const always = isForAgent
+    ? "pass { tool, approve: 'always' } to ask its approvers for every call"
+    : 'remove "when" to ask for every undo and give "text" and "files" as values'
+  const advice = `${always}, or use a tool with approve: { when: '\${input.cents > 50000}' }`
   throw refusal(name, `the node cannot call the function "${field}" of its approve; ${advice}`)
 }
 
 /** Refuses a step that would lose one of its promises as a tool. */
 function checkServable({ name, fn, settings, definer }: Source): void {
-  const { input, isTransaction } = settings
+  const { input } = settings
   if (!definer)
     throw refusal(name, 'it is defined inside a run, where no other worker finds it; define it at the top of a module')
-  if (isTransaction)
-    throw refusal(name, 'a transaction commits exactly once only in a workflow; use a step whose SQL is safe to repeat')
   const option = (['undo', 'ignore', 'replay'] as const).find((one) => settings[one] !== undefined)
   if (option) throw refusal(name, `its option ${option} works only when a workflow calls it; use a step without it`)
   if (fn.length > 1)

@@ -5,8 +5,9 @@ import type { z } from 'zod'
 import { checkOptions } from '../engine/options.js'
 import { Origin } from '../engine/origins.js'
 import type { Recorded } from '../engine/recorded-outputs.js'
-import { currentScope } from '../engine/scope.js'
+import { currentScope, currentTool } from '../engine/scope.js'
 import type { Database } from '../engine/transaction-table.js'
+import { undoOnce } from '../engine/transaction-undos.js'
 import { transact, Transaction } from '../engine/transactions.js'
 import { Permanent } from '../errors.js'
 import { fromPool, type PgClient, type PgPool } from '../integrations/pg-pool.js'
@@ -14,8 +15,9 @@ import { knownParameters, parametersOf } from '../support/parameters.js'
 import { current } from './flow.js'
 import { addStep } from './step-tools.js'
 import { define, SETTINGS, type StepFunction, type StepSettings } from './step.js'
+import { servedSteps } from './tool-flow.js'
 
-const ONLY_FOR_STEPS = ['idempotent', 'pure', 'reconcile', 'replay', 'input', 'description'] as const
+const ONLY_FOR_STEPS = ['idempotent', 'pure', 'reconcile', 'replay', 'description'] as const
 const TIMEOUT = '1m'
 
 /** The settings of a transaction. `A` are its arguments, without the database. */
@@ -61,6 +63,8 @@ export function transaction(
       throw new Permanent(`${what} begins inside an open transaction, but needs its own; end that one first`)
     }
     const work = (db: unknown) => enclose(() => fn(db, ...args))
+    const context = currentTool()?.context
+    if (context && servedSteps.get(context) === name) return undoOnce(database, what, context, work)
     const scope = currentScope()
     if (scope?.call?.request.body?.fn !== body) return transact(database, work, new AbortController().signal)
     scope.committed = await new Transaction(scope, current().reference, database, work).run()

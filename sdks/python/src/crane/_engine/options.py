@@ -24,7 +24,7 @@ _SAFEGUARDS = ("approve", "approvers", "idempotent", "reconcile")
 
 
 class Undo(Protocol):
-    """A function with `@crane.step` or `@crane.tool`."""
+    """A function with `@crane.step`, `@crane.transaction` or `@crane.tool`."""
 
     def for_agent(self) -> dict[str, Any]: ...
 
@@ -280,6 +280,9 @@ def _checked_undo(undo: Any, what: str) -> Any:
     if step and code is getattr(undo, "__code__", None):
         return step.to_undo()
     if undo is not None and not hasattr(undo, "as_undo"):
+        if not callable(undo) or hasattr(undo, "remote"):
+            shown = form.what if (form := form_of(undo)) else repr(undo)
+            raise TypeError(f"invalid undo {shown} of {what}; pass a step or a tool itself, as in undo=refund")
         name = getattr(undo, "__name__", undo)
         raise TypeError(
             f'invalid undo "{name}" of {what}; make @crane.step its outermost decorator, '

@@ -79,6 +79,15 @@ class Row:
         if not is_own:
             raise self.ended_early()
 
+    async def check_open(self, sql: Sql) -> None:
+        """Follows an error of the function. Another try is safe only if it has not ended the transaction before."""
+        try:
+            await self.store(sql, None)
+        except OutcomeUnknown:
+            raise
+        except Exception:
+            pass
+
     def ended_early(self) -> OutcomeUnknown:
         """The error for a row that is gone, or committed without a result."""
         return OutcomeUnknown(

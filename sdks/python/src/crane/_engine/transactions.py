@@ -138,13 +138,7 @@ class Transaction:
         try:
             result = self._result(await connection.call(function))
         except Exception:
-            # Another try is safe only if the function has not ended the transaction before it raised.
-            try:
-                await self._row.store(connection, None)
-            except OutcomeUnknown:
-                raise
-            except Exception:
-                pass
+            await self._row.check_open(connection)
             raise
         await self._row.store(connection, result)
         with self._lock:

@@ -53,6 +53,7 @@ class ServedSteps:
         self._used: dict[str, TopStep] = {}
         self._known = set(own)
         """The names that need no further look."""
+        self._may_list = True
         self._lock = threading.Lock()
 
     def use(self, step: TopStep, attempt: Attempt) -> None:
@@ -84,16 +85,32 @@ class ServedSteps:
 
     async def look(self, threads: ThreadPool) -> None:
         """Does so once. A replay worker only notes these steps, since a rehearsal asks which undos it would serve."""
-        for name, steps in list(step_tools.at_top.items()):
-            if steps and name not in self._known:
-                with suppress(Error):
-                    await threads.run(lambda name=name: self._adopt(name))
+        if names := {name for name, steps in list(step_tools.at_top.items()) if steps} - self._known:
+            with suppress(Error):
+                for stored in await threads.run(lambda: self._declared(names)):
+                    with suppress(Error):
+                        await threads.run(lambda stored=stored: self._adopt(stored))
+
+    def _declared(self, names: set[str]) -> list[dict[str, Any]]:
+        """The tools with these names. That takes one request, unless the token may read tools only by name."""
+        if self._may_list:
+            try:
+                return [one for one in self._request("GET", path("tools"), b"", 0) if one["name"] in names]
+            except ApiError as error:
+                if error.status != 403:
+                    raise
+                self._may_list = False
+        found: list[dict[str, Any]] = []
+        for name in names:
+            with suppress(ApiError):
+                found.append(self._request("GET", path("tools", name), b"", 0))
+        return found
 
     def _claim(self, step: TopStep, workflow: str) -> None:
         if other := self._own.get(step.name):
             raise step_tools.clash(step.name, f"a {other.kind} of this worker")
         step.check_name()
-        stored = self._stored(step.name, _REQUEST_SECONDS)
+        stored = self._stored(step.name)
         if stored and (stored.get("workflow") is not None or "workers" not in stored):
             raise step_tools.clash(step.name, "a workflow or a built-in tool")
         if stored and stored["workers"] and not self._owner(stored):
@@ -104,8 +121,8 @@ class ServedSteps:
             # Without the mark, no real worker begins to serve it.
             self._request("PUT", path("tools", step.name), encode(step.tool.declaration))
 
-    def _adopt(self, name: str) -> None:
-        workflow = self._owner(self._stored(name, 0))
+    def _adopt(self, stored: dict[str, Any]) -> None:
+        name, workflow = stored["name"], self._owner(stored)
         if not (workflow and (step := step_tools.named(name, workflow.made))):
             return
         with self._lock:
@@ -138,14 +155,14 @@ class ServedSteps:
         mark = str(schema.get("$comment")) if hasattr(schema, "get") else ""
         return self._own.get(mark.removeprefix(_MARK)) if mark.startswith(_MARK) else None
 
-    def _stored(self, name: str, patience: float) -> dict[str, Any]:
+    def _stored(self, name: str) -> dict[str, Any]:
         try:
-            return self._request("GET", path("tools", name), b"", patience)
+            return self._request("GET", path("tools", name), b"")
         except ApiError as error:
             if error.status != 404:
                 raise
             return {}
 
-    def _request(self, method: str, target: str, body: bytes, patience: float = _REQUEST_SECONDS) -> dict[str, Any]:
+    def _request(self, method: str, target: str, body: bytes, patience: float = _REQUEST_SECONDS) -> Any:
         end = time.monotonic() + patience
         return from_json(self._nodes.request(method, target, body, lambda: time.monotonic() >= end, _REQUEST_SECONDS))

@@ -258,7 +258,11 @@ def _choices(wait: _Wait) -> dict[str, str]:
     if not divergence.get("call"):
         return {"repeat": "to let the code end without the recorded calls", **fail}
     if divergence.get("may_keep", True):
-        return {"keep": "to use the recorded result", "repeat": "to make the new call as well", **fail}
+        return {
+            "keep": "to use the recorded result",
+            "repeat": "to make the new call as well, so that the effect happens again",
+            **fail,
+        }
     return {**fail, "repeat": "to make the new call, once you know that the earlier one had no effect"}
 
 

@@ -176,6 +176,10 @@ class Basics(Unlisted):
             return named(self._scope, "tool", target, cast(object, args[0]), output, kwargs)
         if callee := getattr(target, "remote", None) or step_of(target):
             return callee.prepare(self._scope, args, kwargs)
+        if not callable(target):
+            raise TypeError(
+                f"cannot call {target!r}; pass a step and then its arguments, as in ctx.call(refund, order)"
+            )
         name = getattr(target, "__name__", target)
         raise TypeError(
             f'cannot record a call of "{name}"; make @crane.step its outermost decorator, or pass crane.step({name})'

@@ -131,6 +131,9 @@ def _entry(tool: object, scope: Scope | None) -> object:
     if not isinstance(tool, Tool):
         if (remote := getattr(tool, "remote", None)) and remote.has_thread:
             raise only_started(remote.form.target)
+        if remote or not callable(tool):
+            shown = remote.form.what if remote else repr(tool)
+            raise TypeError(f"invalid tool {shown} of an agent; use a step, a tool or the name of a tool")
         name = getattr(tool, "__name__", tool)
         raise TypeError(f'invalid tool "{name}" of an agent; make @crane.step or @crane.tool its outermost decorator')
     options = tool.remote.options

@@ -16,7 +16,9 @@ from pydantic import PydanticUserError
 from .._engine.approvals import Approve
 from .._engine.origins import place_of
 from .._engine.scope import Scope
+from .._engine.transaction_undos import TransactionUndo, due_undo
 from .._protocol.tool_context import Context
+from .._serialization.outputs import Output
 from .._serialization.values import present
 from .._support.reloads import Definer
 from .stubs import stubbed
@@ -26,7 +28,7 @@ if TYPE_CHECKING:
     from .step import LocalStep
 
 _NO_TIMEOUT = "365d"
-_ONLY_IN_WORKFLOWS = ("transaction", "undo", "budget", "replay")
+_ONLY_IN_WORKFLOWS = ("undo", "budget", "replay")
 
 at_top: "dict[str, weakref.WeakKeyDictionary[TopStep, None]]" = {}
 """By name, the oldest first."""
@@ -75,7 +77,7 @@ class StepUndo:
         self.retry = step.form.written.get("retry")
         _check_use(step, {"retry"})
         if _computed(step.settings.get("approve")):
-            raise _has_function(step, "use an Approve without functions")
+            raise _has_function(step, "remove `when` to ask for every undo and give `text` and `files` as values")
 
     def serve(self, scope: Scope) -> None:
         """Has the workflow's worker serve the step."""
@@ -95,14 +97,26 @@ class _StepTool(Tool[..., Any]):
         super().__init__(source.function, source.name, settings)
         self._step = step
         self.look_up = source.look_up and source.look_up.for_tool()
+        if form.transaction:
+            self.output = Output(Any)
+            self.declaration.pop("output_schema", None)
 
     def invoke(self, input: object, context: Context) -> Any:
-        return stubbed(self._step.latest().source)(**self.arguments(input, context))
+        step = self._step.latest()
+        if step.form.transaction:
+            due_undo.set(TransactionUndo(step.form, context))
+        return stubbed(step.source)(**self.arguments(input, context))
 
 
 def agent_entry(step: "LocalStep", given: Mapping[str, Any], scope: Scope) -> dict[str, Any]:
     """The entry for the `tools` of an agent, with the settings of `for_agent`. It has the worker serve the step."""
     step = step.latest()
+    if step.form.transaction:
+        raise TypeError(
+            f'transaction "{step.source.name}" cannot be a tool of ctx.agent, because the model could be told of a '
+            "failure after a commit, and write again; have the agent return the values with output=, and call "
+            f"{step.source.name}(...) from the workflow"
+        )
     _check_use(step, {"retry", "timeout", "approve", "approvers"})
     top, own = _top(step), dict[str, Any]()
     if "timeout" in step.changed:
@@ -167,7 +181,8 @@ def _computed(approve: object) -> list[str]:
 
 def _has_function(step: "LocalStep", advice: str) -> TypeError:
     problem = "its Approve has a function, which the node cannot run"
-    return refusal(step.source.name, problem, f'{advice}, or use @crane.tool with when="${{input.cents > 50000}}"')
+    tool = '@crane.tool(approve=crane.Approve(when="${input.cents > 50000}"))'
+    return refusal(step.source.name, problem, f"{advice}, or use {tool}")
 
 
 def _approval(options: Mapping[str, Any]) -> Approve | bool | None:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 from .._engine import recorded_inputs
 from .._engine.options import SharedOptions, check
 from .._engine.scope import current
+from .._engine.transaction_undos import due_undo
 from .._engine.transactions import Transaction
 from .._integrations.connections import Connection, Database
 from .._support.blocking import finish
@@ -92,5 +93,8 @@ async def _run(database: Database, bind: Callable[[], Callable[[Any], Any]]) -> 
         scope.committed = await attempt.run(lambda db: recorded_inputs.restore(scope, bind)()(db))
         return None
     database.check_caller()
+    if (undo := due_undo.get()) and undo.form.transaction == database.check_caller:
+        due_undo.set(None)
+        return await undo.run(lambda: Connection(database), bind())
     async with Connection(database) as connection:
         return await connection.call(bind())
