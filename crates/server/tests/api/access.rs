@@ -147,6 +147,19 @@ async fn a_worker_reads_only_the_tools_of_workers() {
     assert_eq!(status("get").await.as_u16(), 200);
     let built_in = ask(&bench, Role::Work, "get", &format!("{BASE}/tools/http")).await;
     built_in.refused(403, "forbidden");
+    let names = async |role| {
+        let list = ask(&bench, role, "get", &format!("{BASE}/tools"))
+            .await
+            .json();
+        Vec::from_iter(
+            list.as_array()
+                .unwrap()
+                .iter()
+                .map(|tool| tool["name"].clone()),
+        )
+    };
+    assert_eq!(names(Role::Work).await, ["charge"]);
+    assert!(names(Role::Read).await.contains(&json!("http")));
 }
 
 #[tokio::test]
@@ -242,7 +255,8 @@ async fn each_operation_needs_its_role() {
             let needed = needed(method, route);
             for role in Role::ALL {
                 let answer = ask(&bench, role, method, &path).await;
-                let is_tool = method == "get" && route.ends_with("/tools/{name}");
+                let is_tool =
+                    method == "get" && route.trim_end_matches("/{name}").ends_with("/tools");
                 let is_shared = role == Role::Work && (route.ends_with("/files") || is_tool);
                 let Some(needed) = needed.filter(|needed| !allows(role, *needed) && !is_shared)
                 else {

@@ -86,7 +86,8 @@ const TABLE: &[(&str, &str, Need, Reach)] = &[
     ("POST", "/files", Need::RoleOrWork(Role::Submit), Scoped),
     // Its handler limits the role `work` to the files of its tasks.
     ("GET", "/files/{id}", Need::RoleOrWork(Role::Read), Scoped),
-    // A replay worker declares only what is missing. The handler limits the role `work` to what it may declare.
+    // A replay worker declares only what is missing. The handlers limit the role `work` to what it may declare.
+    ("GET", "/tools", Need::RoleOrWork(Role::Read), Closed),
     ("GET", "/tools/{name}", Need::RoleOrWork(Role::Read), Closed),
     ("POST", "/runs", SUBMIT, ScopedRuns),
     ("POST", "/runs/{id}/fork", SUBMIT, Closed),

@@ -49,13 +49,27 @@ pub(super) fn find(api: &Api, name: &str) -> Result<ToolView, ApiError> {
     tool.ok_or_else(|| ApiError::tool_not_found(name))
 }
 
+/// The role `work` reads only the tools that it may declare.
+fn permit_reading(caller: &Caller, tool: &ToolView) -> Result<(), ApiError> {
+    match tool.declared.is_some() && caller.may_serve(&tool.spec.name) {
+        true => Ok(()),
+        false => roles::permit(caller, Role::Read),
+    }
+}
+
 /// Lists the tools and the state of their breakers.
+///
+/// A token with only the role `work` gets the tools that it may declare.
 #[utoipa::path(
     get, path = "/tools", tag = "tools", operation_id = "list_tools",
     responses((status = OK, body = Vec<Tool>, description = "The tools, sorted by name")),
 )]
-async fn get_tools(State(api): State<Api>) -> Result<Response, ApiError> {
-    let tools = api.node.runtime().tools();
+async fn get_tools(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+) -> Result<Response, ApiError> {
+    let mut tools = api.node.runtime().tools();
+    tools.retain(|tool| permit_reading(&caller, tool).is_ok());
     let tools: Vec<_> = tools.iter().map(tool_view::whole).collect();
     answer::json(StatusCode::OK, &tools)
 }
@@ -72,9 +86,7 @@ async fn get_tool(
     Named(name): Named,
 ) -> Result<Response, ApiError> {
     let tool = find(&api, &name)?;
-    if tool.declared.is_none() || !caller.may_serve(&tool.spec.name) {
-        roles::permit(&caller, Role::Read)?;
-    }
+    permit_reading(&caller, &tool)?;
     answer::json(StatusCode::OK, &tool_view::whole(&tool))
 }
 

@@ -92,7 +92,7 @@ class ServedSteps:
                         await threads.run(lambda stored=stored: self._adopt(stored))
 
     def _declared(self, names: set[str]) -> list[dict[str, Any]]:
-        """The tools with these names. That takes one request, unless the token may read tools only by name."""
+        """The tools with these names. That takes one request, unless an older node refuses its list to workers."""
         if self._may_list:
             try:
                 return [one for one in self._request("GET", path("tools"), b"", 0) if one["name"] in names]
