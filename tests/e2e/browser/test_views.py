@@ -155,7 +155,7 @@ def test_the_wait_for_an_approval_is_not_the_time_of_its_tool(browser: Browser, 
             browser.see("#side .share:has([data-status=waiting])", "desk.1.1")
             call = node.api("GET", f"/runs/{run}/steps/desk.1.1")
             waited = browser.run(f"""
-                const {{ Run }} = await import('{node.url}/console/js/model.js');
+                const {{ Run }} = await import(location.origin + '/console/js/model.js');
                 const run = new Run({json.dumps(node.api("GET", f"/runs/{run}?view=steps"))});
                 return Object.fromEntries(run.waited())""")
             # The model's turn has asked for the call, and has not waited for it.
