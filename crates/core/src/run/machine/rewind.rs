@@ -15,6 +15,13 @@ use crate::run::{Extent, Phase, Rewinds, Rewound, Run, Signal, SignalKind, Signa
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
+/// Crane's own tools are in no catalog. A bulk action is not among these, since it may order calls to be repeated.
+const REPEATABLE_TOOLS: [&str; 3] = [
+    crate::notify::TOOL,
+    crate::evaluation::TOOL,
+    crate::run::RunKind::ERASURE_TOOL,
+];
+
 /// Marks the signal that clears a rewind. The key of a user's signal is a hash.
 const CLEARS: Option<u128> = Some(1);
 
@@ -172,11 +179,10 @@ impl Run {
         let is_declared = || {
             let (catalog, tool) = (self.live.catalog.get()?, self.tool(step)?.as_str());
             let is_task = catalog.delivery_since(tool).is_some();
-            Some(
-                catalog
-                    .spec(tool)
-                    .is_none_or(|it| is_task && !it.idempotent),
-            )
+            Some(match catalog.spec(tool) {
+                Some(spec) => is_task && !spec.idempotent,
+                None => !REPEATABLE_TOOLS.contains(&tool),
+            })
         };
         is_call
             && !self.executor(step).is_body_of_parent()
