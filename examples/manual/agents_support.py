@@ -10,7 +10,7 @@ def find_order(customer: str, order: int) -> str:
     return f"Order {order} of {customer} is on its way."
 
 
-@crane.step(idempotent=False)  # so a person has to approve each call
+@crane.step(idempotent=False)  # so an agent needs a person's approval for each call
 def refund(customer: str, order: int) -> str:
     """Pays an order back."""
     return f"Order {order} of {customer} is refunded."

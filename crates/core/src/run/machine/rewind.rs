@@ -18,7 +18,7 @@ use crate::tool::{ErrorKind, ToolError};
 /// Crane's own tools are in no catalog. A bulk action is not among these, since it may order calls to be repeated.
 const REPEATABLE_TOOLS: [&str; 3] = [
     crate::notify::TOOL,
-    crate::evaluation::TOOL,
+    crate::run::RunKind::EVALUATION_TOOL,
     crate::run::RunKind::ERASURE_TOOL,
 ];
 
