@@ -137,6 +137,9 @@ impl Live {
             sentence::verdict(run).unwrap_or(names::status(run))
         };
         self.begins_with(run, &format!("is {state}"));
+        if let Some(error) = &run.error {
+            output::note(&format!("error: {}", output::one_line(error, usize::MAX)));
+        }
     }
 
     fn begins_with(&mut self, run: &Run, state: &str) {

@@ -52,10 +52,13 @@ export function shortAddress(address, workflow) {
 export const errorOf = ({ error, workflow }) =>
   workflow && error?.startsWith(`${workflow}: `) ? error.slice(workflow.length + 2) : error;
 
+/** Whether a function of the run is held, whatever else the run does. */
+export const isHeld = (run) => [run.waiting_for, run.asking].some((wait) => wait?.kind === "diverged");
+
 /** The status that a run is drawn with, and the word for it. */
 export function standing(run) {
   if (hasEnded(run)) return [run.status, run.status];
-  if (run.waiting_for?.kind === "diverged") return ["waiting", "held"];
+  if (isHeld(run)) return ["waiting", "held"];
   // A function stays on its worker for a few seconds after it has asked, so the node still says "running".
   if (run.asking) return ["waiting", "waiting"];
   return [run.status, run.retrying && !run.calls_in_doubt ? "retrying" : run.status];

@@ -92,7 +92,8 @@ pub(super) enum Command {
     Retry(Retry),
     /// Mark the unknown outcomes and failed undos of an ended run as checked
     ///
-    /// The run leaves the list of `--unknown-outcomes`, and retention no longer spares it. Its status and result stay the same.
+    /// The run leaves the lists of `--unknown-outcomes` and `--failed-undos`, and retention no longer spares it.
+    /// Its status and result stay the same.
     /// To correct a mark, repeat the command with another comment. `crane runs show` prints all marks.
     MarkChecked(control::MarkChecked),
     /// Keep a number with a run, such as a user's rating

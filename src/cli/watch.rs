@@ -94,7 +94,8 @@ pub(super) fn how_to_end_hold(
     choices: &[(&str, &str)],
     option: &str,
 ) -> String {
-    let (step, sending) = (quoted_word(step), sender_option(option));
+    let step = quoted_word(names::of_address(step.as_str()));
+    let sending = sender_option(option);
     let answers = choices.iter().map(|(word, what)| {
         format!("\nto {what}: crane runs answer {id} {step}{sending} --data {word}")
     });

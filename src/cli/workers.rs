@@ -130,7 +130,7 @@ fn table(workers: &[WorkerSession]) -> String {
         "GROUP",
         "VERSION",
         "NEW RUNS",
-        "TOOLS",
+        "SERVES",
     ]);
     for worker in workers {
         let version = worker.code_version.as_deref();

@@ -1,7 +1,6 @@
 //! The steps that Crane adds around the calls of a workflow, and the names that people see for steps and statuses.
 
-use crane_core::event::WaitKind;
-use crane_core::{Address, Run, RunStatus, StepIndex};
+use crane_core::{Address, Run, StepIndex};
 
 /// Whether this is the one step that carries out the workflow of a run, and so stands for the run itself.
 pub(crate) fn is_wrapper(run: &Run, step: StepIndex) -> bool {
@@ -16,7 +15,7 @@ pub(crate) fn subject(run: &Run, step: StepIndex) -> StepIndex {
     workflow.unwrap_or(step)
 }
 
-/// The name of a step in a sentence. A command that changes the step needs [`Run::address`] instead.
+/// The name of a step in a sentence. A request that changes the step needs [`Run::address`] instead.
 pub(crate) fn name(run: &Run, step: StepIndex) -> Option<Address> {
     run.address(subject(run, step))
 }
@@ -28,10 +27,8 @@ pub(crate) fn of_address(address: &str) -> &str {
 
 /// The status of a run in a sentence.
 pub(crate) fn status(run: &Run) -> &'static str {
-    match run.status() {
-        RunStatus::Waiting if run.open_waits().any(|(_, kind)| kind == WaitKind::Diverged) => {
-            "held"
-        }
-        status => status.as_str(),
+    match run.first_held() {
+        Some(_) => "held",
+        None => run.status().as_str(),
     }
 }

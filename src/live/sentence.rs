@@ -263,7 +263,7 @@ fn waiting(kind: WaitKind, text: Option<&str>, limit: Option<Duration>, paint: P
         WaitKind::Budget if text.is_empty() => " for room in its budget".to_owned(),
         WaitKind::Approval | WaitKind::Budget => format!(" for a yes or no: {text}"),
         WaitKind::Ask => format!(" for an answer: {text}"),
-        WaitKind::NoWorker => " for a worker that serves its tool".to_owned(),
+        WaitKind::NoWorker => " for a worker that serves it".to_owned(),
         WaitKind::Child => " for its child run".to_owned(),
         WaitKind::Paused => " for the end of the pause".to_owned(),
         WaitKind::Retry => " for its next attempt".to_owned(),

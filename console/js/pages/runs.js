@@ -5,7 +5,7 @@ import { evaluationLink, here, param, runLink } from "../address.js";
 import { follow, list, listRuns, query } from "../api.js";
 import { h, patch } from "../dom.js";
 import { ESTIMATED, count, cut, dollars, duration, number, runWaiting } from "../format.js";
-import { elapsed, errorOf, isEvaluation, progress, standing } from "../model.js";
+import { elapsed, errorOf, isEvaluation, isHeld, progress, standing } from "../model.js";
 import { paced, poll, sleep } from "../pace.js";
 import { evaluateButton } from "../parts/evaluate.js";
 import { PERIODS } from "../parts/figures.js";
@@ -149,9 +149,10 @@ class RunList {
   matches(run) {
     const { status, retrying, paused, warnings, waiting_for: waits, unknown_outcomes: unknown, since } = this.filter;
     const undos = this.filter.failed_undos;
+    const kinds = [run.waiting_for?.kind, isHeld(run) && "diverged", run.calls_in_doubt && "outcome"];
     return (
       (!status || status.split(",").includes(run.status)) &&
-      (!waits || waits.split(",").includes(run.waiting_for?.kind) || (waits === "outcome" && run.calls_in_doubt)) &&
+      (!waits || waits.split(",").some((kind) => kinds.includes(kind))) &&
       (!unknown || unknown === String(run.unknown_outcome_count > 0)) &&
       (!undos || undos === String(Boolean(run.undo?.failed || run.undos_kept_back))) &&
       (!retrying || retrying === String(run.retrying > 0)) &&

@@ -64,7 +64,7 @@ pub(crate) struct MarkChecked {
     #[arg(long, value_name = "TEXT")]
     comment: Option<String>,
 
-    /// Withdraw the mark, so that `--unknown-outcomes` lists the run again
+    /// Withdraw the mark, so that `--unknown-outcomes` or `--failed-undos` lists the run again
     #[arg(long)]
     withdraw: bool,
 }
@@ -195,7 +195,7 @@ impl MarkChecked {
             withdraw,
         } = self;
         let state = match withdraw {
-            true => "not checked, and is listed by --unknown-outcomes",
+            true => "not checked, and is listed by --unknown-outcomes or --failed-undos",
             false => "marked as checked",
         };
         let (target, check) = (one.place.find()?, NewOutcomeCheck { comment, withdraw });

@@ -98,9 +98,10 @@ pub(super) async fn show(Show { one, step, all }: Show) -> Result<u8, Failure> {
                 let mut hints = Box::pin(waiting::hints(&run, client, &option)).await;
                 hints.extend(Box::pin(show::traces::hint(&run, client, &option)).await);
                 let summary = client.summary(id).await?;
+                let is_held = run.first_held().is_some();
                 // The summary is the later of the two, and the run may have gone on.
                 let status = match run.status() == summary.status {
-                    true => Box::pin(show::status(client, &summary)).await,
+                    true => Box::pin(show::status(client, &summary, is_held)).await,
                     false => output::COLORS.run(run.status()),
                 };
                 let text = show::run(&run, &status, &summary.scores, all) + &decisions.text(all);

@@ -264,14 +264,10 @@ fn question(run: &Run, to: &str) -> Option<String> {
     Some(one_line(text, QUESTION_CHARS))
 }
 
-/// The address of the function of this workflow, if that is held and the workflow itself asks nothing.
-fn held_function(run: &Run, workflow: &str) -> Option<String> {
-    let workflow = run
-        .find(workflow)
-        .filter(|step| run.hold(*step).is_none())?;
-    let code = run.code_of(workflow)?;
-    run.divergence(code)?;
-    Some(run.address(code)?.to_string())
+/// Refuses a message to a held run, with the commands that the run takes.
+fn held_refusal(run: &Run, problem: &str, option: &str) -> Failure {
+    let commands = waiting::how_to_end_holds(run, option).join("\n");
+    Failure::failed(format!("{problem}\n{commands}"))
 }
 
 /// Refuses a question that a deployment has asked in place of another, which is the one that the caller may have read.
@@ -416,7 +412,7 @@ impl Sending {
             run => run?,
         };
         let to = match &self.to {
-            Some(to) => held_function(&run, to).unwrap_or_else(|| to.clone()),
+            Some(to) => self.message.named_step(&run, to, option)?,
             None => self.message.only_step(&run, option)?,
         };
         if self.to.is_none()
@@ -497,6 +493,27 @@ impl Message {
         Ok((is_approved || state.status != StepStatus::Pending).then_some(since))
     }
 
+    /// The address that `to` stands for: a held workflow is answered at its function.
+    fn named_step(&self, run: &Run, to: &str, option: &str) -> Result<String, Failure> {
+        let ends_hold = self.kinds().contains(&WaitKind::Diverged);
+        let code = run
+            .find(names::of_address(to))
+            .filter(|step| ends_hold || run.hold(*step).is_none())
+            .and_then(|workflow| run.code_of(workflow));
+        let own = code.filter(|code| run.divergence(*code).is_some());
+        if let Some(address) = own.and_then(|code| run.address(code)) {
+            return Ok(address.to_string());
+        }
+        match run.first_held().and_then(|held| names::name(run, held)) {
+            Some(held) if ends_hold && code.is_some() => Err(held_refusal(
+                run,
+                &format!("{to} is not held, but {held} is"),
+                option,
+            )),
+            _ => Ok(to.to_owned()),
+        }
+    }
+
     /// The address of the only step that waits for a message like this one.
     fn only_step(&self, run: &Run, option: &str) -> Result<String, Failure> {
         let id = run.id;
@@ -509,11 +526,8 @@ impl Message {
             .filter(|(_, kind)| self.kinds().contains(kind));
         match Vec::from_iter(open.filter_map(|(step, _)| run.address(step))).as_slice() {
             [only] => Ok(only.to_string()),
-            [] if run.open_waits().any(|(_, kind)| kind == WaitKind::Diverged) => {
-                Err(Failure::failed(format!(
-                    "run {id} is held\n{}",
-                    waiting::how_to_end_holds(run, option).join("\n")
-                )))
+            [] if run.first_held().is_some() => {
+                Err(held_refusal(run, &format!("run {id} is held"), option))
             }
             [] if run.calls_in_doubt().next().is_some() => Err(Failure::failed(format!(
                 "run {id} has a call in doubt; decide with `crane runs answer` and --assume JSON, --repeat or --fail"

@@ -7,7 +7,7 @@ mod models;
 mod step;
 pub(super) mod traces;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crane_actors::clock::Clock;
 use crane_api_types as api;
@@ -38,7 +38,7 @@ fn goal_or_error(goal: &str, error: Option<&str>) -> String {
 }
 
 /// The status of a run. An evaluation completes whatever it finds, so one that has not passed has its verdict instead.
-pub(super) async fn status(client: &Client, run: &api::RunSummary) -> String {
+pub(super) async fn status(client: &Client, run: &api::RunSummary, is_held: bool) -> String {
     let (name, value) = crane_core::evaluation::LABEL;
     if run.status == RunStatus::Completed
         && run.labels.get(name).is_some_and(|given| given == value)
@@ -55,7 +55,7 @@ pub(super) async fn status(client: &Client, run: &api::RunSummary) -> String {
             "incomplete"
         });
     }
-    match summaries::is_held(run) {
+    match is_held {
         true => COLORS.warn("held"),
         false => COLORS.run(run.status),
     }
@@ -89,7 +89,7 @@ pub(in crate::cli) async fn list(client: &Client, runs: &[summaries::Listed]) ->
         let wait = wait.or_else(|| overview.asking.as_ref().map(waits::reason));
         table.row([
             run.run_id.to_string(),
-            status(client, run).await
+            status(client, run, summaries::is_held(run, overview)).await
                 + &unknown_outcomes(run.unknown_outcome_count.unwrap_or(0))
                 + &warnings(run.warnings.len()),
             format!("{done}/{all}"),
@@ -331,6 +331,17 @@ fn payload(json: &Json) -> String {
     one_line(json.as_str(), CELL_CHARS)
 }
 
+/// The steps whose time includes an approval: the approved calls, and the agents, workflows and steps that made them.
+fn with_approval(run: &Run) -> BTreeSet<StepIndex> {
+    watch::steps(run)
+        .filter(|step| run.is_call_approved(*step) && !run.is_kept(*step))
+        .flat_map(|call| {
+            std::iter::successors(Some(call), move |step| run.added_by(*step))
+                .chain(run.awaited_by(call))
+        })
+        .collect()
+}
+
 /// The table of the steps, and the step of each row.
 fn step_table(run: &Run, all: bool) -> (Table, Vec<StepIndex>) {
     let columns = [
@@ -345,6 +356,7 @@ fn step_table(run: &Run, all: bool) -> (Table, Vec<StepIndex>) {
         .optional(&["ATTEMPTS", "TOOL", "TOOK"])
         .cut_at(CELL_CHARS);
     let (mut listed, now) = (Vec::new(), Clock::system().now());
+    let approved = with_approval(run);
     for index in listed::steps(run, all) {
         let subject = if all {
             index
@@ -359,9 +371,7 @@ fn step_table(run: &Run, all: bool) -> (Table, Vec<StepIndex>) {
         let is_active = matches!(state.status, StepStatus::Running | StepStatus::Waiting);
         // From the start of the first attempt, with all pauses.
         let took = match (state.started_at, state.completed_at) {
-            (Some(started), Some(completed))
-                if run.is_call_approved(index) && !run.is_kept(index) =>
-            {
+            (Some(started), Some(completed)) if approved.contains(&index) => {
                 format!("{} incl. approval", duration(completed.since(started)))
             }
             (Some(started), Some(completed)) => duration(completed.since(started)),

@@ -40,7 +40,7 @@ pub(in crate::cli) fn progress(run: &RunSummary, overview: &RunOverview) -> (usi
 }
 
 /// Whether the run waits for a decision about its changed code.
-pub(in crate::cli) fn is_held(run: &RunSummary) -> bool {
-    let wait = run.waiting_for.as_ref();
-    wait.is_some_and(|wait| wait.kind == WaitKind::Diverged.as_str())
+pub(in crate::cli) fn is_held(run: &RunSummary, overview: &RunOverview) -> bool {
+    let mut waits = run.waiting_for.iter().chain(&overview.asking);
+    waits.any(|wait| wait.kind == WaitKind::Diverged.as_str())
 }

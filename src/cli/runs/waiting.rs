@@ -67,6 +67,9 @@ pub(super) fn reason(run: &Run, step: StepIndex) -> Option<String> {
     }
     let is_http = run.tool(step).is_some_and(|tool| tool.as_str() == "http");
     let meaning = match kind {
+        WaitKind::NoWorker if names::subject(run, step) != step => {
+            ": no worker serves this workflow"
+        }
         WaitKind::NoWorker => ": no worker serves its tool",
         WaitKind::Breaker if is_http => ": the breaker of its host is open",
         WaitKind::Breaker => ": the breaker of its tool is open",

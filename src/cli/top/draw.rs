@@ -310,7 +310,7 @@ fn run_row((run, overview): &Listed, now: Timestamp, detail_width: usize) -> Row
             steps.completed, steps.running
         ),
     };
-    let status = match summaries::is_held(run) {
+    let status = match summaries::is_held(run, overview) {
         true => "held",
         false => run.status.as_str(),
     };

@@ -18,7 +18,9 @@ const INPUT_CHARS: usize = 200;
 /// How to continue a run that has failed or was cancelled, and what a retry may do twice.
 pub(super) fn print(run: &Run, option: &str) {
     let id = run.id;
-    if run.keeps_undos_back() && run.has_undos_left() {
+    if run.has_undos_left() && run.outcomes_checked().is_some() {
+        output::note("Not all steps were undone, but the run is marked as checked.");
+    } else if run.keeps_undos_back() && run.has_undos_left() {
         output::note(&format!(
             "warning: the undos are kept back, since a call was in doubt; when you know its outcome: crane runs undo {id}{option}"
         ));

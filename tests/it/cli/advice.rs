@@ -195,8 +195,24 @@ fn stops_listing_a_failed_undo_when_it_is_checked() {
     assert!(!older.is_empty() && older != newer, "{older} {newer}");
     home.crane("runs mark-checked last");
     assert_eq!(newest(), older);
+    let shown = home.crane("runs show last");
+    assert_notes(&shown, 0, "marked as checked");
+    assert!(!shown.stderr.contains("runs undo"), "{shown:?}");
     home.crane("runs mark-checked last --withdraw");
     assert_eq!(newest(), newer);
+    assert_notes(&home.crane("runs show last"), 0, "crane runs undo");
+}
+
+#[test]
+fn watch_prints_the_error_of_a_run_that_has_already_failed() {
+    let home = Home::new();
+    home.file(
+        "p.yaml",
+        "steps: [{id: a, tool: fail, input: {kind: permanent}}]",
+    );
+    home.crane("run p.yaml");
+    let error = home.json("runs show last -o json")["error"].take();
+    assert_notes(&home.crane("runs watch last"), 1, error.as_str().unwrap());
 }
 
 #[test]

@@ -122,6 +122,9 @@ fn a_terminal_asks_for_a_call_and_for_more_budget() {
             json!({ "cents": 5 })
         );
         let shown = home.crane("runs show last").stdout;
-        assert!(shown.contains("s incl. approval"), "{shown}");
+        for (step, has_waited) in [("a ", true), ("a.1.1 ", true), ("a.1 ", false)] {
+            let is_marked = |row: &str| row.starts_with(step) && row.contains("s incl. approval");
+            assert_eq!(shown.lines().any(is_marked), has_waited, "{step}in {shown}");
+        }
     });
 }

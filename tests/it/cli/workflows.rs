@@ -111,6 +111,70 @@ fn commands_agree_about_a_held_run() {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
+/// A node with one run, whose inner workflow is held beside an open approval.
+fn with_inner_hold(home: &Home) -> Serving {
+    let node = serve(home);
+    home.crane("run --workflow order --detach");
+    let calls = json!([{"id": "q", "wait": {"approval": "Pay?"}}, {"id": "w", "workflow": "order", "input": {}}]);
+    let mut outer = Function::take(&node);
+    let after = outer.send(json!({}))["after"].take();
+    outer.send(json!({"after": after, "calls": calls, "suspend": true}));
+    Function::diverge(&node, "visa");
+    node
+}
+
+#[test]
+fn a_run_is_held_whatever_else_it_does() {
+    for (status, filter) in [
+        ("waiting", "--waiting-for approval"),
+        ("running", "--status running"),
+    ] {
+        let home = Home::new();
+        let node = with_inner_hold(&home);
+        if status == "running" {
+            home.crane("runs approve last");
+            Function::take(&node).send(json!({}));
+        }
+        assert_eq!(home.json("runs show last -o json")["status"], status);
+        for filter in ["--status held", "--waiting-for diverged", filter] {
+            let listed = home.crane(&format!("runs list {filter}")).stdout;
+            assert!(listed.contains(" held "), "{filter}: {listed}");
+        }
+        let shown = home.crane("runs show last").stdout;
+        assert!(shown.contains("status     held"), "{shown}");
+        let kept = home.crane("runs bulk keep --status held --expect 1");
+        assert_eq!(kept.code, Some(0), "{kept:?}");
+        assert_eq!(home.crane("runs list --status held").stdout, "");
+    }
+}
+
+#[test]
+fn an_answer_to_the_wrong_workflow_names_the_held_one() {
+    let home = Home::new();
+    let _node = with_inner_hold(&home);
+    let text = home.crane("runs answer last order --data keep").stderr;
+    assert!(
+        text.contains("order is not held, but order.order.1 is") && !text.contains(":code"),
+        "{text}"
+    );
+    let hint = text.lines().find(|line| line.contains("try-now")).unwrap();
+    let tried = home.crane(hint.split_once(": crane ").unwrap().1);
+    assert_eq!(tried.code, Some(0), "{tried:?}");
+    assert_eq!(home.crane("runs list --status held").stdout, "");
+}
+
+#[test]
+fn does_not_call_a_workflow_a_tool() {
+    let home = Home::new();
+    let node = serve(&home);
+    let mut run = home.start("run --workflow order");
+    let line = run.wait_for("for a worker that serves");
+    assert!(!line.contains("tool"), "{line}");
+    Function::take(&node).wait_for("go");
+    let workers = home.crane("workers").stdout;
+    assert!(workers.contains("SERVES"), "{workers}");
+}
+
 #[test]
 fn watch_says_that_a_run_is_held() {
     let home = Home::new();

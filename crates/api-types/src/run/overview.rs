@@ -17,7 +17,8 @@ pub struct RunOverview {
     /// Its own calls, if it uses a workflow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub calls: Option<CallCounts>,
-    /// The first question or approval that is open while a run with a workflow is still `running`.
+    /// The wait of the first held function, whatever the run's status. If none is held, the first question or approval
+    /// that is open while a run with a workflow is still `running`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub asking: Option<Waiting>,
     /// The run that has started it with a key. A run that was started without a key has the label `started_by` instead.

@@ -329,7 +329,10 @@ fn members_match(summary: &impl Deref<Target = Value>, search: &Search) -> bool 
     let previews = ["input", "result"]
         .into_iter()
         .filter_map(|value| summary["preview"][value].as_str());
-    (search.waiting_for.is_empty() || wait_kind_in(summary).is_some_and(is_wanted))
+    let is_held = || summary["asking"]["kind"] == WaitKind::Diverged.as_str();
+    (search.waiting_for.is_empty()
+        || wait_kind_in(summary).is_some_and(is_wanted)
+        || is_wanted(WaitKind::Diverged) && is_held())
         && search
             .unknown_outcomes
             .is_none_or(|wanted| wanted == summary["unknown_outcome_count"].is_u64())

@@ -4,7 +4,7 @@ use crane_api_types::BulkPreview;
 use crane_client::Client;
 use crane_core::RunId;
 
-use crate::cli::runs::show;
+use crate::cli::runs::{show, summaries};
 use crate::cli::waits;
 use crate::output::{Table, one_line};
 
@@ -28,13 +28,19 @@ pub(super) async fn table(preview: &BulkPreview, client: &Client) -> Option<Stri
 }
 
 async fn row(client: &Client, id: RunId) -> [String; 4] {
-    let Ok(run) = client.summary(id).await else {
+    let json = client.summary_json(id).await;
+    let Ok(Ok((run, overview))) = json.map(|json| summaries::read(&json)) else {
         return [id.to_string(), "-".into(), "-".into(), "-".into()];
     };
     let wait = waits::reason_of(client, &run).await;
     [
         id.to_string(),
-        Box::pin(show::status(client, &run)).await,
+        Box::pin(show::status(
+            client,
+            &run,
+            summaries::is_held(&run, &overview),
+        ))
+        .await,
         one_line(wait.as_deref().unwrap_or("-"), waits::REASON_CHARS),
         one_line(&run.goal, GOAL_CHARS),
     ]

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::step::{Waiting, open_question, shown_status};
+use super::step::{Waiting, open_question, shown_status, waiting_for};
 use super::summary::StepCounts;
 use crate::ids::{RunId, StepIndex};
 use crate::run::state::workflows::Stage;
@@ -25,7 +25,8 @@ impl<'a> Overview<'a> {
     pub(super) fn of(run: &'a Run) -> Self {
         let has_workflow = run.has_any_workflow();
         let may_ask = has_workflow && run.status() == RunStatus::Running;
-        let question = may_ask.then(|| open_question(run)).flatten();
+        let hold = run.first_held().and_then(|code| waiting_for(run, code));
+        let question = hold.or_else(|| may_ask.then(|| open_question(run)).flatten());
         let people = run.facts.origin.people.as_ref();
         Self {
             workflow: run.workflow_name(),

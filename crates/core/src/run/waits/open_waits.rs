@@ -72,7 +72,13 @@ impl Run {
             .map(|(step, kind)| (*step, *kind))
     }
 
-    /// How many such waits and questions about outcomes there are, by kind. Most runs have none, and then it costs nothing.
+    /// The first function that is held for a decision about its changed code, whatever else the run does.
+    pub fn first_held(&self) -> Option<StepIndex> {
+        self.open_waits()
+            .find_map(|(step, kind)| (kind == WaitKind::Diverged).then_some(step))
+    }
+
+    /// How many open waits and questions about outcomes there are, by kind. Most runs have none, and then it costs nothing.
     pub fn count_waits(&self) -> Box<[OpenWaits]> {
         if self.facts.agenda.asking.is_empty() && self.outcome_questions().next().is_none() {
             return Box::default();

@@ -113,6 +113,7 @@ impl Run {
     /// The fold of `call_settled`. The step leaves its wait with the next event.
     pub(in crate::run) fn end_doubt(&mut self, step: StepIndex, how: Settled, record: &Record) {
         let (attempt, by, at) = (self.last_attempt(step), record.by.clone(), record.at);
+        self.forget_losses(step);
         self.change(step, |state| {
             (state.is_unanswered, state.error) = (false, None)
         });

@@ -358,3 +358,47 @@ fn whatever_happens_an_attempt_follows_only_one_that_had_no_effect() {
         );
     }
 }
+
+#[test]
+fn a_payout_that_is_killed_once_at_each_point_completes() {
+    for is_missed_late in [false, true] {
+        let (mut flow, call) = (Flow::new(), option(pay("look_up"), "approve", json!(true)));
+        flow.say(json!({"calls": [call]}));
+        let yes = answer(PAY, json!({"approved": true}));
+        let mut inputs = [flow.bench.report("order:code", Outcome::Lost), yes];
+        inputs.rotate_left(usize::from(is_missed_late));
+        for input in inputs {
+            flow.turn([input]);
+        }
+        assert_eq!(flow.say(json!({"calls": [call]}))["start"][0]["id"], "p");
+        flow.kill();
+        flow.turn([flow.end_of_look_up(Outcome::Lost).unwrap()]);
+        flow.kill();
+        flow.pass(2);
+        flow.finds(json!({"found": 7}));
+        let booking = json!({"calls": [local("b", "book")]});
+        for _ in 0..2 {
+            flow.say(booking.clone());
+            flow.kill();
+        }
+        flow.say(booking);
+        flow.say(json!({"results": [{"id": "b", "attempt": 3, "output": 1}], "end": {}}));
+        assert_eq!(flow.bench.run.status(), RunStatus::Completed);
+    }
+}
+
+#[test]
+fn a_payment_that_always_kills_its_worker_ends_with_its_attempts() {
+    let call = option(pay("look_up"), "retry", json!({"max_attempts": 5}));
+    let mut flow = Flow::new();
+    for attempt in 1..=5 {
+        assert_eq!(
+            flow.say(json!({"calls": [call]}))["start"][0]["attempt"],
+            attempt
+        );
+        flow.kill();
+        flow.finds(json!({"no_effect": ""}));
+        flow.pass(60);
+    }
+    assert_eq!(flow.status(PAY), StepStatus::Failed);
+}

@@ -72,6 +72,29 @@ fn three_losses_without_a_new_call_poison_a_workflow() {
 }
 
 #[test]
+fn each_advance_of_a_call_starts_the_count_of_losses_again_once() {
+    let call = json!({"calls": [option(local("a", "pay"), "approve", json!(true))]});
+    let mut flow = Flow::new();
+    flow.say(json!({"calls": [{"id": "w", "workflow": "child"}]}));
+    flow.say_as(
+        "order.child.1",
+        json!({"calls": [{"id": "q", "wait": {"ask": "Which?"}}]}),
+    );
+    flow.say(call.clone());
+    for step in ["order.child.1.ask.1", "order.pay.1"] {
+        (0..2).for_each(|_| flow.kill());
+        flow.turn([answer(step, json!({"approved": true}))]);
+    }
+    (0..2).for_each(|_| flow.kill());
+    for attempt in 1..=3 {
+        assert_eq!(flow.say(call.clone())["start"][0]["attempt"], attempt);
+        flow.kill();
+    }
+    let code = flow.bench.run.step(flow.bench.index("order:code")).unwrap();
+    assert_eq!(code.error.as_ref().unwrap().kind, ErrorKind::Poisoned);
+}
+
+#[test]
 fn a_function_that_has_run_ahead_of_a_changed_output_replays() {
     let mut flow = Flow::of(
         &order(json!({})),

@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use crate::event::{CallKind, RecordedCall};
-use crate::ids::{Seq, StepIndex};
+use crate::ids::{Attempt, Seq, StepIndex};
 use crate::run::graph::Executor;
 use crate::run::state::workflows::{CallState, Slot, Stage};
 use crate::run::{Run, StepStatus, StepWait};
@@ -71,24 +71,36 @@ impl Run {
             record.touch(parent, seq);
         }
         let replaced = call.replaces.as_ref().and_then(|id| record.find(id));
-        let (code, replaced) = (record.code, replaced.map(|(step, _)| step));
-        match replaced {
+        match replaced.map(|(step, _)| step) {
             Some(replaced) if replaced == step => self.dismiss_question(step),
             Some(replaced) => self.replace_call(workflow, replaced, &call.id),
             None => {}
         }
-        // A function or a local call that gets further is not what kills its workers.
-        let callers = call
-            .parent
-            .as_ref()
-            .map(|_| Vec::from_iter(self.callers(step)));
-        for caller in code.into_iter().chain(callers.into_iter().flatten()) {
-            self.change(caller, |state| (state.lost_attempts, state.losses) = (0, 0));
-        }
+        self.forget_losses(step);
         self.note_progress(workflow, step, call);
         self.note_maker(workflow, step, Seq(0));
         self.note_asked(step);
         self.restage(workflow, step, at);
+    }
+
+    /// A call has got further, so the functions and local calls that wait for it are not what kills their workers.
+    pub(in crate::run) fn forget_losses(&mut self, call: StepIndex) {
+        let has_losses = |step: &StepIndex| self.step(*step).is_some_and(|state| state.losses > 0);
+        let callers = Vec::from_iter(self.awaited_by(call).filter(has_losses));
+        for caller in callers {
+            self.change(caller, |state| (state.lost_attempts, state.losses) = (0, 0));
+        }
+    }
+
+    /// Whether this change of a call's stage is one that lost attempts cannot bring about again and again.
+    fn gets_further(&self, call: StepIndex, before: Stage, stage: Stage) -> bool {
+        match (before, stage) {
+            (_, Stage::Ended) => true,
+            (Stage::Asking, _) => self.is_call_approved(call),
+            // A worker that died before the approval may be missed only after it.
+            (Stage::Ready, Stage::Open) => self.last_attempt(call) == Attempt(1),
+            _ => false,
+        }
     }
 
     /// The call with the id `by` stands for an unreached one. A question counts until that call has its answer.
@@ -219,6 +231,9 @@ impl Run {
         }
         if stage == Stage::Ended || before == Stage::Ended {
             self.track_outcome(workflow, step);
+        }
+        if self.gets_further(step, before, stage) {
+            self.forget_losses(step);
         }
         self.track_question(step, stage);
         self.announce(workflow, step, stage, at);
