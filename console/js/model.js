@@ -52,7 +52,10 @@ export function shortAddress(address, workflow) {
 export const errorOf = ({ error, workflow }) =>
   workflow && error?.startsWith(`${workflow}: `) ? error.slice(workflow.length + 2) : error;
 
-/** Whether a function of the run is held, whatever else the run does. */
+/**
+ * Whether a function of the run is held, whatever else the run does.
+ * @param {{waiting_for?: {kind: string}, asking?: {kind: string}}} run
+ */
 export const isHeld = (run) => [run.waiting_for, run.asking].some((wait) => wait?.kind === "diverged");
 
 /** The status that a run is drawn with, and the word for it. */
