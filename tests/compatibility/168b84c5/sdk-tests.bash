@@ -8,6 +8,7 @@ short_form() {
 }
 
 broad_form() {
+    vary_retries_instead_of_timeouts
     build_typescript
     python_tests python/tests/test_{administration,agents,applications,chat_passes,client,functions,schedules}.py \
         python/tests/test_{scores,thread_turns,workflows,workflow_replays}.py tests/test_{protocol,permits}.py \

@@ -2,6 +2,7 @@
 # The tests of this release's SDKs that .ci/compatibility runs against today's program. Paths are below its sdks/.
 
 broad_form() {
+    vary_retries_instead_of_timeouts
     build_typescript
     python_tests python/tests/test_{administration,agents,applications,client,functions,schedules,scores}.py \
         python/tests/test_{workflows,workflow_replays}.py tests/test_{protocol,permits}.py \
