@@ -122,7 +122,8 @@ BEGIN
 END
 $$;
 
--- Adds a row to migrations for which older versions refuse the database, unless one of them has a lease.
+-- Adds a row to migrations for which older versions refuse the database, unless one of them has a lease, or may be
+-- about to return from a crash.
 CREATE FUNCTION begin_chunks() RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
     IF EXISTS (SELECT FROM migrations WHERE name = 'chunks') THEN
@@ -130,7 +131,12 @@ BEGIN
     END IF;
     -- The first look spares a mixed cluster the lock. After the second, no node joins or renews before the commit.
     FOR look IN 1 .. 2 LOOP
-        IF EXISTS (SELECT FROM nodes WHERE NOT keeps_additions AND NOT dead AND lease_until > clock_timestamp()) THEN
+        IF EXISTS (
+            SELECT FROM nodes n WHERE NOT n.keeps_additions AND (
+                NOT n.dead AND n.lease_until > clock_timestamp()
+                OR n.lease_until > clock_timestamp() - interval '1 hour'
+                    AND NOT EXISTS (SELECT FROM nodes back WHERE back.node = n.node AND back.incarnation > n.incarnation))
+        ) THEN
             RETURN false;
         END IF;
         LOCK TABLE nodes IN SHARE MODE;

@@ -174,7 +174,7 @@ async fn no_older_node_is_in_a_cluster_with_a_recipe() {
     assert!(!fixture.store.begin_chunks().await.unwrap());
     assert_eq!(fixture.count(RECIPES), 0);
 
-    database.sql("UPDATE nodes SET lease_until = now() WHERE node = 'old'");
+    database.sql("UPDATE nodes SET lease_until = now() - interval '2 hours' WHERE node = 'old'");
     fixture.write(4, &version(4, SMALL)).await;
     // A block that is stored whole gets no recipe afterwards.
     fixture.write(5, &version(3, SMALL)).await;
@@ -182,4 +182,19 @@ async fn no_older_node_is_in_a_cluster_with_a_recipe() {
     let refused = database.client().await.batch_execute(OLD_JOIN).await;
     assert!(format!("{refused:?}").contains("upgrade node old"));
     assert!(database.open("b").await.begin_chunks().await.unwrap());
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn an_older_node_may_return_from_a_crash_until_it_is_upgraded() {
+    let fixture = Fixture::with(1, SMALL).await;
+    let database = &fixture.database;
+    for _ in 0..2 {
+        database.sql(OLD_JOIN);
+        database.sql("UPDATE nodes SET lease_until = now(), dead = true WHERE node = 'old'");
+        assert!(!fixture.store.begin_chunks().await.unwrap());
+    }
+    database.sql(OLD_JOIN);
+    database.sql("UPDATE nodes SET keeps_additions = true WHERE NOT dead");
+    assert!(fixture.store.begin_chunks().await.unwrap());
 }
