@@ -169,7 +169,9 @@ def test_the_kit_raises_each_warning_unless_it_is_quiet(way: Way):
     name = register(lambda _: returning({17: "bolt"}, dict)())
     with pytest.warns(crane.ReplayWarning, match="changed_value: the output of step") as raised:
         way.blocking.run(name)
-    assert [getattr(one.message, "step", None) for one in raised] == ["blocking.make.1"]
+    # The garbage of earlier tests may be collected meanwhile.
+    own = [one.message for one in raised if one.category is not ResourceWarning]
+    assert [getattr(one, "step", one) for one in own] == ["blocking.make.1"]
     handle = way.quiet.start(name)
     assert handle.result() == {"17": "bolt"} and not handle.get().warnings
     with pytest.raises(ValueError, match="invalid quiet .* use a list of paid_again"):

@@ -212,13 +212,19 @@ def probes(document, tools, own):
 
 
 def sample(probes):
-    """Enough for a control. Of the reads of an operation, and of its commands, these are two and each eighth."""
+    """Enough for a control. Of the reads of an operation, and of its commands, these are two and each eighth.
+
+    Few lists show the run of a handler, so those for its subscription are always among them.
+    """
     groups = groupby(probes, lambda probe: probe.operation)
     return [
         probe
         for _, group in groups
         for number, probe in enumerate(group)
-        if number == 1 or number % 8 == 0 or not (probe.reads or "/runs/" in probe.target)
+        if number == 1
+        or number % 8 == 0
+        or "rival-mail" in probe.target
+        or not (probe.reads or "/runs/" in probe.target)
     ]
 
 

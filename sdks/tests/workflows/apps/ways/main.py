@@ -75,9 +75,18 @@ def suspend_soon() -> None:
     upkeep.WAITS_SECONDS, upkeep.CALLS_SECONDS = 0.05, 0.3
 
 
+def never_suspend() -> None:
+    """On a busy machine, an answer can take longer than a function usually stays, and would then cause a replay."""
+    from crane._engine import upkeep
+
+    upkeep.WAITS_SECONDS = upkeep.CALLS_SECONDS = 3600.0
+
+
 select(kit.settings.get("fault", ""))
 if kit.way == "replayed":
     replay_always()
 elif kit.version and not kit.settings["is_kept"]:
     suspend_soon()
+elif kit.way == "undisturbed" and not kit.version:
+    never_suspend()
 asyncio.run(run_plainly() if kit.IS_PLAIN else serve())
