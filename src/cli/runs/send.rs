@@ -1,17 +1,17 @@
 //! `crane runs approve`, `reject`, `answer` and `signal`: what people send to runs that wait.
 
+mod receiver;
+
 use clap::{ArgGroup, Args};
-use crane_api_types::ErrorType;
-use crane_client::{Asker, Client, OpenWait, OutcomeAnswer, Resolution, RunSummary};
+use crane_client::{Asker, Client, OutcomeAnswer, Resolution, RunSummary};
 use crane_core::event::WaitKind;
-use crane_core::run::Hold;
-use crane_core::{Address, Run, RunId, RunStatus, StepStatus, Timestamp, number};
+use crane_core::{RunId, RunStatus, Timestamp, number};
 use serde_json::{Value, json};
 
+use self::receiver::Receiver;
 use super::control::{Change, change};
 use super::reference::Reference;
 use super::settle::Settling;
-use super::{last, waiting};
 use crate::cli::failure::Failure;
 use crate::cli::format::Format;
 use crate::cli::request;
@@ -21,8 +21,6 @@ use crate::cli::watch;
 use crate::live::names;
 use crate::output::{self, one_line};
 
-/// Steps that are named when several wait.
-const NAMED: usize = 20;
 /// Longest question in an error or a note, in characters.
 const QUESTION_CHARS: usize = 300;
 
@@ -258,45 +256,6 @@ async fn note_other_signal(client: &Client, run: &RunSummary, sent: &str) {
     }
 }
 
-/// What a step has asked, as one short line.
-fn question(run: &Run, to: &str) -> Option<String> {
-    let text = run.step(run.find(to)?)?.question.as_deref()?;
-    Some(one_line(text, QUESTION_CHARS))
-}
-
-/// Refuses a message to a held run, with the commands that the run takes.
-fn held_refusal(run: &Run, problem: &str, option: &str) -> Failure {
-    let commands = waiting::how_to_end_holds(run, option).join("\n");
-    Failure::failed(format!("{problem}\n{commands}"))
-}
-
-/// Refuses a question that a deployment has asked in place of another, which is the one that the caller may have read.
-fn refuse_replacement(run: &Run, to: &str) -> Result<(), Failure> {
-    let step = run.find(to);
-    let call = step.and_then(|step| run.recorded_call(step));
-    if step.is_none_or(|step| run.asked_again(step).is_none())
-        && call.is_none_or(|call| call.replaces.as_ref().is_none_or(|old| *old == call.id))
-    {
-        return Ok(());
-    }
-    let question = question(run, to).unwrap_or_default();
-    Err(Failure::failed(format!(
-        "the run has replaced an earlier question with a new one: {question}\n\
-         to approve that, name its step: crane runs approve {} {to}",
-        run.id
-    )))
-}
-
-/// What a message is for.
-struct Receiver {
-    /// The step or signal.
-    step: String,
-    /// When it has asked.
-    since: Option<Timestamp>,
-    /// What it has asked, if the run had to be read.
-    question: Option<String>,
-}
-
 impl Sending {
     async fn send(&self, target: &Target, format: Format) -> Result<u8, Failure> {
         let sent = change(target, Access::Save, format, async |connection| {
@@ -328,108 +287,6 @@ impl Sending {
             })
         });
         sent.await
-    }
-
-    /// The run that gets the message. For an approval or an answer, `last` is the run that waits for it.
-    async fn find(&self, client: &Client) -> Result<RunId, Failure> {
-        let fits = |wait: &OpenWait| {
-            let step = wait.step.as_str();
-            self.to
-                .as_deref()
-                .is_none_or(|to| to == step || to == names::of_address(step))
-                && self.since.is_none_or(|since| since == wait.since)
-        };
-        let kinds = self.message.kinds();
-        if self.run == Reference::Last
-            && kinds != [WaitKind::Signal]
-            && let Some(id) = last::waiting_run(client, kinds, fits).await?
-        {
-            return Ok(id);
-        }
-        self.run.find(client).await
-    }
-
-    /// The receiver for a token that sees only the approvals of its groups. It cannot tell whether a question has
-    /// replaced an earlier one, so a yes has to name its step.
-    async fn own_approval(&self, client: &Client, id: RunId) -> Result<Receiver, Failure> {
-        let waits = client
-            .approvals(id)
-            .await?
-            .into_iter()
-            .map(|listed| listed.wait);
-        let mut open = Vec::from_iter(waits.map(|wait| Receiver {
-            step: wait.step.to_string(),
-            since: self.since.or(Some(wait.since)),
-            question: wait.text.map(|text| one_line(&text, QUESTION_CHARS)),
-        }));
-        open.retain(|one| self.to.as_ref().is_none_or(|to| *to == one.step));
-        let is_exact = self.to.is_some()
-            || self.since.is_some()
-            || matches!(self.message, Message::Rejection(_));
-        match open.len() {
-            0 => Err(Failure::failed(format!(
-                "run {id} has no such approval for you; `crane waits` lists yours"
-            ))),
-            1 if is_exact => Ok(open.remove(0)),
-            _ => {
-                let line = |one: &Receiver| {
-                    format!(
-                        "\n  {}  {}",
-                        one.step,
-                        one.question.as_deref().unwrap_or_default()
-                    )
-                };
-                let lines = String::from_iter(open.iter().take(NAMED).map(line));
-                Err(Failure::failed(format!(
-                    "name the step of run {id} that you decide:{lines}"
-                )))
-            }
-        }
-    }
-
-    async fn receiver(
-        &self,
-        client: &Client,
-        id: RunId,
-        option: &str,
-    ) -> Result<Receiver, Failure> {
-        if let Some(to) = &self.to
-            && (self.since.is_some() || matches!(self.message, Message::Signal(_)))
-        {
-            return Ok(Receiver {
-                step: to.clone(),
-                since: self.since,
-                question: None,
-            });
-        }
-        let run = match client.folded(id).await {
-            Err(error)
-                if error.is(ErrorType::Forbidden)
-                    && self.message.kinds() == [WaitKind::Approval] =>
-            {
-                return self.own_approval(client, id).await;
-            }
-            run => run?,
-        };
-        let to = match &self.to {
-            Some(to) => self.message.named_step(&run, to, option)?,
-            None => self.message.only_step(&run, option)?,
-        };
-        if self.to.is_none()
-            && self.since.is_none()
-            && matches!(self.message, Message::Approval(..))
-        {
-            refuse_replacement(&run, &to)?;
-        }
-        let since = match self.since {
-            Some(since) => Some(since),
-            None => self.message.question_time(&run, &to)?,
-        };
-        Ok(Receiver {
-            question: question(&run, &to),
-            step: to,
-            since,
-        })
     }
 }
 
@@ -470,82 +327,5 @@ impl Message {
             Self::Answer(data) => (client.answer(id, to, data).await?, "answered"),
             Self::Signal(data) => (client.signal(id, to.step, data, None).await?, "sent"),
         })
-    }
-
-    /// When the step has asked; `None` for an answer that comes before its question.
-    fn question_time(&self, run: &Run, to: &str) -> Result<Option<Timestamp>, Failure> {
-        let Some((step, state)) = run.find(to).and_then(|step| Some((step, run.step(step)?)))
-        else {
-            return Ok(None);
-        };
-        let (since, is_approved) = (state.attempted_at, run.is_call_approved(step));
-        // The approval of the call, typed a second time, must not raise a budget.
-        if is_approved
-            && matches!(run.hold(step), Some(Hold::Raise(..)))
-            && matches!(self, Self::Approval(..))
-        {
-            let question = question(run, to).unwrap_or_default();
-            return Err(Failure::failed(format!(
-                "step {to} is approved, and has asked a new question: {question}\n\
-                 to approve that as well, add --since {since}"
-            )));
-        }
-        Ok((is_approved || state.status != StepStatus::Pending).then_some(since))
-    }
-
-    /// The address that `to` stands for: a held workflow is answered at its function.
-    fn named_step(&self, run: &Run, to: &str, option: &str) -> Result<String, Failure> {
-        let ends_hold = self.kinds().contains(&WaitKind::Diverged);
-        let code = run
-            .find(names::of_address(to))
-            .filter(|step| ends_hold || run.hold(*step).is_none())
-            .and_then(|workflow| run.code_of(workflow));
-        let own = code.filter(|code| run.divergence(*code).is_some());
-        if let Some(address) = own.and_then(|code| run.address(code)) {
-            return Ok(address.to_string());
-        }
-        match run.first_held().and_then(|held| names::name(run, held)) {
-            Some(held) if ends_hold && code.is_some() => Err(held_refusal(
-                run,
-                &format!("{to} is not held, but {held} is"),
-                option,
-            )),
-            _ => Ok(to.to_owned()),
-        }
-    }
-
-    /// The address of the only step that waits for a message like this one.
-    fn only_step(&self, run: &Run, option: &str) -> Result<String, Failure> {
-        let id = run.id;
-        let what = match self.kinds() {
-            [WaitKind::Approval] => "an approval",
-            _ => "an answer",
-        };
-        let open = run
-            .open_waits()
-            .filter(|(_, kind)| self.kinds().contains(kind));
-        match Vec::from_iter(open.filter_map(|(step, _)| run.address(step))).as_slice() {
-            [only] => Ok(only.to_string()),
-            [] if run.first_held().is_some() => {
-                Err(held_refusal(run, &format!("run {id} is held"), option))
-            }
-            [] if run.calls_in_doubt().next().is_some() => Err(Failure::failed(format!(
-                "run {id} has a call in doubt; decide with `crane runs answer` and --assume JSON, --repeat or --fail"
-            ))),
-            [] => {
-                let status = run.status().as_str();
-                Err(Failure::failed(format!(
-                    "no step of run {id} waits for {what}; the run is {status}"
-                )))
-            }
-            several => {
-                let named: Vec<&str> = several.iter().take(NAMED).map(Address::as_str).collect();
-                let more = if several.len() > NAMED { ", ..." } else { "" };
-                Err(Failure::failed(format!(
-                    "several steps of run {id} wait for {what}; name one of {}{more}",
-                    named.join(", ")
-                )))
-            }
-        }
     }
 }
