@@ -83,7 +83,7 @@ worker.options.aroundStep = async (run) => {
   if (current().labels.after) await gate('after')
 }
 
-worker.workflow(settings.flow, {
+const flow = worker.workflow(settings.flow, {
   lease: 300_000,
   input: z.object({ library: z.string(), script: z.array(z.string()), options: z.any(), way: z.string() }),
   async run({ library, script, options, way }, ctx) {
@@ -102,6 +102,13 @@ worker.workflow(settings.flow, {
     if (way === 'fail' && !isOpen(ctx.runId, 'mended')) throw new Permanent('a later failure')
     return output
   },
+})
+
+worker.workflow(`${settings.flow}_turn`, {
+  lease: 300_000,
+  thread: { key: '${input.library}' },
+  input: z.object({ library: z.string(), script: z.array(z.string()) }),
+  run: (input) => flow.options({ child: true })({ ...input, options: {}, way: 'undo' }),
 })
 
 await worker.run()

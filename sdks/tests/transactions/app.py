@@ -172,6 +172,11 @@ async def flow(ctx: crane.Flow, library: str, script: list[str], options: dict[s
     return output
 
 
+@worker.workflow(name=f"{world.settings['flow']}_turn", thread={"key": "${input.library}"}, lease=300)
+async def turn(library: str, script: list[str]) -> Any:
+    return await flow.options(child=True)(library, script, {"retry": 10}, "undo")
+
+
 BOOKS = {
     library: crane.transaction(database, name="book")(book_async if library.startswith("async") else book)
     for library, database in DATABASES.items()

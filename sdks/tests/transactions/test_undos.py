@@ -6,6 +6,7 @@ import pytest
 from kit import eventually
 
 from transactions.office import BOOK, Office, Runs
+from workflows.sites import Case
 
 
 def undo(office: Office, *script: str, after: str = "", way: str = "undo") -> Runs:
@@ -60,3 +61,28 @@ def test_each_call_of_a_retried_run_is_undone_once(office: Office, after: str, c
 def test_an_undo_that_ends_its_transaction_is_not_repeated(office: Office) -> None:
     runs = undo(office, "/* unseen */ ROLLBACK", "raise")
     assert (failed_undos(runs), runs.count("called")) == (1, 1)
+
+
+@pytest.mark.long
+def test_the_child_of_each_turn_is_undone_once_across_a_deployment(
+    office: Office, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def turns(**labels: str) -> dict[str, Case]:
+        inputs = {one: {"library": one, "script": [BOOK]} for one in office.libraries}
+        return {one: office.submit("flow_turn", input, labels=labels) for one, input in inputs.items()}
+
+    def child(turn: Case) -> Case:
+        (run,) = eventually(lambda: office.api("GET", f"/runs?parent={turn.id}"), turn.describe)
+        return Case(office, office.api("GET", f"/runs/{run['run_id']}"), "flow")
+
+    def children(parents: dict[str, Case]) -> Runs:
+        return Runs(office, {library: child(turn) for library, turn in parents.items()})
+
+    office.serve()
+    first, second = turns(undo="wait"), turns()
+    children(first).reach("after")
+    office.lose_worker(SIGKILL)
+    monkeypatch.setenv("CRANE_CODE_VERSION", f"for-{office.dialect}")
+    office.serve()
+    for runs in map(children, (first, second)):
+        assert (failed_undos(runs), runs.written(), runs.count("called")) == (0, (1, 1), 1)

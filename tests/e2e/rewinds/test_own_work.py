@@ -1,4 +1,4 @@
-"""A notification may arrive twice anyway, so a rewind does not put it in doubt."""
+"""Notifications and evaluations may be repeated anyway, so a rewind does not put them in doubt."""
 
 import threading
 
@@ -25,3 +25,23 @@ def test_an_open_delivery_continues_without_a_person():
             return node.api("GET", path)["status"] == "completed"
 
         eventually(is_delivered, lambda: node.api("GET", path))
+
+
+def test_an_open_evaluation_ends_without_a_person():
+    with open_teller() as teller:
+        node = teller.node
+        teller.plan("case", {"id": "a", "tool": "echo"})
+        teller.ended("case")
+        call = teller.http("slow", id="a", delivery="at_least_once", retry={"max_attempts": 3})
+        request = {"runs": [teller.runs["case"]], "scorers": [{"steps": [call], "output": {"good": 1}}]}
+        teller.runs["evaluation"] = node.api("POST", "/evals", request)["run_id"]
+        eventually(lambda: teller.bank.asked["slow"])
+        teller.back_up()
+        teller.restore("--rewound")
+        teller.bank.is_open.set()
+
+        def report():
+            assert not node.api("GET", "/waits?kind=outcome")
+            return teller.show("evaluation")["result"]
+
+        assert eventually(report, lambda: teller.outline("evaluation"))["counts"]["same"] == 1
