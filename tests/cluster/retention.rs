@@ -100,8 +100,9 @@ fn is_explained(parent: &Value, is_cancelled: bool) -> bool {
     }
 }
 
-/// Cancels every other parent and lets the rest complete.
-fn end_parents(fleet: &Fleet, parents: &[String]) {
+/// Cancels every other parent and lets the rest complete. Returns the paths of those with a failed undo.
+fn end_parents(fleet: &Fleet, parents: &[String]) -> Vec<String> {
+    let mut not_undone = Vec::new();
     let mut statuses: BTreeMap<String, usize> = BTreeMap::new();
     for (number, id) in parents.iter().enumerate() {
         // A cancel asks the removed children to undo their items.
@@ -117,8 +118,12 @@ fn end_parents(fleet: &Fleet, parents: &[String]) {
         });
         assert!(is_explained(&parent, is_cancelled), "{parent}");
         *statuses.entry(parent["status"].to_string()).or_default() += 1;
+        if parent["undo"]["failed"].as_u64() > Some(0) {
+            not_undone.push(path);
+        }
     }
     println!("{statuses:?}");
+    not_undone
 }
 
 /// The id and time of creation of each top-level run and each child of `parents` that a node lists.
@@ -168,7 +173,12 @@ fn parents_end_and_repeat_no_child_that_retention_removes() {
         lists.all(|runs| runs.is_some_and(|runs| runs.len() == count))
     };
     until("all children are removed", PATIENCE, || all_list(PARENTS));
-    end_parents(&fleet, &parents);
+    let kept = end_parents(&fleet, &parents);
+    assert!(!kept.is_empty(), "a removed child cannot be undone");
+    until("only failed undos stay", PATIENCE, || all_list(kept.len()));
+    for path in kept {
+        send(&fleet, "POST", &format!("{path}/mark-checked"), 0, "{}");
+    }
     until("all parents are removed", PATIENCE, || all_list(0));
     drop(end);
     let created = BTreeSet::from_iter(watchers.into_iter().flat_map(|one| one.join().unwrap()));
