@@ -146,7 +146,7 @@ pub(crate) fn release(version: u64) {
     VERSION.with(|current| *current = version);
 }
 
-/// Whether a living worker holds a task of this run.
+/// Whether a living worker holds a task of this run, or has named one in its latest poll.
 pub(crate) fn hold(run: RunId) -> bool {
     living().iter().any(|worker| worker.holds(run))
 }

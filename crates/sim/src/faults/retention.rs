@@ -1,7 +1,7 @@
 //! Retention, within seconds instead of days.
 //!
 //! Real retention outlasts every message that is under way. So a run goes only when its client is done with it, no worker
-//! holds a task of it, and nothing has held messages back for a while.
+//! holds or names a task of it, and nothing has held messages back for a while.
 
 use crane_core::RunId;
 

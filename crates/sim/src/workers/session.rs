@@ -26,6 +26,8 @@ pub(crate) struct Worker {
     program: Program,
     /// The run of each task, and the bell for its news.
     held: Global<BTreeMap<String, (RunId, Arc<Notify>)>>,
+    /// The runs whose tasks the latest poll names. While it is open, a node takes those tasks for held.
+    named: Global<Vec<RunId>>,
     is_stopping: watch::Sender<bool>,
 }
 
@@ -37,6 +39,7 @@ impl Worker {
             version,
             program,
             held: Global::new(),
+            named: Global::new(),
             is_stopping: watch::Sender::new(false),
         }
     }
@@ -57,6 +60,7 @@ impl Worker {
     pub(super) fn holds(&self, run: RunId) -> bool {
         self.held
             .with(|held| held.values().any(|(of, _)| *of == run))
+            || self.named.with(|named| named.contains(&run))
     }
 
     /// A `POST /work` with these members.
@@ -71,6 +75,17 @@ impl Worker {
             true => request.header("x-crane-stopping", true),
             false => request,
         }
+    }
+
+    /// The tasks for the next poll.
+    fn name_tasks(&self) -> Vec<String> {
+        let (tasks, runs) = self.held.with(|held| {
+            held.iter()
+                .map(|(task, (run, _))| (task.clone(), *run))
+                .unzip()
+        });
+        self.named.with(|named| *named = runs);
+        tasks
     }
 
     fn poll(&self, holding: &[String]) -> Request {
@@ -100,10 +115,7 @@ impl Worker {
         // The silence is the time since the last answer in which no node could have heard this worker.
         let (mut node, mut silence) = (setup().any_node(), 0);
         loop {
-            let (holding, sent) = (
-                self.held.with(|held| Vec::from_iter(held.keys().cloned())),
-                now(),
-            );
+            let (holding, sent) = (self.name_tasks(), now());
             let is_stopping = *self.is_stopping.borrow();
             match self.poll(&holding).at(node).await {
                 Ok(answer) => {
