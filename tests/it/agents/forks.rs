@@ -4,7 +4,7 @@ use super::*;
 use crate::program::repository;
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow variant"]
 fn one_more_page_in_front_of_200_costs_three_calls() {
     let provider = FakeProvider::start(|asked| {
         Scripted::text(format!("{:.200}", asked.prompt())).tokens(10, 10)

@@ -360,7 +360,7 @@ fn every_alert_has_a_description_a_command_and_a_runbook() {
 }
 
 #[test]
-#[ignore = "needs promtool"]
+#[ignore = "long: .ci/files has the short form"]
 fn promtool_finds_the_alerts_to_do_what_they_say() {
     for (verb, file) in [("check", WATCHERS[0]), ("test", WATCHERS[1])] {
         let mut promtool = program("promtool");

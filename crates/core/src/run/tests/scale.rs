@@ -131,20 +131,20 @@ fn a_fan_of_ten_thousand_steps_is_linear() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow variant"]
 fn a_loop_over_ten_thousand_items_is_linear() {
     assert_linear(|items| time_to_run(&each(items, 10), &done()));
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow variant"]
 fn ten_thousand_items_that_fail_at_once_are_linear() {
     let broken = failed(ErrorKind::Permanent);
     assert_linear(|items| time_to_run(&each(items, items), &broken));
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow variant"]
 fn ten_thousand_questions_of_one_run_are_linear() {
     assert_linear(time_to_answer);
 }
