@@ -57,6 +57,12 @@ class Artifacts:
         arguments += self._externs(self._root, None, "dev")
         return Unit("example", source, arguments, self._variables(self._root))
 
+    def program(self, source: Path) -> Unit:
+        """Returns a file as a program that can use all products."""
+        libraries = (self._libraries[package][0] for package in self.products)
+        externs = [f"--extern={library['target']['name']}={_file(library)}" for library in libraries]
+        return Unit("program", source, ["--edition=2024", f"-Ldependency={self._folder}", *externs])
+
     def _variables(self, package: str) -> dict[str, str]:
         manifest = self._packages[package]
         variables = {f"CARGO_PKG_{key.upper()}": manifest[key] or "" for key in ("name", "version", "description")}

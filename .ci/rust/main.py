@@ -10,7 +10,7 @@ from artifacts import Artifacts
 from compiler import ROOT
 from members import surface_of
 from reach import promised
-from rules import faults
+from rules import assertions, faults
 from workspace import Workspace
 
 FIXTURES = ROOT / "tests/compatibility"
@@ -29,7 +29,7 @@ def example_of(release: str) -> str:
 
 
 def write_release(release: str, checkout: Path, scratch: Path) -> None:
-    """Writes the list of a release."""
+    """Writes the list of what a release offers."""
     if subprocess.call(["git", "diff", "--quiet", release, "--", "*.rs", "*Cargo.*"], cwd=checkout):
         sys.exit(f"the Rust files in {checkout} are not those of {release}; check that commit out there")
     listed = promised(document(Artifacts(checkout), scratch), "crane_client", example_of(release))
@@ -50,6 +50,9 @@ def check(artifacts: Artifacts, scratch: Path) -> None:
         (file := scratch / f"embedded-{name}.rs").write_text(source)
         if not artifacts.example(file).compiles(scratch):
             found.append(f"{EXAMPLE} of the release {name} no longer compiles; restore what it uses")
+    (file := scratch / "assertions.rs").write_text(assertions(releases.values(), current))
+    if not artifacts.program(file).compiles(scratch):
+        found.append("a released type that is hidden now must stay Send and Sync; if it is generic, hide only its path")
     if found:
         sys.exit("\n".join(f"error: {fault}" for fault in found))
     print(f"{len(current)} public paths; the items and examples of {', '.join(names)} hold")

@@ -1,15 +1,13 @@
 """Collects the members of each public item: its signature, fields, variants, methods and implemented traits."""
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
-from rustdoc import Crate, Definition, Json, member_name, tagged
+from rustdoc import Crate, Definition, Json, is_hidden, member_name, tagged
 from signatures import Scope
-from surface import EXHAUSTIVE, PATH, Item, Member, Surface
+from surface import AUTOMATIC_TRAITS, EXHAUSTIVE, PATH, Item, Member, Surface
 from workspace import Workspace
 
-# The compiler's other automatic traits are unstable, or change with any private field.
-_AUTOMATIC_TRAITS = ("Send", "Sync")
 _UNSTABLE_TRAITS = ("StructuralPartialEq", "TrivialClone")
 
 
@@ -17,7 +15,10 @@ def surface_of(workspace: Workspace) -> Surface:
     """Returns every public path."""
     members, surface = _Members(workspace), Surface()
     for definition, paths in workspace.paths.items():
-        item = Item(f"{definition.keyword} {workspace.homes[definition]}", frozenset(members.of(definition)))
+        visible = workspace.visible_paths.get(definition, [])
+        hidden = frozenset(f"{definition.keyword} {path}" for path in paths if path not in visible)
+        home = f"{definition.keyword} {workspace.homes[definition]}"
+        item = Item(home, frozenset(members.of(definition)), hidden, workspace.is_marked_hidden(definition))
         surface |= {f"{definition.keyword} {path}": item for path in paths}
     return surface
 
@@ -31,7 +32,7 @@ class _Members:
         for crate in workspace.crates:
             for item in crate.own_items():
                 if (block := item["inner"].get("impl")) and not (block["blanket_impl"] or block["is_negative"]):
-                    self._add_impl(crate, block)
+                    self._add_impl(crate, item)
 
     def of(self, definition: Definition) -> Iterator[Member]:
         """A type also has the fields to which it dereferences."""
@@ -48,33 +49,45 @@ class _Members:
         if read := {"struct": _of_struct, "enum": _of_enum, "trait": _of_trait}.get(kind):
             yield from read(scope.within(inner["generics"]), item)
 
-    def _add_impl(self, crate: Crate, block: Json) -> None:
+    def _add_impl(self, crate: Crate, impl: Json) -> None:
+        block = impl["inner"]["impl"]
         scope = Scope(self._workspace, crate).within(block["generics"])
         type = scope.type(block["for"])
         scope = scope.with_self(type)
         header = f"{scope.path(block['trait'])} for {type}" if block["trait"] else type
         # In `impl From<Id> for String`, the owner is `Id`.
-        owner = next((self._by_home[path] for path in PATH.findall(f"{type} {header}") if path in self._by_home), None)
-        if not owner:
+        named = [self._by_home[path] for path in PATH.findall(f"{type} {header}") if path in self._by_home]
+        if not named:
             return
+        owner = named[0]
         # Most headers say no more than the names of the member and its owner.
         is_plain = type == self._workspace.homes[owner] and "<" not in header
         header = "" if is_plain else scope.generic(block["generics"], header)
-        members, items = self._implemented[owner], [crate.item(id) for id in block["items"]]
+        # As in rustdoc, a block that is about a hidden type or trait is hidden with it.
+        is_left_out = is_hidden(impl) or any(other not in self._workspace.visible_paths for other in named)
+        self._implemented[owner].update(_hidden_if(is_left_out, self._of_impl(scope, block, owner, header)))
+
+    def _of_impl(self, scope: Scope, block: Json, owner: Definition, header: str) -> Iterator[Member]:
+        crate = scope.crate
+        items = [crate.item(id) for id in block["items"]]
         if not block["trait"]:
             for item in items:
                 signature = scope.declaration(item) + (header and f" in {header}")
-                members.update(_declared(member_name(item), signature, item))
+                yield from _hidden_if(is_hidden(item), _declared(member_name(item), signature, item))
             return
         name = crate.name(block["trait"])
-        if name in _AUTOMATIC_TRAITS:
-            members.add(Member(f"impl {name}"))
+        if name in AUTOMATIC_TRAITS:
+            yield Member(f"impl {name}")
         elif not (block["is_synthetic"] or name in _UNSTABLE_TRAITS):
-            members.add(Member(f"impl {name}", header))
+            yield Member(f"impl {name}", header)
         for item in (item for item in items if "assoc_type" in item["inner"]):
-            members.add(Member(f"type {name}.{item['name']}", scope.declaration(item)))
+            yield Member(f"type {name}.{item['name']}", scope.declaration(item), is_hidden(item))
             if name == "Deref":
                 self._dereferenced[owner] = crate.target(item["inner"]["assoc_type"]["type"])
+
+
+def _hidden_if(condition: bool, members: Iterable[Member]) -> Iterator[Member]:
+    return (member._replace(is_hidden=member.is_hidden or condition) for member in members)
 
 
 def _declared(name: str, signature: str, item: Json) -> Iterator[Member]:
@@ -88,7 +101,7 @@ def _fields(scope: Scope, item: Json, variant: str = "") -> Iterator[Member]:
     fields, is_exhaustive = scope.crate.fields(item)
     names = [f"field {variant and variant + '.'}{field['name']}" for field in fields]
     for name, field in zip(names, fields, strict=True):
-        yield Member(name, scope.type(field["inner"]["struct_field"]))
+        yield Member(name, scope.type(field["inner"]["struct_field"]), is_hidden(field))
     if is_exhaustive:
         yield Member(f"{EXHAUSTIVE} {variant}".strip(), ", ".join(names))
 
@@ -102,8 +115,8 @@ def _of_struct(scope: Scope, item: Json) -> Iterator[Member]:
 def _of_enum(scope: Scope, item: Json) -> Iterator[Member]:
     variants = {f"variant {found['name']}": found for found in map(scope.crate.item, item["inner"]["enum"]["variants"])}
     for name, variant in variants.items():
-        yield Member(name, tagged(variant["inner"]["variant"]["kind"])[0])
-        yield from _fields(scope, variant, variant["name"])
+        yield Member(name, tagged(variant["inner"]["variant"]["kind"])[0], is_hidden(variant))
+        yield from _hidden_if(is_hidden(variant), _fields(scope, variant, variant["name"]))
     if "non_exhaustive" not in item["attrs"]:
         yield Member(EXHAUSTIVE, ", ".join(variants))
 
@@ -111,7 +124,7 @@ def _of_enum(scope: Scope, item: Json) -> Iterator[Member]:
 def _of_trait(scope: Scope, item: Json) -> Iterator[Member]:
     required: list[str] = []
     for member in map(scope.crate.item, item["inner"]["trait"]["items"]):
-        yield Member(member_name(member), scope.declaration(member))
+        yield Member(member_name(member), scope.declaration(member), is_hidden(member))
         kind, inner = tagged(member["inner"])
         if not inner[{"function": "has_body", "assoc_const": "value", "assoc_type": "type"}[kind]]:
             required.append(f"required {member_name(member)}")

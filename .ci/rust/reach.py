@@ -2,14 +2,14 @@
 
 import re
 
-from surface import EXHAUSTIVE, PATH, Item, Surface, types
+from surface import EXHAUSTIVE, PATH, Item, Surface, offered, types
 
 _GROUP = re.compile(r"([\w:]+)::\{([^{}]*)\}")
 
 
 def promised(surface: Surface, client: str, example: str) -> Surface:
-    """Returns the surface of a release, from the name of its client's crate and the source of its example."""
-    named = _paths_in(example)
+    """Returns what a release offers, from the name of its client's crate and the source of its example."""
+    surface, named = offered(surface), _paths_in(example)
     roots = [item for path, item in surface.items() if f" {client}::" in path or path.split()[1] in named]
     reached = _reached(surface, roots)
 

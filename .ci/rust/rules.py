@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
-from surface import EXHAUSTIVE, PATH, Member, Surface, types
+from surface import AUTOMATIC_TRAITS, EXHAUSTIVE, PATH, Item, Member, Surface, offered, types
 
 
 def faults(releases: dict[str, Surface], current: Surface) -> Iterator[str]:
@@ -15,7 +15,9 @@ def faults(releases: dict[str, Surface], current: Surface) -> Iterator[str]:
         for change in grown(release, current):
             yield f"{change} since the release {name}; put new data into a new or #[non_exhaustive] type"
     for item in unable_to_grow(releases.values(), current):
-        yield f"{item} is new and public; mark it #[non_exhaustive], or make it pub(crate) if no other crate needs it"
+        yield f"{item} is new and public; mark it #[non_exhaustive], or #[doc(hidden)] if it is only for our crates"
+    for item, type in exposing_hidden(releases.values(), current):
+        yield f"{item} is offered, but names the hidden type {type}; mark it #[doc(hidden)] too, or offer that type"
 
 
 def removed(release: Surface, current: Surface) -> list[str]:
@@ -23,9 +25,25 @@ def removed(release: Surface, current: Surface) -> list[str]:
     members = {
         f"{member.name} of {owner}"
         for owner, member, now in _pairs(release, current)
-        if not now and not member.name.startswith(EXHAUSTIVE)
+        if not now and not member.name.startswith(EXHAUSTIVE) and not _is_omitted(member, current[owner])
     }
     return sorted(members | (release.keys() - current.keys()))
+
+
+def assertions(releases: Iterable[Surface], current: Surface) -> str:
+    """Returns a program that compiles if released types that are hidden now still have their automatic traits."""
+    lines = {
+        f"let _: &dyn {member.name.removeprefix('impl ')} = &None::<{path.split()[1]}>;"
+        for release in releases
+        for path, member, _ in _pairs(release, current)
+        if _is_omitted(member, current[path])
+    }
+    return "\n".join(["fn main() {", *sorted(lines), "}"])
+
+
+def _is_omitted(member: Member, item: Item) -> bool:
+    """Whether rustdoc says nothing about this member."""
+    return item.is_marked_hidden and member.name.removeprefix("impl ") in AUTOMATIC_TRAITS
 
 
 def changed(release: Surface, current: Surface) -> dict[str, tuple[str, str]]:
@@ -56,10 +74,29 @@ def grown(release: Surface, current: Surface) -> Iterator[str]:
 
 
 def unable_to_grow(releases: Iterable[Surface], current: Surface) -> list[str]:
-    """Names the exhaustive structs and enums that no release has under any of their paths."""
-    released = {current[path].home for release in releases for path in release if path in current}
-    exhaustive = {item.home for item in current.values() if item.signatures(EXHAUSTIVE)}
-    return sorted(home for home in exhaustive - released if not home.startswith("trait "))
+    """Names the offered structs and enums that are exhaustive, and that no release has."""
+    exhaustive = {item.home for item in offered(current).values() if item.signatures(EXHAUSTIVE)}
+    return sorted(home for home in exhaustive - _released(releases, current) if not home.startswith("trait "))
+
+
+def exposing_hidden(releases: Iterable[Surface], current: Surface) -> list[tuple[str, str]]:
+    """Returns each offered member with a type in its signature that may still change, since it is new and hidden."""
+    visible = offered(current)
+    stable = _released(releases, current) | visible.keys()
+    unstable = {path for path, item in types(current).items() if item.home not in stable}
+    return sorted(
+        {
+            (f"{member.name} of {item.home}", path)
+            for item in set(visible.values())
+            for member in item.members
+            for path in unstable.intersection(PATH.findall(member.signature))
+        }
+    )
+
+
+def _released(releases: Iterable[Surface], current: Surface) -> set[str]:
+    """Returns today's homes of the items that a release has under any of their paths."""
+    return {current[path].home for release in releases for path in release if path in current}
 
 
 def _pairs(release: Surface, current: Surface) -> Iterator[tuple[str, Member, list[str]]]:

@@ -31,6 +31,11 @@ def member_name(item: Json) -> str:
     return f"{_KEYWORDS[tagged(item['inner'])[0]]} {item['name']}"
 
 
+def is_hidden(item: Json) -> bool:
+    """Whether an item, a `use` or an `impl` block is `#[doc(hidden)]` itself."""
+    return {"other": "#[doc(hidden)]"} in item["attrs"]
+
+
 class Definition(NamedTuple):
     """Identifies an item across crates, by the place where it is defined, which may be private."""
 

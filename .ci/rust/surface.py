@@ -14,6 +14,8 @@ from typing import NamedTuple
 PATH = re.compile(r"\w+(?:::\w+)+")
 EXHAUSTIVE = "exhaustive"
 """Begins the name of a member that lists all fields, variants or required methods that a program has to name."""
+AUTOMATIC_TRAITS = ("Send", "Sync")
+"""The compiler's other automatic traits are unstable, or change with any private field."""
 
 
 class Member(NamedTuple):
@@ -21,6 +23,7 @@ class Member(NamedTuple):
 
     name: str
     signature: str = ""
+    is_hidden: bool = False
 
     def __str__(self) -> str:
         return f"{self.name}: {self.signature}" if self.signature else self.name
@@ -33,6 +36,10 @@ class Item:
     home: str
     """The first of its public paths, with its keyword. Signatures name a type by this path."""
     members: frozenset[Member]
+    hidden_paths: frozenset[str] = frozenset()
+    """Those of its paths that the documentation does not show. A release's list has no such marks."""
+    is_marked_hidden: bool = False
+    """Whether its own definition is `#[doc(hidden)]`. Rustdoc then omits its automatic traits."""
 
     def signatures(self, name: str) -> list[str]:
         """Returns the signatures of a member. It can have one in each `impl` block."""
@@ -49,6 +56,15 @@ def types(surface: Surface) -> dict[str, Item]:
     return {path.split()[1]: item for path, item in surface.items() if path.startswith(keywords)}
 
 
+def offered(surface: Surface) -> Surface:
+    """Leaves out the paths and members that are hidden from the documentation."""
+    return {
+        path: Item(item.home, frozenset(member for member in item.members if not member.is_hidden))
+        for path, item in surface.items()
+        if path not in item.hidden_paths
+    }
+
+
 def write(surface: Surface) -> str:
     """Returns the text of a list, sorted by path."""
     lines: list[str] = []
@@ -62,10 +78,15 @@ def read(text: str) -> Surface:
     """Reverses `write`."""
     lines = [line.split(" | ") for line in text.splitlines()]
     surface = {
-        path: Item(path, frozenset(Member(*member.split(": ", 1)) for member in members))
+        path: Item(path, frozenset(map(_read_member, members)))
         for path, *members in lines
         if " = " not in path
     }
     for path, home in (line[0].split(" = ") for line in lines if " = " in line[0]):
         surface[path] = surface[f"{path.split()[0]} {home}"]
     return surface
+
+
+def _read_member(text: str) -> Member:
+    name, _, signature = text.partition(": ")
+    return Member(name, signature)

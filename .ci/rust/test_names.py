@@ -58,7 +58,7 @@ def release(tmp_path_factory: pytest.TempPathFactory) -> Surface:
 
     def names(item: Item) -> Item:
         later = (EXHAUSTIVE, "signature", "constructor", "dyn ")
-        return Item(item.home, frozenset(Member(name) for name, _ in item.members if not name.startswith(later)))
+        return Item(item.home, frozenset(Member(name) for name, *_ in item.members if not name.startswith(later)))
 
     return read(write({path: names(item) for path, item in surface(tmp_path_factory.mktemp("release")).items()}))
 
@@ -139,7 +139,7 @@ def test_finds_new_types_that_cannot_grow(release: Surface, tmp_path: Path) -> N
     pub use {inner::Step as Renamed, std::cmp::Ordering};
     """
     assert list(rules.faults({"first": release}, surface(tmp_path, outer=OUTER + added))) == [
-        f"{item} is new and public; mark it #[non_exhaustive], or make it pub(crate) if no other crate needs it"
+        f"{item} is new and public; mark it #[non_exhaustive], or #[doc(hidden)] if it is only for our crates"
         for item in ("enum outer::Choice", "struct outer::Open", "struct outer::Pair", "struct outer::Unit")
     ]
 

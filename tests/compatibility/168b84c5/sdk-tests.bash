@@ -1,12 +1,6 @@
 # shellcheck shell=bash
 # The tests of this release's SDKs that .ci/compatibility runs against today's program. Paths are below its sdks/.
 
-short_form() {
-    build_typescript
-    python_tests python/tests/test_{chat_passes,client}.py tests/test_protocol.py tests/workflows/test_steps.py
-    node_tests typescript/build/{client,workflows}.test.js
-}
-
 broad_form() {
     vary_retries_instead_of_timeouts
     build_typescript

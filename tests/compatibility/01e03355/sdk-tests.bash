@@ -1,0 +1,26 @@
+# shellcheck shell=bash
+# The tests of this release's SDKs that .ci/compatibility runs against today's program. Paths are below its sdks/.
+
+short_form() {
+    prepare
+    python_tests python/tests/test_{chat_passes,client}.py tests/test_protocol.py tests/workflows/test_steps.py
+    node_tests typescript/build/{client,workflows}.test.js
+}
+
+broad_form() {
+    prepare
+    python_tests python/tests/test_{administration,agents,applications,approvals,chat_passes,client,functions}.py \
+        python/tests/test_{look_ups,reconciling,safeguards,schedules,scores,signals,sqlite_transactions,step_tools}.py \
+        python/tests/test_{thread_turns,workflows,workflow_replays}.py tests/test_{protocol,permits}.py \
+        tests/apps tests/files/test_routes.py tests/workflows/test_{changes,crashes,customers,ends,retries,steps,waits}.py \
+        tests/workflows/threads/test_{delays,messages,turns}.py
+    node_tests typescript/build/{administration,agents,applications,approvals,client,errors,passes,reconcile}.test.js \
+        typescript/build/{record,safeguards,scores,sdk,step-tools,threads,values,workflows}.test.js
+}
+
+prepare() {
+    unpack 01e03355 tests/kit
+    build_typescript
+    # Without this variable, the release's conftest.py would install tools and compile the SDK again.
+    export SDK_BUILD=$PWD
+}
