@@ -11,6 +11,7 @@ use crate::effects::Effect;
 use crate::fleet::{Fleet, Store};
 use crate::history::check_history;
 use crate::load::Observed;
+use crate::logs::time_of;
 use crate::system;
 use crate::wire::TOKEN;
 
@@ -80,6 +81,7 @@ pub(crate) fn check(
     }
     let journaled = journaled(&seen.events, &mut wrong);
     let tally = effects(&seen.effects, &journaled, disturbances, &mut wrong);
+    fleet.logs.add_check(seen, disturbances, &wrong);
     if !wrong.is_empty() {
         print_lost_leases(fleet);
     }
@@ -251,7 +253,8 @@ fn effects(
             Some(one) => *tally.explained.entry(one.what.clone()).or_default() += 1,
             None if looks.remove(key) => {}
             None => wrong.push(format!(
-                "{key} was done by {node} and is not what was journaled ({:?}); nothing explains it",
+                "{key} was done by {node} at {} and is not what was journaled ({:?}); nothing explains it",
+                time_of(effect.at),
                 completed.get(key).and_then(|number| effects.get(*number)).map(|other| other.node)
             )),
         }

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::history::History;
+use crate::logs::time_of;
 use crate::system::Random;
 use crate::wire::{self, Answer, Failure};
 
@@ -56,6 +57,7 @@ impl Shared {
     }
 
     pub(crate) fn wrong(&self, what: String) {
+        let what = format!("{what} (at {})", time_of(Instant::now()));
         println!("unexpected: {what}");
         self.unexpected.lock().unwrap().push(what);
     }

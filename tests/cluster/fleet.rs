@@ -1,6 +1,5 @@
 //! A cluster: its network, its nodes, and its database if it has one.
 
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -9,6 +8,7 @@ use tempfile::TempDir;
 use crate::database::Database;
 use crate::deployment::{self, Secrets};
 use crate::disk::Disk;
+use crate::logs::Logs;
 use crate::network::Network;
 use crate::node::Node;
 use crate::system::{PATIENCE, until};
@@ -62,6 +62,8 @@ impl Default for Shape {
 /// Nodes with their database and network. Nodes end before their disks and database, and those before the network.
 pub(crate) struct Fleet {
     pub(crate) nodes: Vec<Node>,
+    /// It ends after the nodes, whose end can fail the test, and before the files that it keeps.
+    pub(crate) logs: Logs,
     pub(crate) disks: Vec<Disk>,
     database: Option<Database>,
     pub(crate) network: Network,
@@ -98,6 +100,7 @@ impl Fleet {
         let directory = TempDir::new().unwrap();
         let mut fleet = Self {
             nodes: Vec::new(),
+            logs: Logs::new(&shape, directory.path(), database.as_ref()),
             disks: Vec::new(),
             secrets: Secrets::make(&directory.path().join("secrets"), url),
             database,
@@ -113,6 +116,9 @@ impl Fleet {
             if fleet.shape.has_disks {
                 fleet.disks.push(Disk::format(&node.volume()));
             }
+            fleet
+                .logs
+                .note(&format!("{} has the address {}", node.name, node.address));
             fleet.nodes.push(node);
         }
         fleet
@@ -229,6 +235,7 @@ impl Fleet {
                 .map(|view| summary(&view));
             panic!("{wrong} is not calm: {view:?}\n{}", self.tails());
         }
+        self.logs.note("the cluster is calm");
         begun.elapsed()
     }
 
@@ -266,28 +273,6 @@ impl Fleet {
     pub(crate) fn tails(&self) -> String {
         let tails: Vec<String> = self.nodes.iter().map(Node::tail).collect();
         tails.join("\n")
-    }
-
-    /// Keeps the logs when CRANE_KEEP is set; returns their directory.
-    fn keep(&self) -> Option<PathBuf> {
-        std::env::var_os("CRANE_KEEP")?;
-        let kept = std::env::temp_dir().join(format!("crane-cluster-{}", self.network.space(0)));
-        std::fs::create_dir_all(&kept).ok()?;
-        for node in &self.nodes {
-            let _ = std::fs::copy(node.log(), kept.join(format!("{}.log", node.name)));
-        }
-        if let Some(database) = &self.database {
-            let _ = std::fs::copy(database.log(), kept.join("postgres.log"));
-        }
-        Some(kept)
-    }
-}
-
-impl Drop for Fleet {
-    fn drop(&mut self) {
-        if let Some(kept) = self.keep() {
-            println!("logs: {}", kept.display());
-        }
     }
 }
 

@@ -20,7 +20,7 @@
 //! * `CRANE_SEED=N`: other choices.
 //! * `CRANE_BIN=FILE`: another program, such as one that was built for release.
 //! * `CRANE_OLD_BIN=FILE`: the program of a release, for `a_rolling_upgrade -- --ignored`.
-//! * `CRANE_KEEP=1`: keeps the logs of the nodes, and prints their directory.
+//! * `CRANE_KEEP=1`: keeps the logs of a test that passes. One that fails always does, and prints their folder.
 
 #![allow(
     clippy::unwrap_used,
@@ -42,6 +42,7 @@ mod fleet;
 #[path = "../it/service/history.rs"]
 mod history;
 mod load;
+mod logs;
 mod nemesis;
 mod network;
 mod node;

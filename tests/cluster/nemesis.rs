@@ -116,6 +116,8 @@ impl Nemesis {
         // The last renewal may be a quarter of a lease old, so this leaves half a lease for stalls of the machine.
         let (short, long) = (lease / 4, lease * 5 / 3);
         let victim = self.victim(act, fleet);
+        let name = &fleet.nodes[victim].name;
+        fleet.logs.note(&format!("{act:?}, with {name} as victim"));
         let from = Instant::now();
         let disturbed: Vec<usize> = match act {
             Act::Kill | Act::KillLeader | Act::Wipe => return self.kill(act, victim, fleet),
@@ -324,6 +326,13 @@ impl Nemesis {
 /// One node after the other, each once the one before works again.
 pub(crate) fn restart(fleet: &mut Fleet, nodes: &[usize]) {
     for node in nodes {
+        let (name, program) = (
+            &fleet.nodes[*node].name,
+            fleet.nodes[*node].program.display(),
+        );
+        fleet
+            .logs
+            .note(&format!("{name} stops, and starts again as {program}"));
         let stopped = fleet.nodes[*node].stop();
         fleet.nodes[*node].start();
         let calm = fleet.calm();

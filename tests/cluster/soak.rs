@@ -179,9 +179,10 @@ fn ten_disturbed_nodes_lose_nothing_and_repeat_nothing() {
 #[ignore = "upgrade: needs the program of a release, in CRANE_OLD_BIN"]
 fn a_rolling_upgrade_loses_nothing_and_repeats_nothing() {
     upgrade(Shape::replicated());
+    // Both have the default lease. With a shorter one, a busy machine ends leases, and effects are repeated.
     upgrade(Shape {
-        nodes: 3,
-        ..Shape::default()
+        store: Store::Postgres,
+        ..Shape::replicated()
     });
 }
 

@@ -74,6 +74,12 @@ pub(crate) fn rounds() -> u32 {
     asked.and_then(|text| text.parse().ok()).unwrap_or(1)
 }
 
+/// The seed of all choices: the value of CRANE_SEED, or 1.
+pub(crate) fn seed() -> u64 {
+    let asked = std::env::var("CRANE_SEED").ok();
+    asked.and_then(|text| text.parse().ok()).unwrap_or(1)
+}
+
 /// A small generator (xorshift64*), so that choices can be repeated by their seed.
 #[derive(Clone, Debug)]
 pub(crate) struct Random(u64);
@@ -81,8 +87,7 @@ pub(crate) struct Random(u64);
 impl Random {
     /// From CRANE_SEED, or 1.
     pub(crate) fn from_env() -> Self {
-        let seed = std::env::var("CRANE_SEED").ok();
-        let seed = seed.and_then(|text| text.parse().ok()).unwrap_or(1);
+        let seed = seed();
         println!("CRANE_SEED={seed}");
         Self(seed)
     }
