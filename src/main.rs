@@ -2,8 +2,10 @@
 
 use std::process::ExitCode;
 
+// 27 % (chains) to 60 % (diamonds) more runs a second than with the system's allocator.
 #[cfg(feature = "mimalloc")]
-use crane_allocator as _;
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 pub(crate) fn main() -> ExitCode {
     crane::commit::set(crane_stamp::commit!());

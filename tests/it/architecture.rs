@@ -19,7 +19,6 @@ const BELOW: &[(&str, &[&str])] = &[
     ("crane-consensus", &[]),
     ("crane-system", &[]),
     ("crane-seal", &[]),
-    ("crane-allocator", &[]),
     ("protobuf-build", &[]),
     ("protoc-bin-vendored", &[]),
     ("crane-api-types", &["crane-core"]),
@@ -75,7 +74,6 @@ const BELOW: &[(&str, &[&str])] = &[
         "crane",
         &[
             "crane-server",
-            "crane-allocator",
             "crane-bench",
             "crane-stamp",
             "crane-system",

@@ -20,7 +20,7 @@ impl Runtime {
         self.keep_schedules_boxed().await;
     }
 
-    /// Keeps the code in this crate, which is optimized also where the caller is not.
+    /// Keeps the code in this crate, where it is compiled once.
     #[inline(never)]
     fn keep_schedules_boxed(&self) -> futures_util::future::BoxFuture<'_, ()> {
         Box::pin(self.tick_and_sweep())

@@ -129,7 +129,7 @@ pub async fn measure(
     boxed(source, shape, concurrency, amount).await
 }
 
-/// Keeps the load's code in this crate, which is optimized also where the caller is not.
+/// Keeps the load's code in this crate, where it is compiled once.
 #[inline(never)]
 fn boxed<'a>(
     source: &'a Source,

@@ -32,7 +32,11 @@ mod workloads;
 mod world;
 
 #[cfg(target_os = "linux")]
-use {crane_allocator as _, runner::main};
+use runner::main;
+
+#[cfg(target_os = "linux")]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[cfg(not(target_os = "linux"))]
 fn main() {}

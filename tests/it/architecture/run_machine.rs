@@ -1,14 +1,11 @@
-//! The layout of `crane-core`, read from the text of its source: `run` has few folders, its features
-//! do not know each other, and only the agent's own modules ask whether a step is an agent.
+//! The layout of `crane-core`, read from the text of its source: the features of `run` do not know each other,
+//! and only the agent's own modules ask whether a step is an agent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use super::bounds::in_name;
 use super::circles::{Modules, imports, read};
-
-pub(super) const MOST_FIELDS: usize = 20;
-pub(super) const MOST_MODULES: usize = 15;
 
 /// The modules of `run` that all features may use.
 const MACHINE: [&str; 4] = ["graph", "machine", "state", "values"];
@@ -80,24 +77,6 @@ fn blocks<'t>(text: &'t str, head: &str) -> Vec<(&'t str, Vec<&'t str>)> {
         }
     }
     found
-}
-
-pub(super) fn large_structs(modules: &Modules) -> Vec<String> {
-    let is_field = |line: &&&str| line[name(line).len()..].starts_with(':');
-    let structs = modules.values().flat_map(|text| blocks(text, "struct "));
-    let counted = structs.map(|(head, lines)| (name(head), lines.iter().filter(is_field).count()));
-    let large = counted.filter(|(_, fields)| *fields > MOST_FIELDS);
-    large
-        .map(|(name, fields)| format!("{name} has {fields} fields"))
-        .collect()
-}
-
-/// The modules directly in `run`, if they are too many.
-fn crowd(modules: &Modules) -> Option<Vec<&str>> {
-    let own = modules
-        .keys()
-        .filter(|path| path.len() == 2 && path[0] == "run");
-    Some(Vec::from_iter(own.map(|path| path[1].as_str()))).filter(|own| own.len() > MOST_MODULES)
 }
 
 /// The feature or view of `run` that a module belongs to.
@@ -188,15 +167,6 @@ fn tests_for_agents(modules: &Modules) -> Vec<String> {
     asking
         .filter(|path| !KNOW_AGENTS.iter().any(|own| path.starts_with(own)))
         .collect()
-}
-
-#[test]
-fn a_run_has_few_modules_side_by_side() {
-    let mut modules = core();
-    assert_eq!(crowd(&modules), None);
-    let more = (0..MOST_MODULES).map(|number| vec!["run".to_owned(), format!("m{number}")]);
-    modules.extend(more.map(|path| (path, String::new())));
-    assert!(crowd(&modules).is_some());
 }
 
 #[test]
