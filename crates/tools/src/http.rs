@@ -38,7 +38,7 @@ use crane_core::breaker::BreakerPolicy;
 use crane_core::limits::{HTTP_CONNECT_TIMEOUT, HTTP_HEADERS, HTTP_REDIRECTS, HTTP_RETRY_AFTER};
 use crane_core::tool::{ErrorKind, ToolError, ToolSpec};
 use futures_util::future::{BoxFuture, FutureExt};
-use reqwest::{Client, Response};
+use reqwest::{Client, ClientBuilder, Response};
 use serde_json::{Value, json};
 use url::Url;
 
@@ -116,10 +116,15 @@ struct Shared {
     parallel: usize,
     rate: Option<u32>,
     breaker: BreakerPolicy,
-    /// Made by the first call: it reads the system's certificates, which takes a while and fails
-    /// where they are missing, and most commands never need it.
-    client: OnceLock<Result<Client, Arc<str>>>,
+    /// The client for requests without TLS, which works on a system without CA certificates.
+    plain_client: LazyClient,
+    /// The client for requests with TLS. Making it reads the system's certificates, which takes a while and fails
+    /// where they are missing.
+    tls_client: LazyClient,
 }
+
+/// A client that its first request makes, or the reason why it cannot be made. Most commands never need one.
+type LazyClient = OnceLock<Result<Client, Arc<str>>>;
 
 impl HttpTool {
     /// The tool with these settings.
@@ -136,7 +141,8 @@ impl HttpTool {
                 parallel: config.parallel,
                 rate: config.rate,
                 breaker: config.breaker,
-                client: OnceLock::new(),
+                plain_client: OnceLock::new(),
+                tls_client: OnceLock::new(),
             }),
         }
     }
@@ -286,7 +292,6 @@ impl Shared {
         has_acted: &mut bool,
         room: &Room,
     ) -> Result<Downloaded, ToolError> {
-        let client = self.client()?;
         let carried = Carried {
             recipients: &self.recipients,
             secrets: &context.secrets,
@@ -296,7 +301,7 @@ impl Shared {
             self.check(&request.url)
                 .await
                 .map_err(|refused| ToolError::invalid_input(refused.to_string()))?;
-            let response = send(client, &request).await?;
+            let response = send(self.client(&request.url)?, &request).await?;
             *has_acted |= response::shows_effect(&request, response.status());
             if !request.expects(response.status())
                 && let Some(next) = redirect::follow(&request, &response, carried)?
@@ -321,27 +326,37 @@ impl Shared {
         }
     }
 
-    fn client(&self) -> Result<&Client, ToolError> {
-        let made = self.client.get_or_init(|| {
-            let (route, resolver) = (self.route.clone(), self.route.clone());
-            Client::builder()
-                .user_agent(concat!("crane/", env!("CARGO_PKG_VERSION")))
-                .redirect(reqwest::redirect::Policy::none())
-                .referer(false)
-                // Replaces the proxies of the environment.
-                .no_proxy()
-                .proxy(reqwest::Proxy::custom(move |url| route.proxy(url).cloned()))
-                .connect_timeout(HTTP_CONNECT_TIMEOUT)
-                .dns_resolver(Arc::new(Resolver::new(self.guard.clone(), resolver)))
-                .build()
-                .map_err(|error| cause(&error).into())
-        });
+    /// The client for a request to `url`.
+    fn client(&self, url: &Url) -> Result<&Client, ToolError> {
+        let is_https = |url: &Url| url.scheme() == "https";
+        let made = if is_https(url) || self.route.proxy(url).is_some_and(is_https) {
+            self.tls_client
+                .get_or_init(|| self.build(Client::builder()))
+        } else {
+            self.plain_client
+                .get_or_init(|| self.build(Client::builder().tls_certs_only([])))
+        };
         made.as_ref().map_err(|cause| {
             ToolError::permanent(format!(
                 "cannot start the HTTP client: {cause}; are the system's CA certificates \
                  installed?"
             ))
         })
+    }
+
+    fn build(&self, builder: ClientBuilder) -> Result<Client, Arc<str>> {
+        let (route, resolver) = (self.route.clone(), self.route.clone());
+        builder
+            .user_agent(concat!("crane/", env!("CARGO_PKG_VERSION")))
+            .redirect(reqwest::redirect::Policy::none())
+            .referer(false)
+            // Replaces the proxies of the environment.
+            .no_proxy()
+            .proxy(reqwest::Proxy::custom(move |url| route.proxy(url).cloned()))
+            .connect_timeout(HTTP_CONNECT_TIMEOUT)
+            .dns_resolver(Arc::new(Resolver::new(self.guard.clone(), resolver)))
+            .build()
+            .map_err(|error| cause(&error).into())
     }
 }
 

@@ -31,7 +31,7 @@ async fn send(shared: &Shared, post: Post) -> Result<PostResponse, ToolError> {
     let refuse = |refused: &Refused| ToolError::invalid_input(refused.to_string());
     shared.check(&url).await.map_err(|why| refuse(&why))?;
     let origin = url.origin().ascii_serialization();
-    let mut request = shared.client()?.post(url);
+    let mut request = shared.client(&url)?.post(url);
     for (name, value) in post.headers {
         request = request.header(name, value);
     }

@@ -28,6 +28,13 @@ async fn call(input: Value) -> Result<Value, ToolError> {
     tool(&["127.0.0.1"]).output(input, dry_run()).await
 }
 
+/// The tool with no authority to trust, whatever certificates the system has.
+fn trusting_nobody(tool: HttpTool) -> HttpTool {
+    let client = tool.shared.build(Client::builder().tls_certs_only([]));
+    tool.shared.tls_client.set(client).unwrap();
+    tool
+}
+
 /// A server that answers everything with this.
 async fn always(response: ResponseTemplate) -> MockServer {
     let server = MockServer::start().await;
@@ -306,8 +313,12 @@ async fn a_connection_that_breaks_in_the_middle_may_pass() {
 async fn a_connection_that_takes_too_long_is_a_timeout() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("https://{}/", listener.local_addr().unwrap());
+    let tool = trusting_nobody(tool(&["127.0.0.1"]));
     let start = tokio::time::Instant::now();
-    let error = call(json!({"url": url})).await.unwrap_err();
+    let error = tool
+        .output(json!({"url": url}), dry_run())
+        .await
+        .unwrap_err();
     assert_eq!(error.kind, ErrorKind::Timeout, "{error}");
     assert_eq!(start.elapsed().as_secs(), HTTP_CONNECT_TIMEOUT.as_secs());
 }
