@@ -106,7 +106,8 @@ async fn makes_a_queued_call_when_its_node_has_crashed() {
     assert_eq!(run.steps[0].attempt.0, 1);
 }
 
-#[tokio::test]
+/// In real time, a busy machine would lengthen the outage until the probes have used up a run's attempts.
+#[tokio::test(start_paused = true)]
 #[ignore = "slow"]
 async fn runs_outlast_an_endpoint_that_is_away() {
     let node = Node::start().await;
