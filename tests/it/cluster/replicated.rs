@@ -1,11 +1,12 @@
-//! Nodes without a database: each has a copy of the store in its data directory.
+//! Nodes without a database: each has a copy of the store in its data directory. `tests/cluster` kills, wipes and
+//! restarts them under load.
 
 use std::collections::BTreeMap;
 
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::operate::completed;
-use super::shared::{run_of, without};
+use super::shared::without;
 use super::*;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -52,11 +53,6 @@ impl Ports {
         settle(&nodes);
         nodes
     }
-}
-
-fn three() -> (Vec<Node>, Ports) {
-    let ports = Ports::new();
-    (ports.start_all(NAMES.map(|_| Home::new())), ports)
 }
 
 /// Completes a run that is submitted with `key`; returns the status of the response and the run's id.
@@ -112,7 +108,7 @@ fn used_alone(key: &str) -> (Home, String) {
 
 #[test]
 fn every_node_answers_for_every_run() {
-    let (nodes, _) = three();
+    let nodes = Ports::new().start_all(NAMES.map(|_| Home::new()));
     assert_eq!(nodes[0].cluster()["mode"], "replicated");
     let runs = run_on_each(&nodes);
     all_have(&nodes, &runs);
@@ -133,12 +129,11 @@ fn every_node_answers_for_every_run() {
     assert!(listed.stdout.contains(&id), "{listed:?}");
     every_node_can_correct_a_check(&nodes);
     super::warnings::every_node_finds_a_run_with_warnings(&nodes);
+    an_mcp_client_may_use_another_node_for_each_call(&nodes);
+    the_last_node_serves_reads_and_stops_without_a_majority(nodes, &runs);
 }
 
-#[test]
-#[ignore = "slow"]
-fn an_mcp_client_may_use_another_node_for_each_call() {
-    let (nodes, _) = three();
+fn an_mcp_client_may_use_another_node_for_each_call(nodes: &[Node]) {
     let call = |node: usize, name, arguments: Value| {
         crate::mcp::server::call(&nodes[node].serving, "none", name, &arguments)
     };
@@ -147,29 +142,6 @@ fn an_mcp_client_may_use_another_node_for_each_call() {
     call(1, "answer_run", json!({ "run_id": id, "answer": "Ada" }));
     let run = call(2, "wait_for_run", json!({ "run_id": id }));
     assert_eq!(run["result"], "Ada");
-}
-
-#[test]
-#[ignore = "long: tests/cluster wipes a disk too"]
-fn runs_continue_when_a_node_loses_its_disk() {
-    let (mut nodes, ports) = three();
-    let mut runs = run_on_each(&nodes);
-    // The first is the founder, and so the leader. The second needs the vote of the replaced node.
-    for name in ["a", "b"] {
-        let running = run_of(&nodes, name, &chain(10, 300));
-        let (rest, lost) = without(nodes, name);
-        nodes = rest;
-        lost.serving.kill();
-        assert_ne!(completed(&nodes[0], &running)["node"], name);
-        eventually("the loss is noticed", || {
-            nodes.iter().all(|node| node.finds_down(name))
-        });
-        runs.extend([running, keyed(&nodes[1].serving, name).1]);
-        nodes.push(ports.start(name, Home::new()));
-        settle(&nodes);
-        runs.extend(run_on_each(&nodes));
-        all_have(&nodes, &runs);
-    }
 }
 
 #[test]
@@ -193,51 +165,7 @@ fn a_node_with_runs_grows_to_three() {
     assert!(alone.stderr.contains("cluster"), "{alone:?}");
 }
 
-#[test]
-#[ignore = "long: tests/cluster has a rolling restart too"]
-fn a_rolling_restart_interrupts_no_step() {
-    let (mut nodes, ports) = three();
-    let mut runs = Vec::new();
-    for name in NAMES {
-        runs.push(run_of(&nodes, name, &chain(10, 300)));
-        let (rest, stopped) = without(nodes, name);
-        nodes = rest;
-        stopped.serving.terminate();
-        assert!(stopped.serving.end().success());
-        runs.push(keyed(&nodes[0].serving, name).1);
-        nodes.push(ports.start(name, stopped.home));
-        settle(&nodes);
-    }
-    for id in &runs {
-        let run = completed(&nodes[0], id);
-        let mut steps = run["execution_log"].as_array().unwrap().iter();
-        assert!(steps.all(|step| step["attempts"] == 1), "{run}");
-    }
-}
-
-#[test]
-#[ignore = "slow"]
-fn runs_continue_after_all_nodes_were_killed() {
-    let (nodes, ports) = three();
-    let ended = run_on_each(&nodes);
-    let running = NAMES.map(|name| run_of(&nodes, name, &chain(10, 300)));
-    let kill = |node: Node| {
-        node.serving.kill();
-        node.home
-    };
-    let homes: Vec<Home> = nodes.into_iter().map(kill).collect();
-    let nodes = ports.start_all(homes);
-    for id in &running {
-        completed(&nodes[0], id);
-    }
-    all_have(&nodes, &ended);
-}
-
-#[test]
-#[ignore = "slow"]
-fn the_last_node_serves_reads_and_stops_without_a_majority() {
-    let (nodes, _) = three();
-    let runs = run_on_each(&nodes);
+fn the_last_node_serves_reads_and_stops_without_a_majority(nodes: Vec<Node>, runs: &[String]) {
     let (others, last) = without(nodes, "c");
     for node in others {
         node.serving.terminate();
@@ -246,7 +174,7 @@ fn the_last_node_serves_reads_and_stops_without_a_majority() {
     eventually("it is not ready", || {
         last.serving.get("/health/ready").status == 503
     });
-    for id in &runs {
+    for id in runs {
         completed(&last, id);
     }
     let refused = last
