@@ -65,10 +65,18 @@ def test_filter(files: list[str], crates: dict[str, str]) -> str:
     return " or ".join(terms)
 
 
+def usual_tests() -> str:
+    """Returns nextest's expression for the tests that are not long, and no benchmarks."""
+    settings = tomllib.loads((ROOT / ".config/nextest.toml").read_text())
+    return " ".join(settings["profile"]["default"]["default-filter"].split())
+
+
 def choose(files: list[str], crates: dict[str, str]) -> list[Step]:
     steps = table.read()
     names = touched(files, "steps")
     if expression := test_filter(files, crates):
+        # The profile gives `default()` its meaning, but a row of `touches` may name tests outside of it.
+        expression = f"({expression}) and {usual_tests()}"
         command = f".ci/nextest --profile quick --ignore-default-filter -E {shlex.quote(expression)}"
         steps["touched-tests"] = Step("touched-tests", table.SHORT, 0, command, needs=["build", "tools"])
         names.append("touched-tests")

@@ -15,9 +15,10 @@ TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 LOGS = TARGET / "ci"
 # Of a failed step's log, repeated at the end.
 LAST_LINES = 60
-# How Rust's harness, pytest, unittest and Node name a test that has failed.
+# How Rust's harness, nextest, pytest, unittest and Node name a test that has failed.
 FAILED_TEST = re.compile(
-    r"(?m)^(?:test \S+ .*\.\.\. FAILED|(?:FAILED|ERROR) \S+\.py|(?:FAIL|ERROR): test|\s*✖ .*ms\)).*"
+    r"(?m)^(?:test \S+ .*\.\.\. FAILED| +(?:FAIL|LEAK-FAIL|SIG[A-Z]+) \["
+    r"|(?:FAILED|ERROR) \S+\.py|(?:FAIL|ERROR): test|\s*✖ .*ms\)).*"
 )
 
 

@@ -50,11 +50,11 @@ class Execution(unittest.TestCase):
         }
 
     def test_the_report_ends_with_every_failed_test(self):
-        lines = ["test a::b ... FAILED", "FAILED test_c.py::test_d - assert 1 == 2"]
-        steps = [step(name, f"echo '{line}'; seq 100; false") for name, line in zip("ab", lines, strict=True)]
+        lines = ["test a::b ... FAILED", "FAILED test_c.py::test_d - assert 1 == 2", "   FAIL [ 0.1s] e::f"]
+        steps = [step(name, f"echo '{line}'; seq 100; false") for name, line in zip("abc", lines, strict=True)]
         with tempfile.TemporaryDirectory() as logs, contextlib.redirect_stdout(io.StringIO()) as output:
             report.run(steps, Path(logs))
-        assert f"== a: {lines[0]}\n== b: {lines[1]}\n" in output.getvalue()
+        assert f"== a: {lines[0]}\n== b: {lines[1]}\n== c: {lines[2].strip()}\n" in output.getvalue()
 
     def test_a_step_that_can_never_start_fails(self):
         assert faults(step("a", cores=3)) == {"a": "could not start"}

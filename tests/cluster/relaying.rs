@@ -27,43 +27,48 @@ fn submit_for(node: &Node, owner: &Node) -> String {
     run.unwrap()["run_id"].as_str().unwrap().to_owned()
 }
 
-#[test]
-#[ignore = "long: the simulation has the short form"]
-fn relays_requests_when_the_link_to_the_owner_is_cut() {
-    let _turn = system::turn();
-    let fleet = Fleet::start(Shape {
-        nodes: 3,
-        // No shard may move: a slow node keeps this lease.
-        lease: Duration::from_secs(10),
-        ..Shape::default()
-    });
-    fleet.balanced();
-    let (node, owner) = (&fleet.nodes[0], &fleet.nodes[1]);
-    fleet.network.part(0, 1);
+mod long {
+    use super::*;
 
-    // The first attempt is lost with the connection, and the next one is relayed.
-    let run = submit_for(node, owner);
-    until("health reports the missing connection", PATIENCE, || {
-        let health = node.ask("/api/v1/health").unwrap().json();
-        let detail = health["checks"]["cluster"]["detail"].as_str();
-        health["status"] == "degraded"
-            && detail.is_some_and(|detail| detail.starts_with("it has no connection to 1 node,"))
-    });
-    assert!(node.is_ready());
+    #[test]
+    #[ignore = "long: the simulation has the short form"]
+    fn relays_requests_when_the_link_to_the_owner_is_cut() {
+        let _turn = system::turn();
+        let fleet = Fleet::start(Shape {
+            nodes: 3,
+            // No shard may move: a slow node keeps this lease.
+            lease: Duration::from_secs(10),
+            ..Shape::default()
+        });
+        fleet.balanced();
+        let (node, owner) = (&fleet.nodes[0], &fleet.nodes[1]);
+        fleet.network.part(0, 1);
 
-    let (address, begun) = (node.api(), Instant::now());
-    let wanted = || begun.elapsed() < PATIENCE;
-    let mut history = History::new();
-    thread::scope(|scope| {
-        let stream = scope.spawn(|| wire::follow(address, &run, &mut history, wanted));
-        let path = format!("/api/v1/runs/{run}/signals/{SIGNAL}");
-        let answer = wire::ask(address, "POST", &path, &[], "{}").unwrap();
-        assert_eq!(answer.status, 202, "{answer:?}");
-        assert_eq!(stream.join().unwrap().unwrap(), 200);
-    });
-    let last = history.last().map(|(seq, _)| *seq);
-    assert_eq!(check_history(&history, last), Ok(()));
-    let ended = node.ask(&format!("/api/v1/runs/{run}")).unwrap().json();
-    assert_eq!(ended["status"], "completed");
-    assert_eq!(ended["node"], owner.name);
+        // The first attempt is lost with the connection, and the next one is relayed.
+        let run = submit_for(node, owner);
+        until("health reports the missing connection", PATIENCE, || {
+            let health = node.ask("/api/v1/health").unwrap().json();
+            let detail = health["checks"]["cluster"]["detail"].as_str();
+            health["status"] == "degraded"
+                && detail
+                    .is_some_and(|detail| detail.starts_with("it has no connection to 1 node,"))
+        });
+        assert!(node.is_ready());
+
+        let (address, begun) = (node.api(), Instant::now());
+        let wanted = || begun.elapsed() < PATIENCE;
+        let mut history = History::new();
+        thread::scope(|scope| {
+            let stream = scope.spawn(|| wire::follow(address, &run, &mut history, wanted));
+            let path = format!("/api/v1/runs/{run}/signals/{SIGNAL}");
+            let answer = wire::ask(address, "POST", &path, &[], "{}").unwrap();
+            assert_eq!(answer.status, 202, "{answer:?}");
+            assert_eq!(stream.join().unwrap().unwrap(), 200);
+        });
+        let last = history.last().map(|(seq, _)| *seq);
+        assert_eq!(check_history(&history, last), Ok(()));
+        let ended = node.ask(&format!("/api/v1/runs/{run}")).unwrap().json();
+        assert_eq!(ended["status"], "completed");
+        assert_eq!(ended["node"], owner.name);
+    }
 }

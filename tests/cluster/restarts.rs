@@ -75,6 +75,12 @@ impl User {
                     .failed
                     .push(format!("{name} was waited for: {run}"));
             }
+            let mut steps = run["execution_log"].as_array().into_iter().flatten();
+            if steps.any(|step| step["attempts"].as_u64() > Some(1)) {
+                self.seen
+                    .failed
+                    .push(format!("a step of {name} was interrupted: {run}"));
+            }
             let id = run["run_id"].as_str().unwrap_or_default();
             self.ask("GET", &format!("/api/v1/runs/{id}"), &[], "");
             self.ask("GET", "/api/v1/runs?limit=5", &[], "");
@@ -100,21 +106,6 @@ pub(crate) fn users(
     users.into_iter().map(begin).collect()
 }
 
-#[test]
-#[ignore = "long: the simulation has the short form"]
-fn a_rolling_restart_fails_no_request() {
-    rolling_restart(Shape::replicated());
-}
-
-#[test]
-#[ignore = "long: the same on the other store"]
-fn a_rolling_restart_fails_no_request_on_postgres() {
-    rolling_restart(Shape {
-        nodes: 3,
-        ..Shape::default()
-    });
-}
-
 fn rolling_restart(shape: Shape) {
     let _turn = system::turn();
     let mut fleet = Fleet::start(shape);
@@ -134,4 +125,23 @@ fn rolling_restart(shape: Shape) {
         failed.len()
     );
     assert!(failed.is_empty(), "{failed:#?}\n{}", fleet.tails());
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long: the simulation has the short form"]
+    fn a_rolling_restart_fails_no_request() {
+        rolling_restart(Shape::replicated());
+    }
+
+    #[test]
+    #[ignore = "long: the same on the other store"]
+    fn a_rolling_restart_fails_no_request_on_postgres() {
+        rolling_restart(Shape {
+            nodes: 3,
+            ..Shape::default()
+        });
+    }
 }

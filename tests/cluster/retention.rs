@@ -140,86 +140,90 @@ fn listed(node: SocketAddr, parents: &[String]) -> Option<BTreeSet<(String, Stri
     Some(listed)
 }
 
-#[test]
-#[ignore = "long: takes a minute"]
-fn parents_end_and_repeat_no_child_that_retention_removes() {
-    let _turn = system::turn();
-    let mut fleet = Fleet::start_with(
-        Shape::replicated(),
-        &[("CRANE__STORE__RETENTION_AGE", "8s")],
-    );
-    let shared = Arc::new(Shared::of(fleet.nodes.iter().map(Node::api).collect()));
-    let end = EndOfClients(shared.clone());
-    let parents = start_parents(&fleet);
-    // Every run is listed for some seconds, so these see each creation.
-    let watchers = Vec::from_iter(fleet.nodes.iter().map(|node| {
-        let (shared, node, parents) = (shared.clone(), node.api(), parents.clone());
-        thread::spawn(move || {
-            let mut created = BTreeSet::new();
-            while !shared.stop.load(Ordering::Relaxed) {
-                created.extend(listed(node, &parents).unwrap_or_default());
-                thread::sleep(Duration::from_secs(1));
-            }
-            created
-        })
-    }));
-    let mut nemesis = Nemesis::new(Random::from_env());
-    for act in [Act::KillLeader, Act::CutLeader, Act::Wipe] {
-        nemesis.act(act, &mut fleet);
-        fleet.calm();
-    }
-    let all_list = |count: usize| {
-        let mut lists = shared.nodes.iter().map(|node| listed(*node, &parents));
-        lists.all(|runs| runs.is_some_and(|runs| runs.len() == count))
-    };
-    until("all children are removed", PATIENCE, || all_list(PARENTS));
-    let kept = end_parents(&fleet, &parents);
-    assert!(!kept.is_empty(), "a removed child cannot be undone");
-    until("only failed undos stay", PATIENCE, || all_list(kept.len()));
-    for path in kept {
-        send(&fleet, "POST", &format!("{path}/mark-checked"), 0, "{}");
-    }
-    until("all parents are removed", PATIENCE, || all_list(0));
-    drop(end);
-    let created = BTreeSet::from_iter(watchers.into_iter().flat_map(|one| one.join().unwrap()));
-    let ids = BTreeSet::from_iter(created.iter().map(|(id, _)| id));
-    let runs = PARENTS * (1 + CHILDREN);
-    assert_eq!(
-        (created.len(), ids.len()),
-        (runs, runs),
-        "each run is created once"
-    );
-    assert_eq!(copies::verify(&mut fleet), [""; 0]);
-}
+mod long {
+    use super::*;
 
-#[test]
-#[ignore = "long: the same on the other store"]
-fn parents_repeat_no_removed_child_on_postgres() {
-    let _turn = system::turn();
-    let mut fleet = Fleet::start(Shape {
-        nodes: 3,
-        ..Shape::default()
-    });
-    fleet.database().sql(LOG_CREATIONS);
-    let parents = start_parents(&fleet);
-    age_children(&fleet, &parents);
-    let mut nemesis = Nemesis::new(Random::from_env());
-    for act in [Act::Kill, Act::Partition, Act::LongPause, Act::Kill] {
-        nemesis.act(act, &mut fleet);
-        fleet.calm();
+    #[test]
+    #[ignore = "long: takes a minute"]
+    fn parents_end_and_repeat_no_child_that_retention_removes() {
+        let _turn = system::turn();
+        let mut fleet = Fleet::start_with(
+            Shape::replicated(),
+            &[("CRANE__STORE__RETENTION_AGE", "8s")],
+        );
+        let shared = Arc::new(Shared::of(fleet.nodes.iter().map(Node::api).collect()));
+        let end = EndOfClients(shared.clone());
+        let parents = start_parents(&fleet);
+        // Every run is listed for some seconds, so these see each creation.
+        let watchers = Vec::from_iter(fleet.nodes.iter().map(|node| {
+            let (shared, node, parents) = (shared.clone(), node.api(), parents.clone());
+            thread::spawn(move || {
+                let mut created = BTreeSet::new();
+                while !shared.stop.load(Ordering::Relaxed) {
+                    created.extend(listed(node, &parents).unwrap_or_default());
+                    thread::sleep(Duration::from_secs(1));
+                }
+                created
+            })
+        }));
+        let mut nemesis = Nemesis::new(Random::from_env());
+        for act in [Act::KillLeader, Act::CutLeader, Act::Wipe] {
+            nemesis.act(act, &mut fleet);
+            fleet.calm();
+        }
+        let all_list = |count: usize| {
+            let mut lists = shared.nodes.iter().map(|node| listed(*node, &parents));
+            lists.all(|runs| runs.is_some_and(|runs| runs.len() == count))
+        };
+        until("all children are removed", PATIENCE, || all_list(PARENTS));
+        let kept = end_parents(&fleet, &parents);
+        assert!(!kept.is_empty(), "a removed child cannot be undone");
+        until("only failed undos stay", PATIENCE, || all_list(kept.len()));
+        for path in kept {
+            send(&fleet, "POST", &format!("{path}/mark-checked"), 0, "{}");
+        }
+        until("all parents are removed", PATIENCE, || all_list(0));
+        drop(end);
+        let created = BTreeSet::from_iter(watchers.into_iter().flat_map(|one| one.join().unwrap()));
+        let ids = BTreeSet::from_iter(created.iter().map(|(id, _)| id));
+        let runs = PARENTS * (1 + CHILDREN);
+        assert_eq!(
+            (created.len(), ids.len()),
+            (runs, runs),
+            "each run is created once"
+        );
+        assert_eq!(copies::verify(&mut fleet), [""; 0]);
     }
-    until("all children are removed", 2 * PATIENCE, || {
-        restart(&mut fleet, &[0]);
-        fleet.database().sql("SELECT count(*) FROM runs") == PARENTS.to_string()
-    });
-    end_parents(&fleet, &parents);
-    let runs = PARENTS * (1 + CHILDREN);
-    let created = fleet
-        .database()
-        .sql("SELECT count(*), count(DISTINCT run_id) FROM created");
-    assert_eq!(
-        created,
-        format!("{runs}|{runs}"),
-        "each run is created once"
-    );
+
+    #[test]
+    #[ignore = "long: the same on the other store"]
+    fn parents_repeat_no_removed_child_on_postgres() {
+        let _turn = system::turn();
+        let mut fleet = Fleet::start(Shape {
+            nodes: 3,
+            ..Shape::default()
+        });
+        fleet.database().sql(LOG_CREATIONS);
+        let parents = start_parents(&fleet);
+        age_children(&fleet, &parents);
+        let mut nemesis = Nemesis::new(Random::from_env());
+        for act in [Act::Kill, Act::Partition, Act::LongPause, Act::Kill] {
+            nemesis.act(act, &mut fleet);
+            fleet.calm();
+        }
+        until("all children are removed", 2 * PATIENCE, || {
+            restart(&mut fleet, &[0]);
+            fleet.database().sql("SELECT count(*) FROM runs") == PARENTS.to_string()
+        });
+        end_parents(&fleet, &parents);
+        let runs = PARENTS * (1 + CHILDREN);
+        let created = fleet
+            .database()
+            .sql("SELECT count(*), count(DISTINCT run_id) FROM created");
+        assert_eq!(
+            created,
+            format!("{runs}|{runs}"),
+            "each run is created once"
+        );
+    }
 }

@@ -106,35 +106,6 @@ fn replicas_survive_a_few_disturbances() {
 }
 
 #[test]
-#[ignore = "long: the simulation has the short form"]
-fn nodes_on_postgres_survive_a_few_disturbances() {
-    let _turn = system::turn();
-    let mut fleet = Fleet::start(Shape {
-        nodes: 3,
-        ..Shape::default()
-    });
-    let acts: [_; FEW_ACTS] = [Act::Kill, Act::LongPause, Act::LongOutage];
-    let (wrong, _) = soak(&mut fleet, &rounds(&acts), Kind::MIXED);
-    assert!(wrong.is_empty(), "{wrong:#?}\n{}", fleet.tails());
-}
-
-#[test]
-#[ignore = "long: takes minutes"]
-fn three_disturbed_replicas_lose_nothing_and_repeat_nothing() {
-    let _turn = system::turn();
-    let mut fleet = Fleet::start(Shape {
-        spare: 2,
-        ..Shape::replicated()
-    });
-    // They try to join throughout. The cluster is only calm without further members.
-    let strangers = strangers::applicants(&fleet);
-    soak_copies(&mut fleet, &Act::REPLICATED);
-    for stranger in strangers {
-        assert!(stranger.cluster().is_none(), "{}", stranger.tail());
-    }
-}
-
-#[test]
 #[ignore = "needs root, iptables and PostgreSQL"]
 fn replicas_lose_nothing_when_all_lose_their_power() {
     let _turn = system::turn();
@@ -143,34 +114,6 @@ fn replicas_lose_nothing_when_all_lose_their_power() {
         ..Shape::replicated()
     });
     soak_copies(&mut fleet, &[Act::KillAll, Act::PowerLoss]);
-}
-
-#[test]
-#[ignore = "long: takes minutes"]
-fn five_disturbed_nodes_lose_nothing_and_repeat_nothing() {
-    let _turn = system::turn();
-    // The strangers have the spare ones.
-    let mut fleet = Fleet::start(Shape {
-        spare: 2,
-        ..Shape::default()
-    });
-    let (wrong, _) = soak(&mut fleet, &rounds(&Act::POSTGRES), Kind::MIXED);
-    assert!(wrong.is_empty(), "{wrong:#?}\n{}", fleet.tails());
-}
-
-#[test]
-#[ignore = "long: takes several minutes on a small machine"]
-fn ten_disturbed_nodes_lose_nothing_and_repeat_nothing() {
-    let _turn = system::turn();
-    let mut fleet = Fleet::start(Shape {
-        nodes: 10,
-        spare: 2,
-        // So many nodes on few cores must not lose their leases without a disturbance.
-        lease: Duration::from_secs(3),
-        ..Shape::default()
-    });
-    let (wrong, _) = soak(&mut fleet, &rounds(&Act::POSTGRES), Kind::MIXED);
-    assert!(wrong.is_empty(), "{wrong:#?}\n{}", fleet.tails());
 }
 
 /// Old and new nodes forward requests to each other, and continue each other's runs after kills.
@@ -252,18 +195,6 @@ fn the_checker_finds_deleted_events_and_nothing_else() {
     }
 }
 
-#[test]
-#[ignore = "long: the same on the other store"]
-fn without_fences_the_checker_turns_red() {
-    unfenced(Store::Replicated);
-}
-
-#[test]
-#[ignore = "long: the simulation has the short form"]
-fn without_fences_the_checker_turns_red_on_postgres() {
-    unfenced(Store::Postgres);
-}
-
 fn unfenced(store: Store) {
     let _turn = system::turn();
     if !cfg!(debug_assertions) {
@@ -286,4 +217,77 @@ fn unfenced(store: Store) {
     assert!(doubled > 0, "{wrong:#?}");
     // Only the database records the writer of each event.
     assert!(two_writers > 0 || store == Store::Replicated, "{wrong:#?}");
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long: the simulation has the short form"]
+    fn nodes_on_postgres_survive_a_few_disturbances() {
+        let _turn = system::turn();
+        let mut fleet = Fleet::start(Shape {
+            nodes: 3,
+            ..Shape::default()
+        });
+        let acts: [_; FEW_ACTS] = [Act::Kill, Act::LongPause, Act::LongOutage];
+        let (wrong, _) = soak(&mut fleet, &rounds(&acts), Kind::MIXED);
+        assert!(wrong.is_empty(), "{wrong:#?}\n{}", fleet.tails());
+    }
+
+    #[test]
+    #[ignore = "long: takes minutes"]
+    fn three_disturbed_replicas_lose_nothing_and_repeat_nothing() {
+        let _turn = system::turn();
+        let mut fleet = Fleet::start(Shape {
+            spare: 2,
+            ..Shape::replicated()
+        });
+        // They try to join throughout. The cluster is only calm without further members.
+        let strangers = strangers::applicants(&fleet);
+        soak_copies(&mut fleet, &Act::REPLICATED);
+        for stranger in strangers {
+            assert!(stranger.cluster().is_none(), "{}", stranger.tail());
+        }
+    }
+
+    #[test]
+    #[ignore = "long: takes minutes"]
+    fn five_disturbed_nodes_lose_nothing_and_repeat_nothing() {
+        let _turn = system::turn();
+        // The strangers have the spare ones.
+        let mut fleet = Fleet::start(Shape {
+            spare: 2,
+            ..Shape::default()
+        });
+        let (wrong, _) = soak(&mut fleet, &rounds(&Act::POSTGRES), Kind::MIXED);
+        assert!(wrong.is_empty(), "{wrong:#?}\n{}", fleet.tails());
+    }
+
+    #[test]
+    #[ignore = "long: takes several minutes on a small machine"]
+    fn ten_disturbed_nodes_lose_nothing_and_repeat_nothing() {
+        let _turn = system::turn();
+        let mut fleet = Fleet::start(Shape {
+            nodes: 10,
+            spare: 2,
+            // So many nodes on few cores must not lose their leases without a disturbance.
+            lease: Duration::from_secs(3),
+            ..Shape::default()
+        });
+        let (wrong, _) = soak(&mut fleet, &rounds(&Act::POSTGRES), Kind::MIXED);
+        assert!(wrong.is_empty(), "{wrong:#?}\n{}", fleet.tails());
+    }
+
+    #[test]
+    #[ignore = "long: the same on the other store"]
+    fn without_fences_the_checker_turns_red() {
+        unfenced(Store::Replicated);
+    }
+
+    #[test]
+    #[ignore = "long: the simulation has the short form"]
+    fn without_fences_the_checker_turns_red_on_postgres() {
+        unfenced(Store::Postgres);
+    }
 }

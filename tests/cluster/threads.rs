@@ -132,27 +132,31 @@ fn turn(attempt: &mut Attempt<'_>) -> Option<()> {
     attempt.send(json!({ "end": { "output": output, "state": state } }))
 }
 
-#[test]
-#[ignore = "long: waits for a race"]
-fn without_conditional_writes_the_checker_turns_red() {
-    let _turn = system::turn();
-    if !cfg!(debug_assertions) {
-        panic!("the writes of a build for use are always conditional; use the dev profile");
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long: waits for a race"]
+    fn without_conditional_writes_the_checker_turns_red() {
+        let _turn = system::turn();
+        if !cfg!(debug_assertions) {
+            panic!("the writes of a build for use are always conditional; use the dev profile");
+        }
+        let fleet = Fleet::start_with(Shape::replicated(), &[(UNCONDITIONAL, "1")]);
+        let mut threads = Threads::start_with(&fleet, &mut Random::from_env(), Duration::ZERO);
+        // Messages are still on their way, so only what no later turn can mend counts.
+        let is_final =
+            |fault: &String| fault.contains("the same state") || fault.contains("back in time");
+        let mut found = None;
+        system::until("a state is lost", 3 * system::PATIENCE, || {
+            thread::sleep(Duration::from_secs(1));
+            found = threads
+                .faults(&load::list(&fleet))
+                .into_iter()
+                .find(is_final);
+            found.is_some()
+        });
+        println!("{found:?}");
+        threads.silence();
     }
-    let fleet = Fleet::start_with(Shape::replicated(), &[(UNCONDITIONAL, "1")]);
-    let mut threads = Threads::start_with(&fleet, &mut Random::from_env(), Duration::ZERO);
-    // Messages are still on their way, so only what no later turn can mend counts.
-    let is_final =
-        |fault: &String| fault.contains("the same state") || fault.contains("back in time");
-    let mut found = None;
-    system::until("a state is lost", 3 * system::PATIENCE, || {
-        thread::sleep(Duration::from_secs(1));
-        found = threads
-            .faults(&load::list(&fleet))
-            .into_iter()
-            .find(is_final);
-        found.is_some()
-    });
-    println!("{found:?}");
-    threads.silence();
 }

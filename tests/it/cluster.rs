@@ -48,16 +48,27 @@ struct Node {
     serving: Serving,
 }
 
-/// A port that was free a moment ago. It is below those that the system hands out, and no other test of this process
-/// gets it, so it also stays free while its node is down.
+/// A port that was free a moment ago. It is below those that the system hands out, and no other test gets it while
+/// this process lives, so it also stays free while its node is down.
 pub(crate) fn free_port() -> u16 {
     static TAKEN: AtomicU32 = AtomicU32::new(0);
     let next =
         || 20_000 + (std::process::id() * 101 + TAKEN.fetch_add(1, Ordering::Relaxed)) % 12_000;
     let mut ports = std::iter::repeat_with(next).map(|port| u16::try_from(port).unwrap());
     ports
-        .find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
+        .find(|port| reserve(*port) && TcpListener::bind(("127.0.0.1", *port)).is_ok())
         .unwrap()
+}
+
+/// Locks a file for the port until this process ends, since nextest gives each test a process of its own.
+fn reserve(port: u16) -> bool {
+    let path = format!("{}/port-{port}", env!("CARGO_TARGET_TMPDIR"));
+    let file = File::create(path).unwrap();
+    let is_reserved = file.try_lock().is_ok();
+    if is_reserved {
+        std::mem::forget(file);
+    }
+    is_reserved
 }
 
 impl Node {

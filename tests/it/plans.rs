@@ -120,23 +120,6 @@ async fn a_refund_is_paid_only_when_approved() {
 }
 
 #[tokio::test]
-#[ignore = "long: a large case"]
-async fn research_reads_200_pages_of_200_kibibytes() {
-    let urls: Vec<String> = (0..200)
-        .map(|page| format!("https://pages/{page}"))
-        .collect();
-    let (report, requests) = run(
-        "research",
-        json!({ "urls": urls, "question": "?" }),
-        Value::Null,
-    )
-    .await;
-    let summaries = format!(" {}", PAGE_BYTES + 2).repeat(200);
-    assert_eq!(report, json!({ "text": (1 + summaries.len()).to_string() }));
-    assert_eq!(requests.len(), 200);
-}
-
-#[tokio::test]
 async fn an_invoice_that_is_paid_needs_no_reminder() {
     let (result, requests) = run("webhook", json!({}), json!({ "sum": 80 })).await;
     assert_eq!((result, requests.len()), (json!({ "sum": 80 }), 1));
@@ -163,4 +146,25 @@ async fn a_plan_notifies_three_guests_and_then_the_host() {
         requests[7..],
         [r#"/mail.example/send {"to":7,"text":"3 invitations are out"}"#]
     );
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    #[ignore = "long: a large case"]
+    async fn research_reads_200_pages_of_200_kibibytes() {
+        let urls: Vec<String> = (0..200)
+            .map(|page| format!("https://pages/{page}"))
+            .collect();
+        let (report, requests) = run(
+            "research",
+            json!({ "urls": urls, "question": "?" }),
+            Value::Null,
+        )
+        .await;
+        let summaries = format!(" {}", PAGE_BYTES + 2).repeat(200);
+        assert_eq!(report, json!({ "text": (1 + summaries.len()).to_string() }));
+        assert_eq!(requests.len(), 200);
+    }
 }

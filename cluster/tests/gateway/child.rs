@@ -59,7 +59,7 @@ fn say(id: &str, text: &str) {
 
 #[test]
 #[ignore = "child: a process of another test"]
-fn child() {
+fn child_process() {
     let Ok(info) = std::env::var(CHILD) else {
         return;
     };

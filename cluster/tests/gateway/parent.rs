@@ -68,7 +68,7 @@ impl Node {
             .args([
                 "--exact",
                 "--ignored",
-                "child::child",
+                "child::child_process",
                 "--nocapture",
                 "--test-threads",
                 "1",

@@ -147,40 +147,6 @@ fn a_full_context_is_summarized_on_all_wires() {
 }
 
 #[test]
-#[ignore = "long: a large case"]
-fn a_hundred_calls_on_a_long_context_stay_small() {
-    let agency = Agency::start(|asked| match asked.turn() {
-        100 => Scripted::text(
-            asked
-                .results()
-                .iter()
-                .map(|result| result.text.len())
-                .min()
-                .unwrap(),
-        ),
-        turn => Scripted::call("page", json!({"number": turn})),
-    });
-    agency.provider.stop_recording();
-    // The prompt alone has 200,000 tokens.
-    let mut plan = agent(
-        Wire::OpenAi,
-        &json!({"prompt": "word".repeat(200_000), "tools": [{"plan": "page"}], "max_turns": 101}),
-    );
-    plan["plans"] = json!({"page": {"steps": [{"id": "read", "tool": "echo"}], "output": "${input.number}${'x' * 4999}"}});
-    let id = agency.submit(&plan);
-    // The stream has every event with all its values, and so more bytes than the journal.
-    let bytes: usize = agency
-        .node
-        .follow(&id, "")
-        .frames()
-        .iter()
-        .map(String::len)
-        .sum();
-    assert_eq!(agency.once(&id, "completed")["result"]["text"], "5000");
-    assert!((2_100_000..3_000_000).contains(&bytes), "{bytes}");
-}
-
-#[test]
 fn an_agent_calls_workers_and_stored_plans() {
     let agency = Agency::start(|asked| match (asked.prompt(), asked.turn()) {
         ("Go.", 0) => {
@@ -231,4 +197,42 @@ fn an_agent_calls_workers_and_stored_plans() {
     );
     agency.once(&id, "completed");
     assert_eq!(agency.results(), ["paid", r#"{"text":"May we? 1"}"#]);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long: a large case"]
+    fn a_hundred_calls_on_a_long_context_stay_small() {
+        let agency = Agency::start(|asked| match asked.turn() {
+            100 => Scripted::text(
+                asked
+                    .results()
+                    .iter()
+                    .map(|result| result.text.len())
+                    .min()
+                    .unwrap(),
+            ),
+            turn => Scripted::call("page", json!({"number": turn})),
+        });
+        agency.provider.stop_recording();
+        // The prompt alone has 200,000 tokens.
+        let mut plan = agent(
+            Wire::OpenAi,
+            &json!({"prompt": "word".repeat(200_000), "tools": [{"plan": "page"}], "max_turns": 101}),
+        );
+        plan["plans"] = json!({"page": {"steps": [{"id": "read", "tool": "echo"}], "output": "${input.number}${'x' * 4999}"}});
+        let id = agency.submit(&plan);
+        // The stream has every event with all its values, and so more bytes than the journal.
+        let bytes: usize = agency
+            .node
+            .follow(&id, "")
+            .frames()
+            .iter()
+            .map(String::len)
+            .sum();
+        assert_eq!(agency.once(&id, "completed")["result"]["text"], "5000");
+        assert!((2_100_000..3_000_000).contains(&bytes), "{bytes}");
+    }
 }

@@ -30,57 +30,6 @@ pub(super) fn completed(node: &Node, id: &str) -> Value {
     run
 }
 
-#[test]
-#[ignore = "long: the simulation has the short form"]
-fn runs_continue_on_other_nodes_when_an_operator_drains_theirs() {
-    let nodes = three();
-    status_and_metrics_say_who_is_there(&nodes);
-    a_name_belongs_to_one_node(&nodes);
-    // A node that is sent away by its name, at another one.
-    let id = run_of(&nodes, "b", &chain(10, 300));
-    let (nodes, b) = without(nodes, "b");
-    let home = &nodes[0].home;
-    let drained = home.crane(&format!("node drain b --server {}", url(&nodes[0])));
-    assert_eq!(drained.code, Some(0), "{drained:?}");
-    assert_eq!(drained.stdout.trim(), "node b is shutting down");
-    let unknown = home.crane(&format!("node drain x --server {}", url(&nodes[0])));
-    assert_eq!(unknown.code, Some(1), "{unknown:?}");
-    assert!(unknown.stderr.contains("unknown node x"), "{unknown:?}");
-    assert_eq!(b.serving.end().code(), Some(0));
-    let run = completed(&nodes[1], &id);
-    let attempts = run["execution_log"].as_array().unwrap().iter();
-    // It was handed over between two steps, not cut off.
-    assert!(attempts.clone().all(|step| step["attempts"] == 1), "{run}");
-    assert_ne!(run["node"], "b");
-    let left = nodes[0].cluster();
-    let b = left["members"].as_array().unwrap().iter();
-    let b = b.clone().find(|member| member["node"] == "b").unwrap();
-    assert_eq!((&b["state"], &b["phase"]), (&json!("down"), &json!("left")));
-    assert_eq!(b["shards"], 0);
-    // One that is killed.
-    let id = run_of(&nodes, "c", &chain(10, 300));
-    let (nodes, c) = without(nodes, "c");
-    let taken = "crane_placements_total{reason=\"takeover\"}";
-    let before = metric(&nodes[0], taken);
-    c.serving.kill();
-    assert_eq!(completed(&nodes[0], &id)["node"], "a");
-    assert_eq!(metric(&nodes[0], "crane_shards_owned"), 512.0);
-    let shards = metric(&nodes[0], taken) - before;
-    assert!(shards > 0.0);
-    assert_eq!(metric(&nodes[0], "crane_takeover_seconds_count"), shards);
-    assert_eq!(
-        metric(&nodes[0], "crane_failure_detection_seconds_count"),
-        1.0
-    );
-    let alive = "crane_cluster_members{state=\"alive\"}";
-    assert_eq!(metric(&nodes[0], alive), 1.0);
-    let cluster = nodes[0].cluster();
-    let members = cluster["members"].as_array().unwrap().iter();
-    for member in members.filter(|member| member["state"] == "down") {
-        assert_eq!(member["load"]["runs"], 0, "{member}");
-    }
-}
-
 fn status_and_metrics_say_who_is_there(nodes: &[Node]) {
     let status = format!("cluster status --server {}", url(&nodes[1]));
     let printed = nodes[0].home.crane(&status);
@@ -165,4 +114,59 @@ fn a_standby_takes_over_when_the_first_node_is_gone() {
     let here = standby.home.crane("runs list --config crane.toml");
     assert_eq!(here.code, Some(1), "{here:?}");
     assert!(here.stderr.contains("--server"), "{here:?}");
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long: the simulation has the short form"]
+    fn runs_continue_on_other_nodes_when_an_operator_drains_theirs() {
+        let nodes = three();
+        status_and_metrics_say_who_is_there(&nodes);
+        a_name_belongs_to_one_node(&nodes);
+        // A node that is sent away by its name, at another one.
+        let id = run_of(&nodes, "b", &chain(10, 300));
+        let (nodes, b) = without(nodes, "b");
+        let home = &nodes[0].home;
+        let drained = home.crane(&format!("node drain b --server {}", url(&nodes[0])));
+        assert_eq!(drained.code, Some(0), "{drained:?}");
+        assert_eq!(drained.stdout.trim(), "node b is shutting down");
+        let unknown = home.crane(&format!("node drain x --server {}", url(&nodes[0])));
+        assert_eq!(unknown.code, Some(1), "{unknown:?}");
+        assert!(unknown.stderr.contains("unknown node x"), "{unknown:?}");
+        assert_eq!(b.serving.end().code(), Some(0));
+        let run = completed(&nodes[1], &id);
+        let attempts = run["execution_log"].as_array().unwrap().iter();
+        // It was handed over between two steps, not cut off.
+        assert!(attempts.clone().all(|step| step["attempts"] == 1), "{run}");
+        assert_ne!(run["node"], "b");
+        let left = nodes[0].cluster();
+        let b = left["members"].as_array().unwrap().iter();
+        let b = b.clone().find(|member| member["node"] == "b").unwrap();
+        assert_eq!((&b["state"], &b["phase"]), (&json!("down"), &json!("left")));
+        assert_eq!(b["shards"], 0);
+        // One that is killed.
+        let id = run_of(&nodes, "c", &chain(10, 300));
+        let (nodes, c) = without(nodes, "c");
+        let taken = "crane_placements_total{reason=\"takeover\"}";
+        let before = metric(&nodes[0], taken);
+        c.serving.kill();
+        assert_eq!(completed(&nodes[0], &id)["node"], "a");
+        assert_eq!(metric(&nodes[0], "crane_shards_owned"), 512.0);
+        let shards = metric(&nodes[0], taken) - before;
+        assert!(shards > 0.0);
+        assert_eq!(metric(&nodes[0], "crane_takeover_seconds_count"), shards);
+        assert_eq!(
+            metric(&nodes[0], "crane_failure_detection_seconds_count"),
+            1.0
+        );
+        let alive = "crane_cluster_members{state=\"alive\"}";
+        assert_eq!(metric(&nodes[0], alive), 1.0);
+        let cluster = nodes[0].cluster();
+        let members = cluster["members"].as_array().unwrap().iter();
+        for member in members.filter(|member| member["state"] == "down") {
+            assert_eq!(member["load"]["runs"], 0, "{member}");
+        }
+    }
 }

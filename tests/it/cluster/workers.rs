@@ -111,92 +111,6 @@ fn join(name: &'static str, seed: Option<u16>, store: &str) -> (Node, u16) {
     (node, port)
 }
 
-/// The same tasks through all failures, since each costs a lease. Shards move with each node that joins.
-#[test]
-#[ignore = "long: the simulation has the short form"]
-fn tasks_continue_when_door_owner_or_both_are_killed() {
-    let store = store();
-    let (a, port) = join("a", None, &store);
-    let (mut worker, runs) = loaded(&a);
-    let (b, _) = worker.during(|| {
-        recorded(&a, &runs);
-        join("b", Some(port), &store)
-    });
-
-    // The door: it is too new to own much.
-    worker.move_to(&b);
-    let (c, port) = worker.during(|| {
-        b.serving.kill();
-        outlast(&a, &["b"]);
-        join("c", Some(port), &store)
-    });
-
-    // The owner.
-    worker.move_to(&c);
-    let (d, _) = worker.during(|| {
-        a.serving.kill();
-        outlast(&c, &["a"]);
-        join("d", Some(port), &store)
-    });
-
-    // Both.
-    worker.move_to(&c);
-    worker.during(|| {
-        c.serving.kill();
-        outlast(&d, &["c"]);
-    });
-    assert_eq!(finish(worker, &d, &runs), (0, 0));
-}
-
-/// The negative control: the same count finds both faults.
-#[test]
-#[ignore = "long: the simulation has the short form"]
-fn tasks_are_lost_when_the_worker_is_cut_off_as_well() {
-    let store = store();
-    let (a, port) = join("a", None, &store);
-    let (mut worker, runs) = loaded(&a);
-    let (b, _) = worker.during(|| {
-        recorded(&a, &runs);
-        join("b", Some(port), &store)
-    });
-    worker.move_to(&b);
-    a.serving.kill();
-    outlast(&b, &["a"]);
-    eventually("the leases end", || {
-        events(&b, &runs, "step_attempt_lost") == TASKS
-    });
-    assert_eq!(finish(worker, &b, &runs), (TASKS / 2, TASKS / 2));
-}
-
-#[test]
-#[ignore = "long: the simulation has the short form"]
-fn young_tasks_continue_when_their_node_leaves() {
-    let store = store();
-    let (a, port) = join("a", None, &store);
-    let (b, _) = join("b", Some(port), &store);
-    let (mut worker, runs) = loaded(&a);
-    worker.move_to(&b);
-    a.serving.terminate();
-    worker.during(|| moved(&b, &["a"]));
-    assert_eq!(finish(worker, &b, &runs), (0, 0));
-}
-
-#[test]
-#[ignore = "long: the simulation has the short form"]
-fn results_wait_when_the_database_is_away() {
-    let server = Server::start("");
-    let (node, _) = join("a", None, &store_in(&server, &server.database()));
-    let (mut worker, runs) = loaded(&node);
-    worker.during(|| {
-        recorded(&node, &runs);
-        server.stop(true);
-    });
-    assert!(!worker.ask(true));
-    worker.during(|| server.run(""));
-    eventually("the results are acknowledged", || worker.ask(true));
-    assert_eq!(finish(worker, &node, &runs), (0, 0));
-}
-
 #[test]
 #[ignore = "slow"]
 fn any_node_takes_any_request_without_a_common_store() {
@@ -252,4 +166,94 @@ fn any_node_takes_any_request_without_a_common_store() {
     assert_eq!(door.get(&format!("/runs/{id}")).json()["result"], 2);
     assert_eq!(owner.delete("/tools/long").status, 204);
     assert_eq!(door.get("/tools/long").status, 404);
+}
+
+mod long {
+    use super::*;
+
+    /// The same tasks through all failures, since each costs a lease. Shards move with each node that joins.
+    #[test]
+    #[ignore = "long: the simulation has the short form"]
+    fn tasks_continue_when_door_owner_or_both_are_killed() {
+        let store = store();
+        let (a, port) = join("a", None, &store);
+        let (mut worker, runs) = loaded(&a);
+        let (b, _) = worker.during(|| {
+            recorded(&a, &runs);
+            join("b", Some(port), &store)
+        });
+
+        // The door: it is too new to own much.
+        worker.move_to(&b);
+        let (c, port) = worker.during(|| {
+            b.serving.kill();
+            outlast(&a, &["b"]);
+            join("c", Some(port), &store)
+        });
+
+        // The owner.
+        worker.move_to(&c);
+        let (d, _) = worker.during(|| {
+            a.serving.kill();
+            outlast(&c, &["a"]);
+            join("d", Some(port), &store)
+        });
+
+        // Both.
+        worker.move_to(&c);
+        worker.during(|| {
+            c.serving.kill();
+            outlast(&d, &["c"]);
+        });
+        assert_eq!(finish(worker, &d, &runs), (0, 0));
+    }
+
+    /// The negative control: the same count finds both faults.
+    #[test]
+    #[ignore = "long: the simulation has the short form"]
+    fn tasks_are_lost_when_the_worker_is_cut_off_as_well() {
+        let store = store();
+        let (a, port) = join("a", None, &store);
+        let (mut worker, runs) = loaded(&a);
+        let (b, _) = worker.during(|| {
+            recorded(&a, &runs);
+            join("b", Some(port), &store)
+        });
+        worker.move_to(&b);
+        a.serving.kill();
+        outlast(&b, &["a"]);
+        eventually("the leases end", || {
+            events(&b, &runs, "step_attempt_lost") == TASKS
+        });
+        assert_eq!(finish(worker, &b, &runs), (TASKS / 2, TASKS / 2));
+    }
+
+    #[test]
+    #[ignore = "long: the simulation has the short form"]
+    fn young_tasks_continue_when_their_node_leaves() {
+        let store = store();
+        let (a, port) = join("a", None, &store);
+        let (b, _) = join("b", Some(port), &store);
+        let (mut worker, runs) = loaded(&a);
+        worker.move_to(&b);
+        a.serving.terminate();
+        worker.during(|| moved(&b, &["a"]));
+        assert_eq!(finish(worker, &b, &runs), (0, 0));
+    }
+
+    #[test]
+    #[ignore = "long: the simulation has the short form"]
+    fn results_wait_when_the_database_is_away() {
+        let server = Server::start("");
+        let (node, _) = join("a", None, &store_in(&server, &server.database()));
+        let (mut worker, runs) = loaded(&node);
+        worker.during(|| {
+            recorded(&node, &runs);
+            server.stop(true);
+        });
+        assert!(!worker.ask(true));
+        worker.during(|| server.run(""));
+        eventually("the results are acknowledged", || worker.ask(true));
+        assert_eq!(finish(worker, &node, &runs), (0, 0));
+    }
 }

@@ -112,24 +112,28 @@ fn refuses_each_hostile_request_and_keeps_running() {
     assert!(!said.contains("panic"), "{said}");
 }
 
-#[test]
-#[ignore = "long: a large case"]
-fn hostile_requests_again_and_again_take_no_memory() {
-    let home = Home::new();
-    let serving = Serving::start(&home);
-    let cases = all();
-    // What the first round leaves behind are caches and the allocator's own.
-    for case in &cases {
-        case.check(&serving);
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long: a large case"]
+    fn hostile_requests_again_and_again_take_no_memory() {
+        let home = Home::new();
+        let serving = Serving::start(&home);
+        let cases = all();
+        // What the first round leaves behind are caches and the allocator's own.
+        for case in &cases {
+            case.check(&serving);
+        }
+        let before = serving.memory();
+        for _ in 0..5 {
+            std::thread::scope(|scope| {
+                for share in cases.chunks(cases.len().div_ceil(8)) {
+                    scope.spawn(|| share.iter().for_each(|case| case.check(&serving)));
+                }
+            });
+        }
+        let grown = serving.memory().saturating_sub(before);
+        assert!(grown < 100 << 20, "grown by {} MiB", grown >> 20);
     }
-    let before = serving.memory();
-    for _ in 0..5 {
-        std::thread::scope(|scope| {
-            for share in cases.chunks(cases.len().div_ceil(8)) {
-                scope.spawn(|| share.iter().for_each(|case| case.check(&serving)));
-            }
-        });
-    }
-    let grown = serving.memory().saturating_sub(before);
-    assert!(grown < 100 << 20, "grown by {} MiB", grown >> 20);
 }

@@ -359,20 +359,6 @@ fn every_alert_has_a_description_a_command_and_a_runbook() {
     assert_eq!(runbooks, names);
 }
 
-#[test]
-#[ignore = "long: .ci/files has the short form"]
-fn promtool_finds_the_alerts_to_do_what_they_say() {
-    for (verb, file) in [("check", WATCHERS[0]), ("test", WATCHERS[1])] {
-        let mut promtool = program("promtool");
-        let output = promtool
-            .args([verb, "rules"])
-            .arg(repository(file))
-            .output()
-            .unwrap();
-        assert!(output.status.success(), "{output:?}");
-    }
-}
-
 /// Names of metrics in a text, histograms without what is appended to them.
 fn metrics_in(text: &str) -> BTreeSet<String> {
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
@@ -393,4 +379,22 @@ fn known_metrics() -> BTreeSet<String> {
     let mut names = metrics_in(&read("cluster/src/metrics.rs"));
     names.extend(rows.filter_map(|row| Some(row.split_once('`')?.0.to_owned())));
     names
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long: .ci/files has the short form"]
+    fn promtool_finds_the_alerts_to_do_what_they_say() {
+        for (verb, file) in [("check", WATCHERS[0]), ("test", WATCHERS[1])] {
+            let mut promtool = program("promtool");
+            let output = promtool
+                .args([verb, "rules"])
+                .arg(repository(file))
+                .output()
+                .unwrap();
+            assert!(output.status.success(), "{output:?}");
+        }
+    }
 }

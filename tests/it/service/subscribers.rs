@@ -147,46 +147,50 @@ fn cost(pid: u32) -> (f64, f64, f64) {
     (memory("VmRSS:"), memory("VmHWM:"), ticks / 100.0)
 }
 
-#[test]
-#[ignore = "long: a large case"]
-fn a_thousand_listeners_to_a_hundred_runs_get_everything_once() {
-    // A socket each, here and in the node.
-    crane_system::allow_open_files(u64::MAX);
-    let home = Home::new();
-    let node = Node::start(&home);
-    node.wait_until_ready();
-    let address = node.address;
-    let (idle, ..) = cost(node.pid());
-    let message = message().to_string();
-    let ids: Vec<String> = (0..RUNS)
-        .map(|_| {
-            let answer = wire::ask(address, "POST", "/api/v1/runs", &[], &message).unwrap();
-            assert_eq!(answer.status, 201, "{answer:?}");
-            answer.json()["run_id"].as_str().unwrap().to_owned()
-        })
-        .collect();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .unwrap();
-    let listeners = (0..SUBSCRIBERS).map(|n| listen(address, &ids[n % RUNS], Manner::of(n)));
-    let histories = runtime.block_on(join_all(listeners));
-    let (now, most, seconds) = cost(node.pid());
-    let last: Vec<Option<u64>> = ids
-        .iter()
-        .map(|id| {
-            let path = format!("/api/v1/runs/{id}");
-            let answer = wire::ask(address, "GET", &path, &[], "").unwrap();
-            answer.json()["seq"].as_u64()
-        })
-        .collect();
-    for (n, history) in histories.iter().enumerate() {
-        let sound = check_history(history, last[n % RUNS]);
-        assert_eq!(sound, Ok(()), "listener {n}, {:?}", Manner::of(n));
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long: a large case"]
+    fn a_thousand_listeners_to_a_hundred_runs_get_everything_once() {
+        // A socket each, here and in the node.
+        crane_system::allow_open_files(u64::MAX);
+        let home = Home::new();
+        let node = Node::start(&home);
+        node.wait_until_ready();
+        let address = node.address;
+        let (idle, ..) = cost(node.pid());
+        let message = message().to_string();
+        let ids: Vec<String> = (0..RUNS)
+            .map(|_| {
+                let answer = wire::ask(address, "POST", "/api/v1/runs", &[], &message).unwrap();
+                assert_eq!(answer.status, 201, "{answer:?}");
+                answer.json()["run_id"].as_str().unwrap().to_owned()
+            })
+            .collect();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .unwrap();
+        let listeners = (0..SUBSCRIBERS).map(|n| listen(address, &ids[n % RUNS], Manner::of(n)));
+        let histories = runtime.block_on(join_all(listeners));
+        let (now, most, seconds) = cost(node.pid());
+        let last: Vec<Option<u64>> = ids
+            .iter()
+            .map(|id| {
+                let path = format!("/api/v1/runs/{id}");
+                let answer = wire::ask(address, "GET", &path, &[], "").unwrap();
+                answer.json()["seq"].as_u64()
+            })
+            .collect();
+        for (n, history) in histories.iter().enumerate() {
+            let sound = check_history(history, last[n % RUNS]);
+            assert_eq!(sound, Ok(()), "listener {n}, {:?}", Manner::of(n));
+        }
+        let events: usize = histories.iter().map(Vec::len).sum();
+        println!(
+            "{SUBSCRIBERS} listeners, {RUNS} runs, {events} events: {idle:.0} MB before, {now:.0} MB \
+             after, {most:.0} MB at most, {seconds:.1} s of processor time"
+        );
     }
-    let events: usize = histories.iter().map(Vec::len).sum();
-    println!(
-        "{SUBSCRIBERS} listeners, {RUNS} runs, {events} events: {idle:.0} MB before, {now:.0} MB \
-         after, {most:.0} MB at most, {seconds:.1} s of processor time"
-    );
 }

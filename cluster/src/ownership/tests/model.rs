@@ -440,7 +440,7 @@ fn holds(budget: Budget) {
 }
 
 #[test]
-#[ignore = "slow variant"]
+#[ignore = "slow"]
 fn with_pauses_one_node_acts() {
     holds(pause());
     holds(Budget {
@@ -474,7 +474,7 @@ fn one_node_acts_when_calls_and_replies_are_lost() {
 }
 
 #[test]
-#[ignore = "slow variant"]
+#[ignore = "slow"]
 fn with_a_drain_that_is_interrupted_one_node_acts() {
     holds(Budget {
         units: 5,

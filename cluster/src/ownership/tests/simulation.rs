@@ -41,7 +41,7 @@ fn grown(seed: u64, nodes: usize) -> World {
 }
 
 #[test]
-#[ignore = "slow variant"]
+#[ignore = "slow"]
 fn nodes_settle_and_survive_that_a_tenth_is_killed() {
     let nodes = simulated_nodes();
     let mut world = grown(11, nodes);
@@ -64,7 +64,7 @@ fn nodes_settle_and_survive_that_a_tenth_is_killed() {
 }
 
 #[test]
-#[ignore = "slow variant"]
+#[ignore = "slow"]
 fn no_shard_idles_for_a_second_when_nodes_join_and_drain() {
     let nodes = simulated_nodes().min(40);
     let mut world = grown(12, nodes);

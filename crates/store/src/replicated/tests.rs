@@ -48,5 +48,5 @@ fn open_among(others: &'static [&'static str]) -> (Open, Retire) {
 mod as_one_of_three {
     use super::open_among;
 
-    crate::conformance_suite!(#[ignore = "slow variant"] open_among(&["a", "b"]).0, retire: open_among(&["a", "b"]));
+    crate::conformance_suite!(#[ignore = "slow"] open_among(&["a", "b"]).0, retire: open_among(&["a", "b"]));
 }

@@ -131,25 +131,6 @@ fn a_fan_of_ten_thousand_steps_is_linear() {
 }
 
 #[test]
-#[ignore = "slow variant"]
-fn a_loop_over_ten_thousand_items_is_linear() {
-    assert_linear(|items| time_to_run(&each(items, 10), &done()));
-}
-
-#[test]
-#[ignore = "slow variant"]
-fn ten_thousand_items_that_fail_at_once_are_linear() {
-    let broken = failed(ErrorKind::Permanent);
-    assert_linear(|items| time_to_run(&each(items, items), &broken));
-}
-
-#[test]
-#[ignore = "slow variant"]
-fn ten_thousand_questions_of_one_run_are_linear() {
-    assert_linear(time_to_answer);
-}
-
-#[test]
 fn a_cancelled_fan_reports_each_step_once() {
     let mut bench = Bench::started(&fan(200));
     bench.complete("first");
@@ -168,4 +149,27 @@ fn a_cancelled_fan_reports_each_step_once() {
     let turn = bench.turn(reports);
     assert_eq!(turn.records.len(), 200);
     assert_eq!(bench.run.status(), RunStatus::Cancelled);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long: a large case"]
+    fn a_loop_over_ten_thousand_items_is_linear() {
+        assert_linear(|items| time_to_run(&each(items, 10), &done()));
+    }
+
+    #[test]
+    #[ignore = "long: a large case"]
+    fn ten_thousand_items_that_fail_at_once_are_linear() {
+        let broken = failed(ErrorKind::Permanent);
+        assert_linear(|items| time_to_run(&each(items, items), &broken));
+    }
+
+    #[test]
+    #[ignore = "long: a large case"]
+    fn ten_thousand_questions_of_one_run_are_linear() {
+        assert_linear(time_to_answer);
+    }
 }

@@ -83,22 +83,22 @@ die_at! {
     #[ignore = "slow"] nothing_is_lost_by_a_crash_while_syncing_history: "history.sync" Crash,
     #[ignore = "slow"] nothing_is_lost_by_a_crash_while_sealing_history: "history.seal" Crash,
     #[ignore = "slow"] nothing_is_lost_by_a_crash_while_retention_works: "history.retire" Crash,
-    #[ignore = "slow variant"] nothing_is_lost_by_an_error_while_a_segment_is_made: "segment." Error,
+    #[ignore = "slow"] nothing_is_lost_by_an_error_while_a_segment_is_made: "segment." Error,
     nothing_is_lost_by_an_error_while_appending: "journal." Error,
     #[ignore = "slow"] nothing_is_lost_by_an_error_in_a_checkpoint: "checkpoint." Error,
-    #[ignore = "slow variant"] nothing_is_lost_by_an_error_in_an_export: "export." Error,
-    #[ignore = "slow variant"] nothing_is_lost_by_an_error_while_recycling: "recycle." Error,
-    #[ignore = "slow variant"] nothing_is_lost_by_an_error_while_writing_history: "history." Error,
+    #[ignore = "slow"] nothing_is_lost_by_an_error_in_an_export: "export." Error,
+    #[ignore = "slow"] nothing_is_lost_by_an_error_while_recycling: "recycle." Error,
+    #[ignore = "slow"] nothing_is_lost_by_an_error_while_writing_history: "history." Error,
     #[ignore = "slow"] nothing_is_lost_by_a_crash_among_payloads: "payload." Crash,
-    #[ignore = "slow variant"] nothing_is_lost_by_an_error_among_payloads: "payload." Error,
+    #[ignore = "slow"] nothing_is_lost_by_an_error_among_payloads: "payload." Error,
     #[ignore = "slow"] nothing_is_lost_by_a_crash_in_the_large_table: "large." Crash,
-    #[ignore = "slow variant"] nothing_is_lost_by_an_error_in_the_large_table: "large." Error,
+    #[ignore = "slow"] nothing_is_lost_by_an_error_in_the_large_table: "large." Error,
 }
 
 /// A full disk stops nothing, except while history is being synced, where nobody knows what the
 /// kernel still holds.
 #[tokio::test]
-#[ignore = "slow variant"]
+#[ignore = "slow"]
 async fn loses_nothing_when_the_disk_is_full_for_a_moment() {
     for point in POINTS.iter().chain(&FAULT_POINTS) {
         if point.starts_with("open.") {

@@ -20,7 +20,7 @@ const TTL: Duration = Duration::from_secs(1);
 #[tokio::test]
 #[ignore = "child: a process of another test"]
 #[allow(clippy::disallowed_methods, reason = "how the test tells it")]
-async fn the_process_that_is_paused() {
+async fn child_process() {
     let Ok(url) = std::env::var(URL) else { return };
     let mut options = Options::new(url, "a", TestClock::default().as_clock());
     options.ttl = TTL;
@@ -68,7 +68,7 @@ impl Process {
     fn start(url: &str) -> (Self, impl Iterator<Item = String> + use<>) {
         let mut child = Command::new(std::env::current_exe().unwrap())
             .args(["--exact", "--ignored", "--nocapture"])
-            .arg("postgres::tests::paused::the_process_that_is_paused")
+            .arg("postgres::tests::paused::child_process")
             .env(URL, url)
             .stdout(Stdio::null())
             .stderr(Stdio::piped())

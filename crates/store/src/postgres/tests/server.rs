@@ -7,7 +7,7 @@ mod programs;
 use std::cell::OnceCell;
 use std::fs;
 use std::io::Write as _;
-use std::os::unix::fs::chown;
+use std::os::unix::fs::{MetadataExt as _, chown};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -105,29 +105,46 @@ impl Server {
                 chown(path, Some(uid), Some(gid)).expect("it changes hands");
             }
         }
-        let made = server
-            .command("initdb")
-            .args([
-                "-U",
-                ADMIN,
-                "-A",
-                "trust",
-                "-E",
-                "UTF8",
-                "--no-locale",
-                "-N",
-                "-D",
-            ])
-            .arg(server.dir.join("data"))
-            .output()
-            .expect("initdb runs");
-        assert!(
-            made.status.success(),
-            "initdb: {}",
-            String::from_utf8_lossy(&made.stderr)
-        );
+        server.make_data();
         server.run(&options);
         server
+    }
+
+    /// Makes the data directory. `initdb` takes longer than most tests, so they copy what the first one has made.
+    fn make_data(&self) {
+        let (data, template) = (self.dir.join("data"), self.template());
+        if template.exists() {
+            copy(&template, &data);
+            return;
+        }
+        let mut initdb = self.command("initdb");
+        initdb.args([
+            "-U",
+            ADMIN,
+            "-A",
+            "trust",
+            "-E",
+            "UTF8",
+            "--no-locale",
+            "-N",
+            "-D",
+        ]);
+        let made = initdb.arg(&data).output().expect("initdb runs");
+        let said = String::from_utf8_lossy(&made.stderr);
+        assert!(made.status.success(), "initdb: {said}");
+        let draft = tempfile::tempdir_in(template.with_file_name("")).expect("a directory");
+        copy(&data, &draft.path().join("data"));
+        // Another test may have been quicker.
+        let _ = fs::rename(draft.path().join("data"), template);
+    }
+
+    /// The place of the copied data directory: beside the test's program, and apart for each build of PostgreSQL and user.
+    fn template(&self) -> PathBuf {
+        let build = fs::metadata(self.bin.join("initdb")).expect("initdb is there");
+        let user = rustix::process::geteuid().as_raw();
+        let name = format!("postgres-{}-{}-{user}", build.ino(), build.mtime());
+        let program = std::env::current_exe().expect("this test's own path");
+        program.with_file_name(name)
     }
 
     /// Starts it, again.
@@ -285,6 +302,16 @@ impl Drop for Server {
     fn drop(&mut self) {
         self.end();
     }
+}
+
+/// Copies a directory with its owners and permissions.
+fn copy(from: &Path, to: &Path) {
+    let status = Command::new("cp").arg("-a").args([from, to]).status();
+    assert!(
+        status.expect("cp runs").success(),
+        "cannot copy {}",
+        from.display()
+    );
 }
 
 fn is_zombie(pid: Pid) -> bool {

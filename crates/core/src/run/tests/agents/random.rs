@@ -202,12 +202,16 @@ fn never_spends_more_than_the_budget() {
 }
 
 #[test]
-#[ignore = "long: takes a minute"]
-fn many_runs_keep_their_budgets() {
-    assert_eq!((200..2_000).find(|seed| overshoots(*seed, true)), None);
-}
-
-#[test]
 fn finds_an_overshoot_when_the_run_has_no_budget() {
     assert!((0..20).any(|seed| overshoots(seed, false)));
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long: takes a minute"]
+    fn many_runs_keep_their_budgets() {
+        assert_eq!((200..2_000).find(|seed| overshoots(*seed, true)), None);
+    }
 }

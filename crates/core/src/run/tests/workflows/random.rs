@@ -577,14 +577,6 @@ fn random_programs_end_and_have_no_effect_twice() {
 }
 
 #[test]
-#[ignore = "long: takes minutes"]
-fn many_random_programs() {
-    for rules in (30..2_000).map(rules) {
-        assert_eq!(run(rules), None, "{rules:?}");
-    }
-}
-
-#[test]
 fn without_the_guard_an_effect_happens_twice() {
     let mut all = (0..50).map(|seed| Rules {
         has_nonces: true,
@@ -610,14 +602,6 @@ fn programs_with_inbox_calls_get_no_message_twice() {
     }
     let mut forgetful = (0..30).map(|seed| in_thread(seed, Line::Forgetful));
     assert!(forgetful.any(|rules| run(rules) == Some(Wrong::DeliveredTwice)));
-}
-
-#[test]
-#[ignore = "long: takes minutes"]
-fn many_programs_with_inbox_calls() {
-    for rules in (20..400).map(|seed| in_thread(seed, Line::Sound)) {
-        assert_eq!(run(rules), None, "{rules:?}");
-    }
 }
 
 fn with_versions(seed: u64, has_guard: bool) -> Rules {
@@ -686,14 +670,6 @@ fn programs_with_models_pay_no_answer_twice_and_keep_their_budgets() {
     }
 }
 
-#[test]
-#[ignore = "long: takes minutes"]
-fn many_programs_with_models() {
-    for rules in (20..400).map(|seed| with_models(seed, true, true)) {
-        assert_eq!(run(rules), None, "{rules:?}");
-    }
-}
-
 fn with_edits(seed: u64, by_conversation: bool) -> Rules {
     let mut rules = with_models(seed, true, true);
     rules.models.as_mut().unwrap().edits = Some(by_conversation);
@@ -732,4 +708,32 @@ fn a_call_that_a_cancel_has_cut_off_has_no_second_effect_after_the_retry() {
 #[test]
 fn a_replay_gets_the_recorded_answers_of_models_before_a_later_error() {
     assert_eq!(run(with_models(763, true, true)), None);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long: takes minutes"]
+    fn many_random_programs() {
+        for rules in (30..2_000).map(rules) {
+            assert_eq!(run(rules), None, "{rules:?}");
+        }
+    }
+
+    #[test]
+    #[ignore = "long: takes minutes"]
+    fn many_programs_with_inbox_calls() {
+        for rules in (20..400).map(|seed| in_thread(seed, Line::Sound)) {
+            assert_eq!(run(rules), None, "{rules:?}");
+        }
+    }
+
+    #[test]
+    #[ignore = "long: takes minutes"]
+    fn many_programs_with_models() {
+        for rules in (20..400).map(|seed| with_models(seed, true, true)) {
+            assert_eq!(run(rules), None, "{rules:?}");
+        }
+    }
 }

@@ -614,12 +614,6 @@ fn the_verdict_on_a_random_edit_is_what_a_deployment_does() {
 }
 
 #[test]
-#[ignore = "long: takes minutes"]
-fn many_random_edits() {
-    (150..2_000).for_each(|seed| _ = compare(seed, true));
-}
-
-#[test]
 fn a_call_that_waits_for_its_approval_would_be_held_only_for_other_arguments() {
     let pay = |id| option(once(id, "pay"), "approve", json!({"text": "Pay?"}));
     let mut source = Flow::new();
@@ -639,5 +633,15 @@ fn a_call_that_waits_for_its_approval_would_be_held_only_for_other_arguments() {
         worker.say(json!({ "calls": [call] }));
         worker.rest(true);
         assert_eq!(forecast_of(&replay).verdict, verdict);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long: takes minutes"]
+    fn many_random_edits() {
+        (150..2_000).for_each(|seed| _ = compare(seed, true));
     }
 }
