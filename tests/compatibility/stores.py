@@ -68,11 +68,12 @@ class Worker:
 
 @contextmanager
 def worker(server: crane.testing.Server, application: str) -> Iterator[Worker]:
-    """Runs the source of an application for the time of a block."""
+    """Runs the source of an application in the folder of the store, for the time of a block."""
     source, output = server.directory / "app.py", server.directory / "printed"
     source.write_text(application)
     with output.open("w") as file, server.client() as client:
-        process = subprocess.Popen([sys.executable, source], env=os.environ | {"CRANE_SERVER": server.url}, stdout=file)
+        variables = os.environ | {"CRANE_SERVER": server.url}
+        process = subprocess.Popen([sys.executable, source], cwd=server.directory, env=variables, stdout=file)
         try:
             yield Worker(process, client, output)
         finally:

@@ -1,12 +1,14 @@
 """What completes the open runs of each store in tests/stores, as in tests/it/upgrade and tests/compatibility."""
 
 import json
+import shutil
 import uuid
 from base64 import urlsafe_b64encode
 from collections.abc import Callable, Iterator
 from hashlib import sha256
 from typing import Any
 
+from compatibility import store_01e03355
 from kit import ROOT, Node, Process, Response, Server, eventually, python_worker, token_hash
 
 ECHO = {"steps": [{"id": "a", "tool": "echo"}]}
@@ -98,6 +100,14 @@ def continue_workflows_and_threads(node: Node, kept: Any) -> None:
         post(node, turn, "skip-timer")
         assert "first answer" in node.until(turn["run_id"], "completed")["result"]
         assert worker.log.count("CALLED") == 2
+
+
+def settle_claims(node: Node, _: Any) -> None:
+    for name in ("bank.txt", "books.db"):
+        shutil.copy(node.folder / "unpacked" / name, node.folder)
+    variables = {"CRANE_CODE_VERSION": store_01e03355.CODE_VERSION, "CRANE_TOKEN": node.token}
+    with python_worker(node.folder, store_01e03355.APPLICATION, node.url, variables):
+        store_01e03355.continue_runs(store_01e03355.Shop(node.url, node.folder))
 
 
 def continue_agents_and_functions(node: Node, _: Any) -> None:
@@ -218,6 +228,7 @@ CONTINUATIONS: dict[str, Callable[[Node, Any], None]] = {
     "format-1": await_runs,
     "40949179": use_link_and_keys,
     "168b84c5": continue_workflows_and_threads,
+    "01e03355": settle_claims,
     "applications": continue_agents_and_functions,
     "chats": approve_refunds,
     "chunked": continue_diaries,
