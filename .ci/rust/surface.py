@@ -77,11 +77,7 @@ def write(surface: Surface) -> str:
 def read(text: str) -> Surface:
     """Reverses `write`."""
     lines = [line.split(" | ") for line in text.splitlines()]
-    surface = {
-        path: Item(path, frozenset(map(_read_member, members)))
-        for path, *members in lines
-        if " = " not in path
-    }
+    surface = {path: Item(path, frozenset(map(_read_member, members))) for path, *members in lines if " = " not in path}
     for path, home in (line[0].split(" = ") for line in lines if " = " in line[0]):
         surface[path] = surface[f"{path.split()[0]} {home}"]
     return surface

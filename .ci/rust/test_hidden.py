@@ -81,7 +81,11 @@ def test_a_released_item_stays_when_it_is_hidden(release: Surface, tmp_path: Pat
     assert not list(rules.faults({"first": release}, current))
     assert unit(tmp_path, "program", rules.assertions([release], current)).compiles(tmp_path)
 
-    changes = ("limit: u8", "limit: u8, pub added: *const u8"), ("first()", "first(n: u8)"), ("pub fn start", "fn start")
+    changes = (
+        ("limit: u8", "limit: u8, pub added: *const u8"),
+        ("first()", "first(n: u8)"),
+        ("pub fn start", "fn start"),
+    )
     current = surface(tmp_path, changed(hidden, *changes), OUTER)
     assert not unit(tmp_path, "program", rules.assertions([release], current)).compiles(tmp_path)
     assert rules.removed(release, current) == ["fn inner::node::start"]
@@ -105,4 +109,7 @@ def test_finds_offered_signatures_that_name_a_new_hidden_type(release: Surface, 
 
 
 def test_a_crate_without_items_is_in_no_list(tmp_path: Path) -> None:
-    assert listed(surface(tmp_path, "static PRIVATE: u8 = 0;", "pub fn run() {}")).keys() == {"mod outer", "fn outer::run"}
+    assert listed(surface(tmp_path, "static PRIVATE: u8 = 0;", "pub fn run() {}")).keys() == {
+        "mod outer",
+        "fn outer::run",
+    }

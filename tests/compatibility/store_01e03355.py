@@ -120,3 +120,5 @@ def _answer_waits(shop: Shop) -> None:
     eventually(lambda: "rewound-fresh" in shop.booked().values())
     for name in both("unclear", "unclear2-child"):
         shop.act(name, "steps/settle.pay.1/try-now")
+    # The node looks for this one by itself, but only for a minute. The request is refused if it has found it.
+    shop.ask(f"/runs/{IDS['fresh-cut']}/steps/settle.pay.1/try-now", {})

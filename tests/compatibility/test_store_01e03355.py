@@ -22,7 +22,10 @@ from store_01e03355 import APPLICATION, CALLS, CODE_VERSION, IDS, KEPT, Shop, co
 @pytest.fixture
 def node(tmp_path: Path) -> Iterator[crane.testing.Server]:
     variables = {"CRANE_CODE_VERSION": CODE_VERSION, "CRANE_TOKEN": KEPT["tokens"]["shop"]}
-    with Model(parrot) as model, stores.node("01e03355", tmp_path, model.config() + KEPT["config"], **variables) as node:
+    with (
+        Model(parrot) as model,
+        stores.node("01e03355", tmp_path, model.config() + KEPT["config"], **variables) as node,
+    ):
         yield node
 
 
