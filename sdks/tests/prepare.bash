@@ -89,6 +89,8 @@ prepare_frameworks() {
 prepare_hosts() {
     PATH=$(conda_environment deno=2.8.0)/bin:$PATH
     PATH=$(conda_environment bun=1.3.11)/bin:$PATH
+    NODE_24=$(conda_environment nodejs=24)/bin/node
+    export NODE_24
     transpile_sdk "$SDK_NODE_MODULES"
     if is_full; then
         NEXT_NODE_MODULES=$(node_environment next@16.5.3 react@19.3.1 react-dom@19.3.1 zod@4.6.7 typescript@5.9.3 \

@@ -18,6 +18,7 @@ import { defaultToken } from './http/token-file.js'
 import { LOOK_UP } from './protocol/messages.js'
 import type { ToolContext } from './protocol/tool-context.js'
 import type { OpenWait } from './serialization/values.js'
+import { detached } from './support/detached.js'
 import { refuseOnWindows } from './support/runtimes.js'
 import { onFirstUse, usedWorkers } from './worker/default.js'
 import type { Serving } from './worker/serving.js'
@@ -102,7 +103,11 @@ export class Server {
   }
 
   /** Starts the server. After `kill` it has the same address and data as before. */
-  async start(): Promise<void> {
+  start(): Promise<void> {
+    return detached(() => this.#start())
+  }
+
+  async #start(): Promise<void> {
     // The developer's own settings could point a test at a real database.
     const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('CRANE_')))
     env.CRANE_MODELS_FROM_ENV = 'true'

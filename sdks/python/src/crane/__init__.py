@@ -27,6 +27,7 @@ from ._protocol.call_facts import Approval
 from ._protocol.tool_context import Context
 from ._serialization.values import Approvers, Priority
 from ._support import lazy as _lazy
+from ._support import log_text as _log_text
 from ._support import stored_names as _stored_names
 from ._worker.default import configure, running, serve, tool, workflow
 from ._worker.run_handles import RunHandle
@@ -77,6 +78,7 @@ _MODELS = (
     "Turn",
 )
 _stored_names.register()
+_log_text.filter_loggers()
 _lazy.export(
     globals(), {"Client": "_client.client", "testing": "testing", **dict.fromkeys(("models", *_MODELS), "models")}
 )

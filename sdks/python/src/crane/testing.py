@@ -9,7 +9,6 @@ import secrets
 import subprocess
 import sys
 import tempfile
-import threading
 import time
 from collections.abc import Awaitable, Callable, Generator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -30,6 +29,7 @@ from ._http.transfers import tool_task
 from ._protocol.tool_context import Context, running_context
 from ._serialization.values import encode, present
 from ._support.blocking import finish
+from ._support.detached import detached, start_timer
 from ._worker.default import worker as default_worker
 from ._worker.service import Service
 from ._worker.serving import end_lingering
@@ -200,8 +200,7 @@ class Server:
             self._process = subprocess.Popen(
                 command, cwd=self.directory, env=environment, stdout=subprocess.PIPE, stderr=errors, text=True
             )
-        watchdog = threading.Timer(_START_SECONDS, self._process.kill)
-        watchdog.start()
+        watchdog = start_timer(_START_SECONDS, self._process.kill)
         try:
             for line in self._process.stdout or ():
                 if found := re.search(r"https?://127\.0\.0\.1:\d+", line):
@@ -358,7 +357,7 @@ def _serving(
     service = Service(worker, Destination(url, worker.token, ""))
     service.is_for_tests, service.replays, service.raised_warnings = True, replays, raised
     with ThreadPoolExecutor(1) as thread:
-        ended = thread.submit(lambda: asyncio.run(service.serve()))
+        ended = detached(thread.submit, lambda: asyncio.run(service.serve()))
         try:
             service.ready.result()
             yield service

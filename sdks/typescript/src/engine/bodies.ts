@@ -8,6 +8,7 @@ import { trace } from '../protocol/traces.js'
 import { inDoubtUnlessRefused, isVerdict, verdict } from '../protocol/verdicts.js'
 import { isSignal } from '../serialization/langchain.js'
 import { InvalidOutput } from '../serialization/outputs.js'
+import { inCopyOf } from '../support/detached.js'
 import { LONGEST_TIMER_MS } from '../support/wakeup.js'
 import type { Attempt } from './attempt.js'
 import { type Call, type Code, nameOf } from './call.js'
@@ -102,7 +103,7 @@ export class Bodies {
     if (timeoutMs !== undefined && timeoutMs <= LONGEST_TIMER_MS && !body.isTransaction) {
       step.timer = setTimeout(() => this.timeOut(step.scope), timeoutMs)
     }
-    step.returned = call.context!.runInAsyncScope(() => this.#run(step.scope, body))
+    step.returned = inCopyOf(call.context!, () => this.#run(step.scope, body))
   }
 
   /** Ends the running attempt of a step, whose body may go on. */

@@ -5,6 +5,7 @@ import { ApiError } from '../errors.js'
 import { backoff, type Endpoint, jsonOf, type Request } from '../http/endpoint.js'
 import type { Nodes } from '../http/nodes.js'
 import { isForeign, isOutage, unrecognized } from '../http/outages.js'
+import type { AsyncContext } from '../support/detached.js'
 import type { Answer } from './wire.js'
 
 const REQUEST_BYTES = 990_000
@@ -42,6 +43,8 @@ export class EntrySender {
   constructor(
     readonly nodes: Nodes,
     session: string,
+    /** The worker's, since the requests and their answers belong to none of the functions. */
+    readonly context: AsyncContext,
   ) {
     this.#head = `{"session":${JSON.stringify(session)},"entries":[`
   }
@@ -64,11 +67,13 @@ export class EntrySender {
     if (this.#isScheduled || !this.#queue.length || this.#open >= OPEN_REQUESTS) return
     this.#isScheduled = true
     // The other functions that have become idle in this turn of the event loop join the request.
-    setImmediate(() => {
-      this.#isScheduled = false
-      this.#queue = this.#queue.filter(({ source }) => !source.isOver)
-      while (this.#queue.length && this.#open < OPEN_REQUESTS) void this.#exchange(this.#take())
-    })
+    this.context(() => setImmediate(this.#sendAll))
+  }
+
+  readonly #sendAll = (): void => {
+    this.#isScheduled = false
+    this.#queue = this.#queue.filter(({ source }) => !source.isOver)
+    while (this.#queue.length && this.#open < OPEN_REQUESTS) void this.#exchange(this.#take())
   }
 
   #take(): QueuedEntry[] {

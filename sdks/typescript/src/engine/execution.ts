@@ -82,7 +82,8 @@ export class Execution implements EntrySource, Evictable {
   readonly wake = (): void => {
     if (this.#isScheduled) return
     this.#isScheduled = true
-    setImmediate(this.#advance)
+    // Any code may wake it, also that of another run, and the function may begin in this turn.
+    this.host.context(() => setImmediate(this.#advance))
   }
 
   /** The record has changed at the node. */

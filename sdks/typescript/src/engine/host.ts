@@ -5,6 +5,7 @@ import type { Nodes } from '../http/nodes.js'
 import type { Logger } from '../protocol/logger.js'
 import type { Command, Task } from '../protocol/messages.js'
 import type { TextSender } from '../protocol/text-sender.js'
+import type { AsyncContext } from '../support/detached.js'
 import type { Attempt, Holder, Surroundings } from './attempt.js'
 import type { Code } from './call.js'
 import type { EntrySender } from './entry-sender.js'
@@ -15,6 +16,8 @@ import type { Shown } from './warnings.js'
 /** What the workflows of a worker are, and how they run. */
 export interface Workflows extends Surroundings, StayLimits {
   slots: number
+  /** The context in which each function begins, also in a replay. */
+  context: AsyncContext
   /** The latest one of this name. */
   definition(name: string): { code(attempt: Attempt): Code }
 }
@@ -33,6 +36,7 @@ export class Host implements Surroundings, Holder {
   readonly onThrow: Surroundings['onThrow']
   readonly onHeld: Surroundings['onHeld']
   readonly definition: Workflows['definition']
+  readonly context: AsyncContext
   readonly stays: Stays
   readonly #all = new Map<string, Execution>()
   readonly #slots: number
@@ -57,6 +61,7 @@ export class Host implements Surroundings, Holder {
     this.onThrow = workflows.onThrow
     this.onHeld = workflows.onHeld
     this.definition = workflows.definition
+    this.context = workflows.context
     this.stays = new Stays(workflows)
     this.#slots = workflows.slots
   }

@@ -2,6 +2,7 @@
 
 import { misuses } from '../errors.js'
 import { outside } from '../support/context.js'
+import { logText } from '../support/log-text.js'
 import { usersPlace } from '../support/frames.js'
 import { hidden } from '../support/redaction.js'
 import { currentScope, type Scope } from './scope.js'
@@ -59,7 +60,7 @@ export class ReplayWarning extends Error {
     /** The address of the step that it is about. */
     readonly step?: string,
   ) {
-    super(`${kind}: ${message}`)
+    super(logText(`${kind}: ${message}`))
   }
 }
 
@@ -74,7 +75,7 @@ export class Shown {
     // The worker has its own words for these, also with nodes that know no warnings.
     if (kind === 'unrecorded_tools' || this.#seen.has(key) || this.#seen.size >= MOST_SHOWN) return
     this.#seen.add(key)
-    outside(() => this.write(`run ${runId} has the warning ${kind}: ${message.replace(/\p{Cc}/gu, ' ')}`))
+    outside(() => this.write(`run ${runId} has the warning ${kind}: ${message}`))
   }
 }
 

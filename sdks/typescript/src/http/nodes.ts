@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isRetryable, Unreachable } from '../errors.js'
+import { detached } from '../support/detached.js'
 import { backoff, Endpoint, type Request } from './endpoint.js'
 import { askCrane, isOutage } from './outages.js'
 
@@ -132,7 +133,8 @@ export class Nodes {
   }
 
   readonly #probe = (node: Endpoint): Probe => {
-    if (performance.now() > (this.#probes.get(node)?.validUntil ?? 0)) this.#probes.set(node, new Probe(node))
+    const probe = () => new Probe(node)
+    if (performance.now() > (this.#probes.get(node)?.validUntil ?? 0)) this.#probes.set(node, detached(probe))
     return this.#probes.get(node)!
   }
 }

@@ -4,6 +4,7 @@
 import { connect, isIP, type Socket } from 'node:net'
 import tls from 'node:tls'
 import { Unreachable } from '../errors.js'
+import { detached } from '../support/detached.js'
 import { Reader } from './response.js'
 
 /** How long it may take to connect. */
@@ -35,7 +36,7 @@ export class Pool {
   send(text: string, timeoutMs: number, signal?: AbortSignal): Promise<Reader> {
     if (signal?.aborted) return Promise.reject(new Unreachable(this.place, aborted(signal), false))
     while (this.idle.at(-1)?.isStale) this.idle.pop()!.fail()
-    const connection = this.idle.pop() ?? new PooledConnection(this)
+    const connection = this.idle.pop() ?? detached(() => new PooledConnection(this))
     return new Promise((resolve, reject) =>
       connection.send(text, { reader: new Reader(), timeoutMs, resolve, reject }, signal),
     )
@@ -137,7 +138,7 @@ class PooledConnection {
   #watch(): void {
     const left = (this.#exchange?.timeoutMs ?? Infinity) - this.#silentMs
     const ms = Math.min(left, this.#isConnected ? IDLE_MS : CONNECT_MS)
-    if (ms !== this.#socket.timeout || this.#silentMs) this.#socket.setTimeout(ms)
+    if (ms !== this.#socket.timeout || this.#silentMs) detached(() => this.#socket.setTimeout(ms))
   }
 
   #onSilence(): void {

@@ -21,6 +21,7 @@ import { backoff, type Request } from '../http/endpoint.js'
 import type { Nodes } from '../http/nodes.js'
 import { isTooLarge, sizeOf } from '../http/outages.js'
 import { outside } from '../support/context.js'
+import { detached } from '../support/detached.js'
 import { AnswerIds } from './answer-ids.js'
 import { configuredRoute, looksLikeModelCall, ownRoute, type Provider, type Route } from './routes.js'
 import { reportRequest } from './unrecorded-io.js'
@@ -192,7 +193,7 @@ export class Relay {
     try {
       const request = { method: 'GET', path: '/proxy', timeoutMs: SILENCE_MS }
       const look = () => this.#nodes.request(request, () => attempt.isClosed)
-      if (!looks.has(attempt)) looks.set(attempt, outside(look))
+      if (!looks.has(attempt)) looks.set(attempt, detached(look))
       const body = await looks.get(attempt)!
       looks.delete(attempt)
       const list = (JSON.parse(body) as { providers: Provider[] }).providers

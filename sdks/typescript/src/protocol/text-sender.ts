@@ -2,7 +2,7 @@
 
 import { inspect } from 'node:util'
 import type { Nodes } from '../http/nodes.js'
-import { outside } from '../support/context.js'
+import { detached } from '../support/detached.js'
 import type { Task } from './messages.js'
 
 // JSON needs up to six bytes for a character.
@@ -49,7 +49,7 @@ export class TextSender {
     this.#waiting.add(text)
     if (this.#isSending) return
     this.#isSending = true
-    outside(() => setImmediate(() => void this.#sendAll()))
+    detached(() => setImmediate(() => void this.#sendAll()))
   }
 
   /** Takes no more text, and gives up on a node that is away. */

@@ -4,7 +4,7 @@
 
 import { createRequire } from 'node:module'
 import { resolve } from 'node:path'
-import { outside } from '../support/context.js'
+import { detached } from '../support/detached.js'
 
 type Fields = Record<string, unknown>
 type Class = new (...args: unknown[]) => object
@@ -27,7 +27,7 @@ export class MissingClass extends TypeError {}
 /** Loads the classes. Returns nothing once that is done. */
 export function loadClasses(): Promise<void> | undefined {
   if (isLoaded) return undefined
-  return (loading ??= outside(() => Promise.all(PACKAGES.map(load))).then(() => void (isLoaded = true)))
+  return (loading ??= detached(() => Promise.all(PACKAGES.map(load)).then(() => void (isLoaded = true))))
 }
 
 /** The same if the process uses LangGraph. Loading at the end of a call would let later ends pass that one. */

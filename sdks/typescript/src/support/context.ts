@@ -10,7 +10,7 @@ export function isInTask(): boolean {
   return storage.getStore() !== undefined
 }
 
-/** Calls a function that starts something which outlives the calling workflow. */
+/** Calls a function that is no part of the calling workflow or tool. Unlike `detached`, it keeps the program's values. */
 export function outside<T>(fn: () => T): T {
   return isInTask() ? storage.run(undefined, fn) : fn()
 }

@@ -7,6 +7,8 @@ import { CraneError } from '../errors.js'
 import type { Connection } from '../http/endpoint.js'
 import { isReplayWorker, replayConnection } from '../protocol/replay-worker.js'
 import { outside } from '../support/context.js'
+import { type AsyncContext, detached } from '../support/detached.js'
+import { logText } from '../support/log-text.js'
 import { hidden } from '../support/redaction.js'
 import { isBuilding } from '../support/runtimes.js'
 import type { Definition } from '../workflow/definition.js'
@@ -141,8 +143,9 @@ export class WorkerCore {
   }
 
   readonly log = (message: string): void => {
-    if (this.options.log) outside(() => this.options.log!(hidden(message)))
-    else console.error(`crane: ${hidden(message)}`)
+    const text = logText(hidden(message))
+    if (this.options.log) outside(() => this.options.log!(text))
+    else console.error(`crane: ${text}`)
   }
 
   async client(): Promise<Client> {
@@ -151,9 +154,9 @@ export class WorkerCore {
 
   /**
    * Starts to serve at the program's request, unless it does already. A worker without workflows gets no embedded node
-   * unless it `embeds`.
+   * unless it `embeds`. Only a call that lasts as long as the worker may give it its own `context`.
    */
-  serve(embeds = this.workflows.size > 0, processes = 1): Serving {
+  serve(context: AsyncContext, embeds = this.workflows.size > 0, processes = 1): Serving {
     if (this.own && !this.own.isStopping) {
       this.#users++
       return this.own
@@ -161,17 +164,16 @@ export class WorkerCore {
     this.borrowed?.giveBack()
     const connect = embeds || isReplayWorker() ? () => this.connect() : async () => accessTo(this, this.options)
     const options = this.#isChild ? { onReady: undefined } : {}
-    const own = this.#serve(connect, { processes, options, mayBeEmpty: embeds })
+    const own = this.#serve(connect, { context, processes, options, mayBeEmpty: embeds })
     this.#users = 1
     this.own = own
-    const clear = () => this.own === own && (this.own = undefined)
-    own.done.then(clear, clear)
+    own.onEnd(() => this.own === own && (this.own = undefined))
     return own
   }
 
   /** Serves until each caller has stopped. */
   async running(): Promise<Running> {
-    const own = isBuilding() ? undefined : this.serve(true)
+    const own = isBuilding() ? undefined : this.serve(detached, true)
     const isFirst = this.#users === 1
     let hasLeft = false
     const stop = async () => {
@@ -182,17 +184,17 @@ export class WorkerCore {
       await own?.done
     }
     await own?.ready.catch((error: unknown) => stop().finally(() => Promise.reject(error)))
-    if (isFirst) own?.done.catch((error: Error) => this.log(`the worker has stopped: ${error.message}`))
+    if (isFirst) own?.onEnd((error) => error && this.log(`the worker has stopped: ${error.message}`))
     return { stop, [Symbol.asyncDispose]: stop }
   }
 
   /** Serves until SIGTERM or Ctrl-C. */
-  async serveUntilSignal(processes = 1): Promise<void> {
+  async serveUntilSignal(context: AsyncContext, processes = 1): Promise<void> {
     if (isBuilding()) return
     // The program's other workers serve in the parent.
-    if (role) return this.#isChild ? serveAsChild(() => this.serve()) : new Promise(() => {})
+    if (role) return this.#isChild ? serveAsChild(() => this.serve(context)) : new Promise(() => {})
     checkProcesses(processes)
-    const own = this.serve(undefined, processes)
+    const own = this.serve(context, undefined, processes)
     await own.untilSignal()
     setTimeout(() => own.isIdle || process.exit(), EXIT_MS).unref()
   }
@@ -213,31 +215,35 @@ export class WorkerCore {
       ...accessTo(this, { server: url, token: this.options.token, proxy: '' }, undefined, true),
       ...hooks,
     }
-    const serving = this.#serve(async () => server, { replays, options: { graceMs: 0, onReady: undefined } })
+    const options = { graceMs: 0, onReady: undefined }
+    const serving = this.#serve(async () => server, { context: detached, replays, options })
     this.#tests.push({ server, serving })
-    const clear = () => (this.#tests = this.#tests.filter((test) => test.serving !== serving))
-    serving.done.then(clear, clear)
+    serving.onEnd(() => (this.#tests = this.#tests.filter((test) => test.serving !== serving)))
     return serving
   }
 
   /** Returns the server that gets the runs, and starts the embedded node if that is the one. */
   connect(): Promise<ServerAccess> {
     if (this.test) return Promise.resolve(this.test.server)
-    if (isReplayWorker()) return (this.#server ??= (async () => accessTo(this, replayConnection(this.options)))())
+    return (this.#server ??= detached(() => this.#findServer()))
+  }
+
+  async #findServer(): Promise<ServerAccess> {
+    if (isReplayWorker()) return accessTo(this, replayConnection(this.options))
     const { server, dataDir } = this.options
-    if (server || process.env.CRANE_SERVER) return (this.#server ??= (async () => accessTo(this, this.options))())
+    if (server || process.env.CRANE_SERVER) return accessTo(this, this.options)
     const given = this.#isChild && role?.embedded
-    return (this.#server ??= outside(async () => (given ? adopt(given) : attach(dataDir, this.log))).then(
+    return (given ? Promise.resolve(adopt(given)) : attach(dataDir, this.log)).then(
       (embedded) => accessTo(this, { server: embedded.server, token: embedded.token, proxy: '' }, embedded),
       (error: unknown) => {
         this.#server = undefined
         throw error
       },
-    ))
+    )
   }
 
   #serve(connect: () => Promise<ServerAccess>, how: ServeOptions): Serving {
-    return outside(() => new Serving(offers(this, connect, how)))
+    return how.context(() => new Serving(offers(this, connect, how), how.context))
   }
 
   /** Makes sure that this process serves while `work` is awaited. */
@@ -255,10 +261,9 @@ export class WorkerCore {
   }
 
   #borrow(): Borrowed {
-    const offer = offers(this, () => this.connect(), { isQuiet: true })
-    const borrowed = (this.borrowed = outside(() => new Borrowed(offer, () => !!this.own)))
-    const clear = () => this.borrowed === borrowed && (this.borrowed = undefined)
-    borrowed.done.then(clear, clear)
+    const offer = offers(this, () => this.connect(), { context: detached, isQuiet: true })
+    const borrowed = (this.borrowed = detached(() => new Borrowed(offer, () => !!this.own)))
+    borrowed.onEnd(() => this.borrowed === borrowed && (this.borrowed = undefined))
     return borrowed
   }
 }

@@ -5,6 +5,7 @@ import { nextSession } from '../discovery/embedded.js'
 import { workers } from '../discovery/workers.js'
 import { CraneError } from '../errors.js'
 import { isReplayWorker, replayGroup, withoutTriggers } from '../protocol/replay-worker.js'
+import type { AsyncContext } from '../support/detached.js'
 import { role } from './child.js'
 import type { WorkerCore } from './core.js'
 import { Processes } from './processes.js'
@@ -16,6 +17,8 @@ import { lookUpNames, toolCaller } from './tool-calls.js'
 
 /** How a worker serves this time. */
 export interface ServeOptions {
+  /** The context in which each workflow and each call of a tool begins. */
+  context: AsyncContext
   /** Whether functions run again after each call, as a test. */
   replays?: boolean
   /** Whether the start is not logged. */
@@ -48,7 +51,7 @@ function offer(
   how: ServeOptions,
   served: Set<string | undefined>,
 ): Offer {
-  const { replays = false, isQuiet = false, processes = 1 } = how
+  const { context, replays = false, isQuiet = false, processes = 1 } = how
   const options = { ...core.options, ...how.options }
   const { name = defaultName(), slots = 64, workflowSlots = 1_000, graceMs = 25_000 } = options
   const { tools, steps, workflows, log } = core
@@ -109,7 +112,7 @@ function offer(
       ...code,
     }
     return new Service(setup, {
-      call: toolCaller(core),
+      call: toolCaller(core, context),
       isIdempotent: (tool) => definitions.tool(tool)?.declaration.idempotent !== false,
       errors,
       logger,
@@ -118,6 +121,7 @@ function offer(
       workflows: {
         ...{ slots: workflowSlots, errors, logger, replays, log, around, shown: core.results.shown },
         ...stays,
+        context,
         definition: (name) => definitions.workflow(name)!,
         onHeld: (task) => core.results.onHeld(task),
         onThrow: (task, error) => core.results.onThrow(task, error),

@@ -10,7 +10,7 @@ import { isReplayWorker } from '../protocol/replay-worker.js'
 import { isVerdict } from '../protocol/verdicts.js'
 import { withFiles } from '../serialization/file-values.js'
 import type { Run } from '../serialization/values.js'
-import { outside } from '../support/context.js'
+import { detached } from '../support/detached.js'
 import type { Definition } from '../workflow/definition.js'
 import { retryAdvice } from './runs.js'
 import type { ServerAccess } from './server-access.js'
@@ -50,7 +50,7 @@ export class RunResults {
       for (const one of signals) one?.throwIfAborted()
       for (const one of signals) one?.addEventListener('abort', abort)
       const onHeld = (description: string) => server.isTest && held.abort(new CraneError(description))
-      const unwatch = shows || server.isTest ? outside(() => server.questions.watch(run, onHeld)) : undefined
+      const unwatch = shows || server.isTest ? detached(() => server.questions.watch(run, onHeld)) : undefined
       try {
         run = await server.summaries.end(run, held.signal)
       } finally {

@@ -12,6 +12,7 @@ import { Transport } from '../http/transport.js'
 import { isReplayWorker } from '../protocol/replay-worker.js'
 import type { ChatPass } from '../serialization/values.js'
 import { isInTask, outside } from '../support/context.js'
+import { detached } from '../support/detached.js'
 import { refuseInBuild } from '../support/runtimes.js'
 import type { Definition, RunOptions } from '../workflow/definition.js'
 import { refuseEarlyRun } from './child.js'
@@ -40,7 +41,7 @@ export class RunStarter implements Starter {
     if (isScript) refuseEarlyRun(definition.name)
     if (isScript && isWorkProcess() && (this.#workOnly || !this.core.own)) {
       // The code behind this call expects a result, and so it must not run.
-      return (this.#workOnly ??= this.core.serveUntilSignal().then(() => process.exit()))
+      return this.#onlyWork(() => this.core.serveUntilSignal(detached))
     }
     const isNoted = isScript && !this.core.own && options.key === undefined
     const server = await this.core.connect()
@@ -158,11 +159,15 @@ export class RunStarter implements Starter {
   /** Takes the place of `run` and `start` in a replay worker. The code behind them expects a run, so it must not go on. */
   #serveReplays({ name }: Definition): Promise<never> {
     const scope = currentScope()
-    if (!scope)
-      return (this.#workOnly ??= (this.core.own?.done ?? this.core.serveUntilSignal()).then(() => process.exit()))
+    if (!scope) return this.#onlyWork(() => this.core.own?.done ?? this.core.serveUntilSignal(detached))
     const problem = `a replay cannot start a run of "${name}"; start it in a step, which the record answers`
     scope.attempt.bodies.fail(scope, new Permanent(problem))
     return new Promise(() => {})
+  }
+
+  /** Serves for all callers of `run`, and then ends the process. */
+  #onlyWork(serve: () => Promise<void>): Promise<never> {
+    return (this.#workOnly ??= detached(() => serve().then(() => process.exit())))
   }
 
   #handle(server: ServerAccess, definition: Definition, runId: string, known?: Brief): Handle<unknown> {

@@ -53,7 +53,8 @@ export class Service {
     this.#runner = new Runner({ ...hooks, slots: setup.slots, texts, send, onIdle })
     this.#lookUps = new Runner({ ...this.#runner.tools, slots: LOOK_UP_SLOTS })
     if (!setup.workflowSlots) return
-    this.#host = new Host(hooks.workflows, new EntrySender(nodes, setup.session), texts, send, onIdle)
+    const entries = new EntrySender(nodes, setup.session, hooks.workflows.context)
+    this.#host = new Host(hooks.workflows, entries, texts, send, onIdle)
   }
 
   /** Runs tasks until `stop`. Running ones then get `graceMs`, or the time until a second `stop`. */

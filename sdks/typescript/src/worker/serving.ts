@@ -6,7 +6,7 @@
 import { interrupted } from '../discovery/embedded.js'
 import { serving } from '../engine/scope.js'
 import { CraneError } from '../errors.js'
-import { outside } from '../support/context.js'
+import { type AsyncContext, detached } from '../support/detached.js'
 
 const SIGNALS = ['SIGTERM', 'SIGINT'] as const
 // The next `run` of a script finds the worker still there.
@@ -43,6 +43,8 @@ export class Serving {
   /** The signal that stops it. */
   signal: NodeJS.Signals | undefined
   readonly #offer: () => Offer
+  /** The context of all its services, whoever causes a later one. */
+  readonly #context: AsyncContext
   #served: Offer
   /** The service that takes tasks. */
   #current: Started | undefined
@@ -57,8 +59,9 @@ export class Serving {
   #stops = 0
   #untilSignal: Promise<void> | undefined
 
-  constructor(offer: () => Offer) {
+  constructor(offer: () => Offer, context: AsyncContext) {
     this.#offer = offer
+    this.#context = context
     this.#served = offer()
     this.done = new Promise((resolve) => (this.#end = resolve))
     this.ready = this.#start(this.#served)
@@ -92,8 +95,15 @@ export class Serving {
       if (offer.terms.length !== terms.length || offer.terms.some((term, at) => term !== terms[at]))
         return this.#start(offer)
     }
-    this.ready = outside(() => this.ready.then(renew, renew))
-    this.ready.catch((error: Error) => this.#failure || log(`cannot serve the changed code: ${error.message}`))
+    this.#context(() => {
+      this.ready = this.ready.then(renew, renew)
+      this.ready.catch((error: Error) => this.#failure || log(`cannot serve the changed code: ${error.message}`))
+    })
+  }
+
+  /** Calls a function when it has ended, with the error if it has failed. */
+  onEnd(listener: (error?: Error) => unknown): void {
+    this.#context(() => void this.done.then(() => listener(), listener))
   }
 
   /** Begins to stop, or hurries. */
@@ -126,8 +136,7 @@ export class Serving {
     if (this.#isCounted || this instanceof Borrowed) return
     this.#isCounted = true
     serving.count++
-    const end = () => serving.count--
-    this.done.then(end, end)
+    this.onEnd(() => serving.count--)
   }
 
   #start(offer: Offer): Promise<void> {
@@ -174,7 +183,7 @@ export class Borrowed extends Serving {
   readonly #isReplaced: () => boolean
 
   constructor(offer: () => Offer, isReplaced: () => boolean) {
-    super(offer)
+    super(offer, detached)
     this.#isReplaced = isReplaced
     const end = (error: unknown) => this.#waiting.forEach((reject) => reject(error))
     this.untilSignal().then(() => {
@@ -213,7 +222,7 @@ export class Borrowed extends Serving {
 
   /** Stays for the next `run`. It keeps no process alive, and leaves in order before one ends. */
   #linger(): void {
-    const timer = outside(() => setTimeout(this.giveBack, LINGER_MS).unref())
+    const timer = detached(() => setTimeout(this.giveBack, LINGER_MS).unref())
     process.on('beforeExit', this.giveBack)
     this.hold(false)
     this.#resume = () => {

@@ -204,7 +204,9 @@ function typed(line: string, { schema }: OpenWait): unknown {
 
 function describe({ run_id, step, kind, text, divergence, call, outcome, warning }: OpenWait): string {
   const show = ({ target, input }: DivergentCall) => `${target} ${encode(input, 'input') ?? ''}`
-  const lines = [`${step} of run ${run_id} ${kind === 'signal' ? 'waits for the signal' : 'asks:'} ${text ?? ''}`]
+  // A question may have paragraphs. They are indented further than its values and the advice.
+  const question = (text ?? '').replaceAll('\n', '\n    ')
+  const lines = [`${step} of run ${run_id} ${kind === 'signal' ? 'waits for the signal' : 'asks:'} ${question}`]
   if (divergence) {
     lines[0] = `run ${run_id} is held: ${divergence.reason}`
     if (divergence.call) lines.push(`  new call: ${show(divergence.call)}`)
@@ -219,8 +221,7 @@ function describe({ run_id, step, kind, text, divergence, call, outcome, warning
     lines.push(...given.map(([name, value]) => `  ${name.replaceAll('\n', ' ')}: ${encode(value, name)}`))
   }
   if (warning) lines.push(`  ${warning}`)
-  // The text may come from a model or a web page, and must not steer the terminal.
-  return lines.join('\n').replace(/(?!\n)\p{Cc}/gu, ' ')
+  return lines.join('\n')
 }
 
 /** The answers that a held run accepts, and when to give each. An unknown outcome has no result to keep. */

@@ -4,6 +4,7 @@ import { wrapped } from '../engine/around.js'
 import { inTool } from '../engine/scope.js'
 import { LOOK_UP, type Task } from '../protocol/messages.js'
 import type { ToolContext } from '../protocol/tool-context.js'
+import type { AsyncContext } from '../support/detached.js'
 import { hasLookUps, look, lookUpOfStep } from '../workflow/look-ups.js'
 import { servedTools } from '../workflow/tool.js'
 import type { WorkerCore } from './core.js'
@@ -17,18 +18,18 @@ export function lookUpNames({ tools, steps, workflows }: WorkerCore): string[] {
   return hasLookUps() ? [...names, ...workflows.keys()] : names
 }
 
-/** Returns the function that runs a worker's tasks. */
-export function toolCaller(core: WorkerCore): Tools['call'] {
+/** Returns the function that runs a worker's tasks. Each begins in `inContext`, whatever has run before it. */
+export function toolCaller(core: WorkerCore, inContext: AsyncContext): Tools['call'] {
   return (task, context, nodes, isOver) => {
     const way = { runId: task.run_id, nodes, task: task.task, calling: task, context, isOver }
-    if (task.tool.startsWith(LOOK_UP)) return inTool(way, () => lookUp(core, task, context))
+    if (task.tool.startsWith(LOOK_UP)) return inContext(() => inTool(way, () => lookUp(core, task, context)))
     const [{ runId, step, attempt }, wrapper] = [context, core.options.aroundStep]
     const tool = core.definitions.tool(task.tool)!
     // A program may have put a function of its own into `worker.tools`.
     const served = servedTools.get(tool)
     const body = () => (served?.run ?? tool)(task.input as never, context)
     const call = wrapper ? () => wrapped(wrapper, { name: task.tool, runId, step, attempt }, body, core.log) : body
-    return inTool(way, call)
+    return inContext(() => inTool(way, call))
   }
 }
 

@@ -2,7 +2,7 @@
 
 import { type Connection, endpoints, path } from '../http/endpoint.js'
 import { Transport } from '../http/transport.js'
-import { outside } from '../support/context.js'
+import { detached } from '../support/detached.js'
 
 // A script that goes on to await the result, or to serve, has done so by then.
 const PATIENCE_MS = 2_000
@@ -27,7 +27,7 @@ export class Unserved {
     if (workers !== 0 || isServed()) return
     this.#pending.add(name)
     if (this.#timer) return
-    this.#timer = outside(() => setTimeout(this.#warn, PATIENCE_MS).unref())
+    this.#timer = detached(() => setTimeout(this.#warn, PATIENCE_MS).unref())
     process.on('exit', this.#warn)
   }
 

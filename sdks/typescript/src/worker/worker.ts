@@ -5,6 +5,8 @@ import type { Client } from '../client/client.js'
 import { checkOptions } from '../engine/options.js'
 import type { Recorded } from '../engine/recorded-outputs.js'
 import { unreachable } from '../serialization/input-schemas.js'
+import { outside } from '../support/context.js'
+import { currentContext } from '../support/detached.js'
 import { definingFrame } from '../support/frames.js'
 import { Definer } from '../support/reloads.js'
 import { isBuilding } from '../support/runtimes.js'
@@ -73,7 +75,8 @@ export class Worker {
   /**
    * Starts to serve beside a web application, and resolves when runs can be started. It leaves signals alone.
    *
-   * Without `server` and CRANE_SERVER it uses the embedded node.
+   * Without `server` and CRANE_SERVER it uses the embedded node. The worker outlives this call, so its workflows and
+   * tools see none of the caller's values of `AsyncLocalStorage`.
    */
   running(): Promise<Running> {
     return this.#core.running()
@@ -89,7 +92,7 @@ export class Worker {
    */
   async run(options: { processes?: number } = {}): Promise<void> {
     checkOptions(options, ['processes'], 'worker.run')
-    await this.#core.serveUntilSignal(options.processes)
+    await this.#core.serveUntilSignal(outside(currentContext), options.processes)
   }
 
   /**
@@ -98,7 +101,7 @@ export class Worker {
    * Waits for a server that is unreachable. Throws `ApiError` if the server refuses the token or a declaration.
    */
   async serve(): Promise<void> {
-    if (!isBuilding()) await this.#core.serve().done
+    if (!isBuilding()) await this.#core.serve(outside(currentContext)).done
   }
 
   /** Takes no more tasks, and releases those that do not end within `graceMs`. A second call releases them now. */

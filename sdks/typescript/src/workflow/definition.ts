@@ -12,7 +12,7 @@ import { CraneError, Permanent } from '../errors.js'
 import { installAtImport, warnOfSkipped } from '../patches/install.js'
 import { loadClasses, preloadClasses } from '../serialization/langchain.js'
 import { type Delay, type Duration, duration, milliseconds, type Priority } from '../serialization/values.js'
-import { outside } from '../support/context.js'
+import { detached } from '../support/detached.js'
 import { isLaterCopy } from '../support/first-copy.js'
 import { adoptCaller } from '../support/frames.js'
 import { Flow } from './flow.js'
@@ -181,7 +181,7 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
   adoptCaller()
   const begin = async (attempt: Attempt) => {
     attempt.settings = forAttempts
-    if (preparation.run) await (preparation.done ??= outside(preparation.run))
+    if (preparation.run) await (preparation.done ??= detached(preparation.run))
     warnOfSkipped(attempt.root)
     // A state is read and set without `await`, and may have the values of LangChain.
     const loading = thread ? loadClasses() : preloadClasses()

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from .._errors import Error, embedded_urls
 from .._http.endpoint import Embedded
+from .._support.detached import start_thread
 from .binary import binary
 
 _CLOSING_SECONDS = 10
@@ -61,7 +62,7 @@ class Attachment:
         self.is_resumed = bool(greeting.get("resumed"))
         self._session: str = greeting["session"]
         self._key: str = greeting["key"]
-        threading.Thread(target=self._keep, name="crane-attach", daemon=True).start()
+        start_thread("crane-attach", self._keep)
 
     def new_session(self) -> str:
         """A name that the next process of this script ends, if this one dies."""

@@ -19,6 +19,7 @@ from .._serialization import frameworks, numbers
 from .._serialization.outputs import Unwritable
 from .._serialization.shapes import dotted
 from .._serialization.values import encode, encode_plain
+from .._support.detached import detached
 from . import around, recorded_errors, recorded_inputs
 from .attempt import Attempt
 from .call import Call
@@ -45,7 +46,7 @@ def begin(attempt: Attempt) -> None:
     elif attempt.definition.is_async:
         host.defer(_start_function, attempt)
     else:
-        host.pool.submit(contextvars.Context().run, _run_function, attempt)
+        host.pool.submit(detached, _run_function, attempt)
 
 
 def _fetch_input(attempt: Attempt) -> None:
@@ -62,7 +63,7 @@ def _fetch_input(attempt: Attempt) -> None:
 
 def _start_function(attempt: Attempt) -> None:
     if not attempt.is_over:
-        task = attempt.host.idle.at_once(True, _create_task, attempt)
+        task = attempt.host.idle.at_once(True, detached, _create_task, attempt)
         # It may have ended in another thread before it had a task to cancel.
         if attempt.is_over:
             task.cancel()

@@ -18,6 +18,7 @@ from .._http.endpoint import Endpoint
 from .._http.nodes import Nodes
 from .._http.outages import is_foreign, is_outage
 from .._serialization.values import encode
+from .._support.detached import start_thread
 from . import answers
 from .attempt import Attempt
 from .outbox import ENTRY_BYTES, Entry
@@ -247,7 +248,7 @@ class EntrySender:
 
     def _add_sender(self) -> None:
         self._senders += 1
-        threading.Thread(target=self._send_all, name="crane-calls", daemon=True).start()
+        start_thread("crane-calls", self._send_all)
 
     def _send_all(self) -> None:
         connection = Connection(self._nodes.current)

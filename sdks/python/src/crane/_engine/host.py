@@ -16,6 +16,7 @@ from .._http.nodes import Nodes
 from .._protocol.late_results import LateResults
 from .._protocol.text_sender import TextSender
 from .._serialization.outputs import Output
+from .._support.detached import start_thread
 from .._support.thread_pool import ThreadPool
 from . import bodies, stays, timers, upkeep
 from .around import Around
@@ -123,7 +124,7 @@ class Host:
         self._has_work = threading.Condition(self.lock)
         self._nowhere = contextvars.Context()
         hosts.add(self)
-        threading.Thread(target=self._keep_time, name="crane-clock", daemon=True).start()
+        start_thread("crane-clock", self._keep_time)
 
     def receive(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], news: list[str]) -> None:
         """Applies a response to a poll. On the loop, `proceed` has to follow. Takes the lock."""

@@ -7,7 +7,8 @@ from typing import Any, Literal, TypeVar
 
 from .._serialization.values import encode
 from .._support import frames
-from .._support.redaction import hidden, printable
+from .._support.log_text import log_text
+from .._support.redaction import hidden
 from .scope import Scope, current
 
 log = logging.getLogger("crane")
@@ -53,7 +54,7 @@ class ReplayWarning(UserWarning):
     """A warning of a run, as the testing kit raises it. `kind` and `step` are those of the run's `warnings`."""
 
     def __init__(self, message: str, kind: str = "", step: str | None = None) -> None:
-        super().__init__(f"{kind}: {message}" if kind else message)
+        super().__init__(log_text(f"{kind}: {message}" if kind else message))
         self.kind = kind
         self.step = step
 
@@ -69,7 +70,7 @@ class Shown:
         # The host has its own words for these, also with nodes that know no warnings.
         if kind != "unrecorded_tools" and (kind, message) not in self._seen and len(self._seen) < _MOST_SHOWN:
             self._seen.add((kind, message))
-            log.warning("run %s has the warning %s: %s", run_id, kind, printable(message))
+            log.warning("run %s has the warning %s: %s", run_id, kind, message)
 
 
 class Unsent:

@@ -10,10 +10,10 @@ import os
 import time
 from collections.abc import Awaitable
 from contextlib import suppress
-from contextvars import Context
 from typing import Protocol, TypeVar
 
 from .._errors import Unreachable
+from .._support.detached import detached
 from .connection import CONNECT_SECONDS, PIECE_BYTES, Connection
 from .endpoint import Endpoint
 from .response import Response
@@ -87,7 +87,9 @@ class AsyncChannel(Channel):
 
     async def send(self, request: bytes, timeout: float) -> None:
         if self._writer is None:
-            self._reader, self._writer = await self._within(min(timeout, CONNECT_SECONDS), self._open())
+            # The loop watches a connection in the context that has opened it, and later callers use it too.
+            opening = detached(self._loop.create_task, self._open())
+            self._reader, self._writer = await self._within(min(timeout, CONNECT_SECONDS), opening)
         self._writer.write(request)
 
     async def drain(self, timeout: float) -> None:
@@ -128,7 +130,7 @@ class AsyncChannel(Channel):
         self._timer, self._timer_at = None, self._read_until
         if self._timer_at < math.inf:
             # It belongs to no caller. The further turn lets a loop that was blocked read what has arrived meanwhile.
-            self._timer = Context().run(self._loop.call_at, self._timer_at, self._loop.call_soon, self._look)
+            self._timer = detached(self._loop.call_at, self._timer_at, self._loop.call_soon, self._look)
 
     def _look(self) -> None:
         if self._loop.time() < self._read_until:

@@ -322,7 +322,13 @@ TABLE: tuple[Patch | Registration, ...] = (
     Registration(
         ("Logger.addFilter",),
         "from the first `model_url()` or `model_env()` on",
-        "It hides the token in that address from the logs of Crane, httpx, urllib3, openai and anthropic.",
+        "It hides the token in that address from the logs of httpx, urllib3, openai and anthropic.",
+        stays=True,
+    ),
+    Registration(
+        ("Logger.addFilter",),
+        "always",
+        "It escapes control characters, and hides that token, in `crane`, `crane.tool` and `crane.workflow`.",
         stays=True,
     ),
     Registration(

@@ -15,6 +15,7 @@ from .._http.endpoint import Endpoint, path
 from .._http.nodes import Nodes, send
 from .._http.outages import is_outage
 from .._serialization.values import encode, present
+from .._support.detached import start_thread
 
 log = logging.getLogger("crane")
 
@@ -97,7 +98,7 @@ class LateResults:
             if self._is_closed or self._bytes > _MOST_BYTES:
                 return False
             if not self._waiting:
-                threading.Thread(target=self._send_all, args=[report], name="crane-late", daemon=True).start()
+                start_thread("crane-late", self._send_all, report)
             self._waiting.appendleft(report)
             self._bytes += len(report.body) + _REPORT_BYTES
             return True

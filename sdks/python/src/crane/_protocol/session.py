@@ -26,6 +26,7 @@ from .._http.endpoint import Endpoint
 from .._http.nodes import Nodes
 from .._http.outages import is_foreign, is_outage, recognized
 from .._serialization.values import encode
+from .._support.detached import detached
 from .ledger import Batch, Ledger
 
 log = logging.getLogger("crane")
@@ -104,8 +105,8 @@ class Session:
 
     def start(self) -> None:
         """Begins to ask for tasks."""
-        self._asker.start()
-        self._reporter.start()
+        detached(self._asker.start)
+        detached(self._reporter.start)
 
     def finish(self, task: str, result: bytes | None, on_refused: Callable[[str | None], None]) -> None:
         """Frees a task's slot and reports its result. Without a result the task remains held.

@@ -12,6 +12,7 @@ from .._http.connection import Connection
 from .._http.nodes import Nodes
 from .._http.outages import recognized
 from .._serialization.values import encode, present
+from .._support.detached import start_thread
 
 log = logging.getLogger("crane")
 
@@ -60,7 +61,7 @@ class TextSender:
             self._changed.notify()
             if not self._is_sending:
                 self._is_sending = True
-                threading.Thread(target=self._send_all, name="crane-text", daemon=True).start()
+                start_thread("crane-text", self._send_all)
 
     def close(self) -> None:
         """Takes no more text, and gives up on a node that is away."""

@@ -5,16 +5,8 @@ import logging
 import re
 
 _TOKEN = re.compile(r"(?<=/proxy/)[0-9a-f]{32}\.[\w-]*")
-# The HTTP clients log each address, and the SDK logs exceptions that may have one.
-_LOGGERS = (
-    "httpx",
-    "httpx2",
-    "openai._base_client",
-    "anthropic._base_client",
-    "urllib3.connectionpool",
-    "crane",
-    "crane.workflow",
-)
+# The HTTP clients log each address. `log_text` filters the SDK's own loggers.
+_LOGGERS = ("httpx", "httpx2", "openai._base_client", "anthropic._base_client", "urllib3.connectionpool")
 
 
 def hidden(text: str) -> str:

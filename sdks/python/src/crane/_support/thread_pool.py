@@ -8,6 +8,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, TypeVar
 
+from .detached import start_thread
+
 T = TypeVar("T")
 _Outcome = tuple[Any, BaseException | None]
 
@@ -32,7 +34,7 @@ class ThreadPool:
             self._idle -= has_thread
         self._jobs.put((job, args))
         if not has_thread:
-            threading.Thread(target=self._work, name="crane-tool", daemon=True).start()
+            start_thread("crane-tool", self._work)
 
     async def run(self, function: Callable[[], T]) -> T:
         """Calls a function in a thread, with the caller's context variables."""

@@ -18,6 +18,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from .._discovery.destination import Destination
+from .._support.detached import start_thread
 from .service import Service
 
 if TYPE_CHECKING:
@@ -58,7 +59,7 @@ class Parent:
                 import ctypes
 
                 ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
-        threading.Thread(target=self._listen, name="crane-parent", daemon=True).start()
+        start_thread("crane-parent", self._listen)
 
     def serve(self, worker: "Worker") -> NoReturn:
         """Serves, and ends the program. What follows `run` is for the parent."""

@@ -3,7 +3,6 @@ block the event loop. So look-ups have a session, slots and threads of their own
 """
 
 import asyncio
-import contextvars
 import functools
 import inspect
 import threading
@@ -24,6 +23,7 @@ from .._protocol import verdicts
 from .._protocol.ledger import INLINE_BYTES, Ledger, success
 from .._protocol.session import Session
 from .._protocol.tool_context import Context, is_in_tool, running_context
+from .._support.detached import detached
 from .._support.thread_pool import ThreadPool
 from .._workflow import look_ups
 from .._workflow.tool import Tool
@@ -89,7 +89,7 @@ class LookUpRunner:
         """Starts and stops looks. The node times them."""
         for task in tasks:
             look = self._looks[task["task"]] = _Look(task, Context.of(task))
-            self._threads.submit(contextvars.Context().run, self._run, look)
+            self._threads.submit(detached, self._run, look)
         for stop in stops:
             self._stop(stop["task"], stop["reason"])
 

@@ -15,6 +15,7 @@ from contextlib import AbstractAsyncContextManager, suppress
 from typing import TYPE_CHECKING, Any
 
 from .._engine.scope import running_loop
+from .._support.detached import start_timer
 from . import serving
 from .service import Service
 
@@ -67,9 +68,7 @@ class Running:
             return
         background = self._hold()
         if running_loop():
-            timer = threading.Timer(_CLAIM_SECONDS, background.begin)
-            timer.daemon = True
-            timer.start()
+            start_timer(_CLAIM_SECONDS, background.begin)
         else:
             background.begin()
             concurrent.futures.wait([background.service.ready], _START_SECONDS)

@@ -28,6 +28,7 @@ from .._http.transport import Transport
 from .._protocol import replay_worker
 from .._serialization.values import duration, encode, present, start_time
 from .._support.blocking import finish
+from .._support.detached import in_thread
 from .._workflow.remote import only_started
 from . import child, unserved
 from .run_handles import RunHandle, SyncRunHandle
@@ -144,7 +145,7 @@ class Launch:
     async def destination_async(self) -> Destination:
         """Like `place`."""
         service = service_of(self.worker)
-        return await _ready(service) if service else await asyncio.to_thread(self.destination)
+        return await _ready(service) if service else await in_thread(self.destination)
 
     def refuse_waiting(self) -> None:
         """Raises if a run is about to wait for a turn of a thread."""

@@ -17,6 +17,7 @@ from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from typing import TYPE_CHECKING, Any
 
 from .._engine.scope import running_loop
+from .._support.detached import detached, start_thread
 from .service import Service, service_of
 
 if TYPE_CHECKING:
@@ -231,13 +232,13 @@ def in_background(coroutine: Coroutine[Any, Any, None]) -> None:
 
 
 def _start(coroutine: Coroutine[Any, Any, None], loop: asyncio.AbstractEventLoop) -> concurrent.futures.Future[None]:
-    return contextvars.Context().run(asyncio.run_coroutine_threadsafe, coroutine, loop)
+    return detached(asyncio.run_coroutine_threadsafe, coroutine, loop)
 
 
 def _background_loop() -> asyncio.AbstractEventLoop:
     """One loop for all calls of `run`: the clients that a module has made stay bound to the first that they meet."""
     with _lock:
         if not (loop := used_loop()):
-            loop = _loops[os.getpid()] = asyncio.new_event_loop()
-            threading.Thread(target=loop.run_forever, name="crane-loop", daemon=True).start()
+            loop = _loops[os.getpid()] = detached(asyncio.new_event_loop)
+            start_thread("crane-loop", loop.run_forever)
         return loop

@@ -19,6 +19,7 @@ from .._errors import ApiError, CallFailed, Error
 from .._http.endpoint import path
 from .._http.transport import Transport
 from .._serialization.values import encode
+from .._support.log_text import log_lines
 from .._support.redaction import without_password
 from .service import Service
 
@@ -68,9 +69,7 @@ class Questions:
         )
         is_wait |= event == b"outcome_asked"
         if event == b"call_in_doubt" and not self._service.replays:
-            say(
-                f"crane: {_harmless(from_json(frame[b'data'])['step'])} is in doubt, so the run waits for its outcome\n"
-            )
+            say(f"crane: {from_json(frame[b'data'])['step']} is in doubt, so the run waits for its outcome\n")
         self._has_children |= is_child
         self._may_wait |= is_child or is_wait or b"diverged" in event
         return is_wait or b"diverged" in event
@@ -97,7 +96,7 @@ class Questions:
         for wait in waits:
             if _key(wait) not in self._shown:
                 self._shown.add(_key(wait))
-                say(f"{_harmless(_describe(wait))}\n  {self._command(wait)}\n")
+                say(f"{_describe(wait)}\n  {self._command(wait)}\n")
         if self._question:
             await self._read(self._question)
         elif self._service.is_implicit and not Questions._asking and _has_terminal():
@@ -135,7 +134,7 @@ class Questions:
                 query = "" if reply[0] == "try-now" else "?" + urlencode({"since": wait["since"]})
                 await self._transport.request("POST", target + query, encode(reply[1]), repeat="always")
             except ApiError as error:
-                say(f"crane: {_harmless(str(error))}\n")
+                say(f"crane: {error}\n")
 
     async def _waits(self) -> list[_Wait]:
         query = [("limit", "100"), *(("label", f"{name}={value}") for name, value in self._labels.items())]
@@ -267,7 +266,8 @@ def _choices(wait: _Wait) -> dict[str, str]:
 
 
 def _describe(wait: _Wait) -> str:
-    step, text = wait["step"], wait.get("text") or ""
+    # A question may have paragraphs. They are indented further than its values and the advice.
+    step, text = wait["step"], (wait.get("text") or "").replace("\n", "\n    ")
     if wait["kind"] == "signal":
         return f"{step} waits for the signal {text}"
     if outcome := wait.get("outcome"):
@@ -339,11 +339,6 @@ def _has_terminal() -> bool:
         return sys.platform != "win32" and all(stream and stream.isatty() for stream in (sys.stdin, sys.stderr))
 
 
-def _harmless(text: str) -> str:
-    """A question may contain what a model or a stranger has written, which must not control the terminal."""
-    return "".join(one if one.isprintable() or one == "\n" else "\ufffd" for one in text)
-
-
 def say(text: str) -> None:
     """Writes to the person at the program. Standard output belongs to the program."""
-    print(text, end="", file=sys.stderr, flush=True)
+    print(log_lines(text), end="", file=sys.stderr, flush=True)

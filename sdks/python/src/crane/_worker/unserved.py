@@ -6,7 +6,6 @@ A program may serve right after its `start`, so the node is asked a moment later
 import atexit
 import logging
 import os
-import threading
 import time
 from contextlib import suppress
 from typing import TYPE_CHECKING
@@ -16,6 +15,7 @@ from pydantic_core import from_json
 from .._discovery.destination import Destination
 from .._errors import Error
 from .._support.blocking import finish
+from .._support.detached import start_timer
 
 if TYPE_CHECKING:
     from .worker import Worker
@@ -32,11 +32,9 @@ def doubt(worker: "Worker", workflow: str, destination: Destination) -> None:
     """Notes a start of a workflow that this process does not serve."""
     entry = (worker, destination)
     if workflow not in _warned and _doubted.setdefault(workflow, entry) is entry:
-        timer = threading.Timer(_PATIENCE_SECONDS, _check, [workflow])
-        timer.daemon = True
         # In an exit handler no thread may begin.
         with suppress(RuntimeError):
-            timer.start()
+            start_timer(_PATIENCE_SECONDS, _check, workflow)
 
 
 def settle(worker: "Worker") -> None:

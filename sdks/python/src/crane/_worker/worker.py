@@ -21,6 +21,7 @@ from .._engine.approvals import Approve
 from .._engine.around import Around
 from .._engine.options import Reconcile, check
 from .._serialization.values import Duration, duration, encode, seconds
+from .._support.detached import in_thread
 from .._workflow import flow, sync_flow
 from .._workflow.definition import Definition, WorkflowSettings
 from .._workflow.tool import Tool
@@ -255,7 +256,7 @@ class Worker:
 
         Without a server it uses the embedded node. Runs can be started as soon as the block begins.
         """
-        place = await asyncio.to_thread(destination_of, self, embeds=True)
+        place = await in_thread(destination_of, self, embeds=True)
         try:
             async with Service(self, place, stops=self._stops).running():
                 yield

@@ -1,6 +1,5 @@
 """`File`: a reference to content that the node stores. It can stand in any input or output."""
 
-import asyncio
 import builtins
 import hashlib
 import os
@@ -18,6 +17,7 @@ from .._http.transfers import Source
 from .._http.transport import Transport
 from .._serialization.values import present
 from .._support.blocking import finish, iterate
+from .._support.detached import in_thread
 from .step import step
 
 _MEMBERS = {"id": str, "name": str, "type": str, "bytes": int}
@@ -71,14 +71,14 @@ class File:
         path: str | os.PathLike[str], *, name: str | None = None, type: str | None = None, tenant: str | None = None
     ) -> "File":
         """Like `from_path`, without blocking the event loop."""
-        return await asyncio.to_thread(File.from_path, path, name=name, type=type, tenant=tenant)
+        return await in_thread(File.from_path, path, name=name, type=type, tenant=tenant)
 
     @staticmethod
     async def from_bytes_async(
         content: builtins.bytes, name: str, *, type: str | None = None, tenant: str | None = None
     ) -> "File":
         """Like `from_bytes`, without blocking the event loop."""
-        return await asyncio.to_thread(File.from_bytes, content, name, type=type, tenant=tenant)
+        return await in_thread(File.from_bytes, content, name, type=type, tenant=tenant)
 
     def read(self) -> builtins.bytes:
         """Returns the whole content. Raises `ApiError` (404) if the node does not have the file."""
