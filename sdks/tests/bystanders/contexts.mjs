@@ -25,7 +25,8 @@ function note(place) {
 }
 
 const { crane, kit, report, outer } = await tenant.run({ name: 'importer' }, async () => {
-  const [crane, kit] = await Promise.all([import('crane-runtime'), import('crane-runtime/testing')])
+  const crane = await import('crane-runtime')
+  const kit = await import('crane-runtime/testing')
   const whose = crane.step('whose', () => tenant.getStore()?.name)
   const flaky = crane.step(
     'flaky',
