@@ -9,8 +9,8 @@ import crane
 
 
 @crane.tool
-def in_tool(text: str, ctx: crane.Context):
-    ctx.logger.warning("tool logs %s", text)
+def in_tool(text: str):
+    crane.current().logger.warning("tool logs %s", text)
     cause = KeyError()
     vars(cause)["__notes__"] = [text]
     cause.__cause__ = OSError(f"cause {text}")

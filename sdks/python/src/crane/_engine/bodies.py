@@ -63,14 +63,14 @@ def _fetch_input(attempt: Attempt) -> None:
 
 def _start_function(attempt: Attempt) -> None:
     if not attempt.is_over:
-        task = attempt.host.idle.at_once(True, detached, _create_task, attempt)
+        task = attempt.host.idle.at_once(True, _create_task, attempt)
         # It may have ended in another thread before it had a task to cancel.
         if attempt.is_over:
             task.cancel()
 
 
 def _create_task(attempt: Attempt) -> "asyncio.Task[None]":
-    attempt.root.task = task = attempt.host.loop.create_task(_await_function(attempt))
+    attempt.root.task = task = detached(attempt.host.loop.create_task, _await_function(attempt))
     return task
 
 
