@@ -82,7 +82,7 @@ const alive = () => requests.flatMap((one) => one.deref()?.name ?? [])
 for (let round = 0; round < MOST_COLLECTIONS && alive().length; round++) {
   // A value that was looked at stays until the end of the turn.
   await nextTurn()
-  gc()
+  globalThis.gc()
   await nextTurn()
 }
 const kept = alive()
