@@ -161,8 +161,7 @@ pub(super) fn database_options(
     let mut options = postgres::Options::new(url, command, Arc::new(move || clock.now()));
     options.schema.clone_from(&database.schema);
     options.ca.clone_from(&database.ca);
-    // A command acknowledges no run.
-    options.allow_unsafe = true;
+    options.acknowledges_runs = false;
     Ok((place, options))
 }
 

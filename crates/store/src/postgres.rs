@@ -36,6 +36,7 @@ mod connect;
 mod counts;
 mod describe;
 mod digests;
+mod durability;
 mod erasure;
 mod failover;
 mod figures;
@@ -54,6 +55,7 @@ mod problem;
 mod queue;
 mod reads;
 mod renewal;
+mod replica_identity;
 mod retention;
 mod rewound;
 mod rows;
@@ -111,8 +113,13 @@ pub struct Options {
     pub ttl: Duration,
     /// Certificates (PEM) to trust in place of the system's.
     pub ca: Option<PathBuf>,
-    /// Take a server that may lose what it has committed.
+    /// Take a server that may lose what it has committed, with a warning.
     pub allow_unsafe: bool,
+    /// The server's storage keeps commits without `fsync` and `full_page_writes`, as Neon's does.
+    pub durable_without_fsync: bool,
+    /// False for a command that inspects or marks a store, and so takes a server that may lose commits.
+    #[doc(hidden)]
+    pub acknowledges_runs: bool,
     /// How long finished runs are kept. Only the age counts here.
     pub retention: Retention,
     /// Whether the SQL views get the steps and results of ended runs.
@@ -142,6 +149,8 @@ impl Options {
             ttl: LEASE_TTL,
             ca: None,
             allow_unsafe: false,
+            durable_without_fsync: false,
+            acknowledges_runs: true,
             retention: Retention::default(),
             sql_views: true,
             tenant_label: None,
@@ -179,6 +188,7 @@ impl fmt::Debug for Options {
             .field("ttl", &self.ttl)
             .field("ca", &self.ca)
             .field("allow_unsafe", &self.allow_unsafe)
+            .field("durable_without_fsync", &self.durable_without_fsync)
             .field("retention", &self.retention)
             .finish_non_exhaustive()
     }

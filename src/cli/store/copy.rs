@@ -36,6 +36,10 @@ pub(in crate::cli) struct Arguments {
     #[arg(long, value_name = "FILE")]
     ca: Option<PathBuf>,
 
+    /// Accept a server whose storage is durable with fsync off, such as Neon (store.durable_without_fsync)
+    #[arg(long)]
+    durable_without_fsync: bool,
+
     /// Accept a server that may lose committed data (store.allow_unsafe)
     #[arg(long)]
     allow_unsafe: bool,
@@ -55,6 +59,7 @@ pub(super) fn run(arguments: Arguments) -> Result<u8, Failure> {
     let from = store_options(&config, &Clock::system());
     let mut to = postgres::Options::new(arguments.to, "copy", from.now.clone());
     if let Some(configured) = config.store.postgres.clone() {
+        to.durable_without_fsync = configured.is_durable_without_fsync();
         (to.schema, to.ca, to.allow_unsafe) =
             (configured.schema, configured.ca, configured.allow_unsafe);
     }
@@ -64,6 +69,7 @@ pub(super) fn run(arguments: Arguments) -> Result<u8, Failure> {
         to.schema = schema;
     }
     to.ca = arguments.ca.or(to.ca);
+    to.durable_without_fsync |= arguments.durable_without_fsync;
     to.allow_unsafe |= arguments.allow_unsafe;
     let shown = Cell::new(None::<Instant>);
     let progress = |done: Imported| {
@@ -99,6 +105,7 @@ fn amounts(done: Imported) -> String {
 fn failure(error: &crane_store::Error) -> Failure {
     let message = error
         .to_string()
+        .replace("store.durable_without_fsync", "--durable-without-fsync")
         .replace("store.allow_unsafe", "--allow-unsafe");
     Failure::failed(message.replace("store.ca", "--ca"))
 }

@@ -120,6 +120,10 @@ async fn mark_database(database: &PostgresConfig) -> Result<String, Failure> {
     let (place, mut options) = database_options(database, "rewound")?;
     // Opening would create a store where there is none.
     postgres::rewinds(&options).await.map_err(|error| {
+        if matches!(error, crane_store::Error::Unsuitable(_)) {
+            // It has its own advice.
+            return Failure::failed(format!("nothing was marked: {error}"));
+        }
         Failure::failed(format!(
             "nothing was marked: {error}; check that the schema {} has the store (store.schema)",
             database.schema

@@ -41,9 +41,10 @@ const EMBEDDED: [&str; 5] = [
 /// Settings of the replicated store.
 const REPLICATED: [&str; 2] = ["store.log_bytes", "store.copy_rate"];
 /// Settings of the store in PostgreSQL, except its URL.
-const POSTGRES: [&str; 4] = [
+const POSTGRES: [&str; 5] = [
     "store.schema",
     "store.ca",
+    "store.durable_without_fsync",
     "store.allow_unsafe",
     "store.sql_views",
 ];
@@ -80,10 +81,11 @@ pub(super) fn postgres(store: &mut Section<'_>) -> (Option<PostgresConfig>, Vec<
     }
     let schema = store.text("schema", DEFAULT_SCHEMA.to_owned(), schema);
     let ca = store.optional_path("ca");
+    let is_durable = store.boolean("durable_without_fsync", false);
     let allow_unsafe = store.boolean("allow_unsafe", false);
     let sql_views = store.boolean("sql_views", true);
     let config = url.or(from_file).map(|url| PostgresConfig {
-        url,
+        url: url.with_durable_without_fsync(is_durable),
         schema,
         ca,
         allow_unsafe,

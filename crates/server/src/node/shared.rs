@@ -55,6 +55,7 @@ async fn try_open(
         ttl: config.cluster.lease,
         ca: postgres.ca.clone(),
         allow_unsafe: postgres.allow_unsafe,
+        durable_without_fsync: postgres.is_durable_without_fsync(),
         sql_views: postgres.sql_views,
         tenant_label: config.tenant_label.as_deref().map(str::to_owned),
         retention: config.store.retention,

@@ -1,11 +1,14 @@
 //! Connections: how they are made, what they are for, what they remember.
 //!
-//! Each connection is set up for its purpose (timeouts, plans), finds itself in Crane's schema, and looks at the server it has met: after a failover that may be another one.
+//! Each connection looks at the server it has met, and at the way there: after a failover they may be other ones. Only
+//! then is it set up for its purpose (timeouts, plans), and for Crane's schema.
 //!
 //! The hosts are tried in turn, the last good one first, and each step has a time limit. A server can vanish without
 //! closing its connections, so all of them are cut when it is found silent, or another one has taken its place.
 
+mod announced;
 mod driver;
+pub(super) mod pooler;
 mod source;
 
 use std::collections::HashMap;
@@ -14,16 +17,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_system::boot_time;
+use futures_util::future::join_all;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, oneshot, watch};
-use tokio_postgres::config::SslMode;
+use tokio_postgres::config::{SslMode, TargetSessionAttrs};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, Config, Row, RowStream, Statement};
 
 use super::commits::Confirmed;
 use super::problem::Problem;
-use super::{LEASE_TTL, Options, lock, rewound, server, url};
+use super::{LEASE_TTL, Options, durability, lock, rewound, server, url};
 use crate::Error;
 use source::Source;
 
@@ -53,11 +57,24 @@ struct Reached {
     started: String,
 }
 
+/// An address at which each connection was found to have a backend of its own.
+struct Cleared {
+    /// With its port.
+    host: String,
+    address: Vec<IpAddr>,
+    /// The time since boot at which the check ended.
+    at: Duration,
+}
+
 /// Makes connections.
 pub(crate) struct Connector {
     options: Options,
     source: std::sync::Mutex<Arc<Source>>,
     last_good: std::sync::Mutex<Option<Reached>>,
+    /// The last check for a pooler. Its lock lets only one check have witnesses, which take places in the pool.
+    cleared: Mutex<Option<Cleared>>,
+    /// The unsafe settings of the server, as of the last warning.
+    warned_of: std::sync::Mutex<Option<String>>,
     /// The connections that were made before this time since boot end.
     cut: watch::Sender<Duration>,
     /// The store's own threads drive all connections.
@@ -81,6 +98,8 @@ impl Connector {
             place: Arc::clone(&source.place),
             source: std::sync::Mutex::new(Arc::new(source)),
             last_good: Default::default(),
+            cleared: Default::default(),
+            warned_of: Default::default(),
             cut: watch::Sender::new(Duration::ZERO),
             engine,
             application: application.into(),
@@ -91,9 +110,21 @@ impl Connector {
     /// A new connection of an open store. Its server has all commits of the store, or is marked as rewound.
     pub(crate) async fn connect_checked(&self, purpose: Purpose) -> Result<Conn, Problem> {
         let conn = self.connect(purpose).await?;
+        self.warn_if_unsafe(&conn);
         let checked = Box::pin(rewound::check(&conn, &self.confirmed));
         within(self.patience(), checked).await?;
         Ok(conn)
+    }
+
+    /// Says what `allow_unsafe` has accepted, whenever that changes.
+    fn warn_if_unsafe(&self, conn: &Conn) {
+        let before = std::mem::replace(&mut *lock(&self.warned_of), conn.unsafe_settings.clone());
+        if conn.unsafe_settings != before
+            && let Some(accepted) = &conn.unsafe_settings
+        {
+            tracing::warn!(place = %self.place, %accepted,
+                "store.allow_unsafe has accepted a server that may lose acknowledged runs and repeat at-most-once steps");
+        }
     }
 
     /// A new connection, for which nothing is written.
@@ -207,24 +238,54 @@ impl Connector {
         // The first login may have to wake a hosted server, and no other host or lease waits for it.
         let has_time = source.hosts.len() == 1 && lock(&self.last_good).is_none();
         let limit = limit.unwrap_or(self.patience() * if has_time { 5 } else { 1 });
-        let conn = self.log_in(source, config, limit).await?;
-        let settings = purpose.map(|purpose| self.settings(purpose));
-        let allow_unsafe = self.options.allow_unsafe || purpose.is_none();
-        let checked = async {
-            if let Some(settings) = &settings {
-                conn.client.batch_execute(settings).await?;
-            }
-            let started = server::check(&conn, allow_unsafe, &url::describe(config)).await?;
-            server::check_backlog(&conn, purpose, self.options.ttl).await?;
-            Ok::<_, Problem>(started)
-        };
-        let Ok(started) = tokio::time::timeout(limit, checked).await else {
-            let text = format!(
-                "no answer within {limit:?} after the login; if there is a pooler, its pool may be too small"
-            );
-            return Err(Problem::Lost(text.into()));
-        };
-        started.map(|started| (conn, started))
+        let mut conn = self.log_in(source, config, limit).await?;
+        let (logged_in, place) = (boot_time(), url::describe(config));
+        let met = after_login(limit, server::check(&conn, &place)).await?;
+        if announced::process(&conn.client).await != Some(met.process) {
+            Box::pin(self.check_pooler(&conn, logged_in, source, config, limit)).await?;
+        }
+        if let Some(purpose) = purpose {
+            conn.unsafe_settings = durability::check(&met.off, &self.options, &place)?;
+            let set_up = async {
+                conn.client.batch_execute(&self.settings(purpose)).await?;
+                server::check_backlog(&conn, purpose, self.options.ttl).await
+            };
+            after_login(limit, set_up).await?;
+        }
+        Ok((conn, met.started))
+    }
+
+    /// Refuses a connection through a pooler that shares backends. Connections that are made together share one check.
+    async fn check_pooler(
+        &self,
+        conn: &Conn,
+        logged_in: Duration,
+        source: &Source,
+        config: &Config,
+        limit: Duration,
+    ) -> Result<(), Problem> {
+        let (host, address) = (url::hosts(config), config.get_hostaddrs().to_vec());
+        let mut cleared = self.cleared.lock().await;
+        // An earlier check does not count, since the pooler may have restarted in another mode.
+        if let Some(last) = &*cleared
+            && last.at > logged_in
+            && (&last.host, &last.address) == (&host, &address)
+        {
+            return Ok(());
+        }
+        // This option takes a statement, for which a witness would wait in a full pool of sessions.
+        let mut config = config.clone();
+        config.target_session_attrs(TargetSessionAttrs::Any);
+        let mut logins = Vec::new();
+        for _ in 0..pooler::WITNESSES {
+            logins.push(self.log_in(source, &config, limit));
+        }
+        // A pooler in session mode may have no room for them.
+        let witnesses = Vec::from_iter(join_all(logins).await.into_iter().flatten());
+        pooler::check(conn, &witnesses, limit, &url::describe(&config)).await?;
+        let at = boot_time();
+        *cleared = Some(Cleared { host, address, at });
+        Ok(())
     }
 
     async fn log_in(
@@ -264,6 +325,7 @@ impl Connector {
             Ok(Conn {
                 client,
                 statements: Mutex::default(),
+                unsafe_settings: None,
                 _in_use: in_use,
             })
         }));
@@ -315,6 +377,19 @@ impl Connector {
         }
         settings
     }
+}
+
+/// The first statements of a connection, which may not take longer than `limit`.
+async fn after_login<T>(
+    limit: Duration,
+    work: impl Future<Output = Result<T, Problem>>,
+) -> Result<T, Problem> {
+    tokio::time::timeout(limit, work).await.unwrap_or_else(|_| {
+        let text = format!(
+            "no answer within {limit:?} after the login; if there is a pooler, its pool may be too small"
+        );
+        Err(Problem::Lost(text.into()))
+    })
 }
 
 /// Whether an attempt with TLS, or one without, may succeed where this one has failed.
@@ -376,6 +451,8 @@ pub(super) enum Planning {
 pub(crate) struct Conn {
     pub(crate) client: Client,
     statements: Mutex<HashMap<Box<str>, Statement>>,
+    /// The settings of its server that only `allow_unsafe` accepts.
+    unsafe_settings: Option<String>,
     /// Dropping it closes the socket.
     _in_use: oneshot::Sender<()>,
 }

@@ -12,8 +12,8 @@ use crc32c::crc32c;
 use tokio_postgres::Client;
 
 use super::connect::Connector;
-use super::format1;
 use super::problem::Problem;
+use super::{format1, replica_identity};
 use crate::Error;
 
 /// A step of the schema; what is released is never changed.
@@ -66,7 +66,10 @@ pub(crate) async fn migrate(connector: &Connector, upto: usize) -> Result<(), Pr
         begin(client, connector).await?;
         let holders = leave_format_1(client, connector).await?;
         if holders.is_empty() {
-            return apply(client, connector, upto).await;
+            apply(client, connector, upto).await?;
+            let enter = format!("SET search_path TO {}", connector.schema());
+            client.batch_execute(&enter).await?;
+            return replica_identity::add_missing(client).await;
         }
         client.batch_execute("ROLLBACK").await?;
         if holders != awaited {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tokio_postgres::error::SqlState;
 
+use super::connect::pooler;
 use crate::Error;
 
 /// Why a statement was not carried out, or is not known to be.
@@ -97,6 +98,12 @@ impl From<tokio_postgres::Error> for Problem {
             }
             return Self::Lost(detail);
         };
+        // The connection has lost its backend, as when a pooler changes its mode. A new one is checked for that.
+        if *code == SqlState::UNDEFINED_PSTATEMENT || *code == SqlState::DUPLICATE_PSTATEMENT {
+            let remedy = pooler::REMEDY;
+            let text = format!("{detail}; if a pooler in transaction mode is the cause, {remedy}");
+            return Self::Lost(text.into());
+        }
         // 08 connection, 25006 a standby, 40 rolled back, 53 resources, 55P03 and 57014 timeouts,
         // 57P0x going down or coming up, 58 the server's disk
         let passes = *code == SqlState::READ_ONLY_SQL_TRANSACTION

@@ -18,7 +18,7 @@ use super::problem::Problem;
 use super::reads::json_of;
 use super::rows::{self, Calls};
 use super::types::Time;
-use super::{Options, format1, lock, migrate, sql};
+use super::{Options, format1, lock, migrate, replica_identity, sql};
 use crate::rewinds::{KEY, encode, parse};
 use crate::tables::REWINDS;
 use crate::{Error, RowWrite, Table};
@@ -118,6 +118,8 @@ async fn signs(conn: &Conn, known: &Confirmed) -> Result<Signs, Problem> {
 
 /// Writes the missing mark. The row is read before the signs, so that only one of several nodes adds it.
 async fn mark(conn: &Conn, known: &Confirmed) -> Result<Option<Commit>, Problem> {
+    // The rewind may have led back to a schema of an older version.
+    replica_identity::add_missing(&conn.client).await?;
     let before = stored(conn).await?;
     let mut marks = parse(before.as_ref())?;
     let Some(cause) = add_missing(conn, known, &mut marks).await? else {

@@ -1,4 +1,4 @@
-//! Whether a server may be used: its version, its role, and whether it keeps what it has committed.
+//! Whether a server may be used: its version, its role, and whether its commits hang.
 
 use std::time::Duration;
 
@@ -16,10 +16,20 @@ const SETTINGS: &str = "SELECT current_setting('server_version_num')::int, \
      current_setting('server_version'), \
      pg_is_in_recovery(), \
      current_setting('server_encoding'), \
-     current_setting('fsync'), \
-     current_setting('full_page_writes'), \
-     current_setting('synchronous_commit'), \
-     extract(epoch FROM pg_postmaster_start_time())::text";
+     ARRAY(SELECT name FROM unnest(ARRAY['fsync', 'full_page_writes', 'synchronous_commit']) name \
+           WHERE current_setting(name) = 'off'), \
+     extract(epoch FROM pg_postmaster_start_time())::text, \
+     pg_backend_pid()";
+
+/// What a server has told a new connection.
+pub(crate) struct Met {
+    /// Those of its settings for durability that are off.
+    pub(crate) off: Vec<String>,
+    /// When it has started.
+    pub(crate) started: String,
+    /// The id of the process that has answered.
+    pub(crate) process: i32,
+}
 
 /// The commits of this store that have waited for a standby or for the disk for more than $1 seconds.
 const BACKLOG: &str = "SELECT count(*) FROM pg_stat_activity \
@@ -32,15 +42,15 @@ const BACKLOG: &str = "SELECT count(*) FROM pg_stat_activity \
 /// then see a commit that the standby lacks.
 pub(crate) async fn check_backlog(
     conn: &Conn,
-    purpose: Option<Purpose>,
+    purpose: Purpose,
     lease: Duration,
 ) -> Result<(), Problem> {
     let most = match purpose {
-        Some(Purpose::Write) => 0,
+        Purpose::Write => 0,
         // Most of their statements commit nothing.
-        Some(Purpose::Read | Purpose::Describe) => limits::STORE_WRITERS + limits::STORE_READERS,
+        Purpose::Read | Purpose::Describe => limits::STORE_WRITERS + limits::STORE_READERS,
         // Renewals end with the lease.
-        Some(Purpose::Renew) | None => return Ok(()),
+        Purpose::Renew => return Ok(()),
     };
     let seconds = lease.as_secs_f64();
     let rows = conn
@@ -61,8 +71,8 @@ pub(crate) async fn check_backlog(
     ))
 }
 
-/// Looks at the server behind a connection, and returns when it has started.
-pub(crate) async fn check(conn: &Conn, allow_unsafe: bool, place: &str) -> Result<String, Problem> {
+/// Looks at the server behind a connection, and changes nothing there.
+pub(crate) async fn check(conn: &Conn, place: &str) -> Result<Met, Problem> {
     let rows = conn.client.query_typed(SETTINGS, &[]).await?;
     let Some(row) = rows.first() else {
         return Err(Problem::Lost(
@@ -91,18 +101,9 @@ pub(crate) async fn check(conn: &Conn, allow_unsafe: bool, place: &str) -> Resul
              TEMPLATE template0"
         ));
     }
-    let off: Vec<&str> = ["fsync", "full_page_writes", "synchronous_commit"]
-        .into_iter()
-        .enumerate()
-        .filter(|(index, _)| row.try_get::<_, &str>(4 + index).is_ok_and(|v| v == "off"))
-        .map(|(_, name)| name)
-        .collect();
-    if off.is_empty() || allow_unsafe {
-        return Ok(row.try_get(7)?);
-    }
-    unsuitable(format!(
-        "{place} has {} = off and may lose runs that were acknowledged; switch it on, or accept \
-         the loss with store.allow_unsafe",
-        off.join(" = off, ")
-    ))
+    Ok(Met {
+        off: row.try_get(4)?,
+        started: row.try_get(5)?,
+        process: row.try_get(6)?,
+    })
 }

@@ -11,12 +11,13 @@ use std::time::Duration;
 
 use crane_core::{Epoch, Generation, NodeName, ShardId, limits};
 use tokio_postgres::Row;
+use tokio_postgres::types::Type;
 
 use super::connect::Conn;
 use super::problem::Problem;
 use super::shared::Shared;
 use super::types::{big, unsigned};
-use super::{lock, sql};
+use super::{lock, replica_identity, sql};
 use crate::leases::{Death, NodeLease, Owner, ShardRow, ShardTable};
 use crate::{Error, Fence};
 use crane_system::boot_time;
@@ -67,22 +68,46 @@ fn no_row(what: &str) -> Problem {
 /// After a failover the epochs may be older than they were, and be given out twice: all are raised
 /// far beyond, and every lease is ended.
 pub(crate) async fn follow_timeline(conn: &Conn) -> Result<(), Problem> {
-    match conn.execute(sql::FOLLOW_TIMELINE, &[]).await {
-        Ok(0) => Ok(()),
-        Ok(shards) => {
-            tracing::warn!(
-                shards,
-                "the database has failed over; all epochs were raised"
-            );
-            Ok(())
+    let Some(timeline) = timeline(conn).await? else {
+        return Ok(());
+    };
+    let shards = match note_timeline(conn, timeline).await {
+        // The standby may have the schema of an older version.
+        Err(problem) if replica_identity::may_be_missing(&problem) => {
+            replica_identity::add_missing(&conn.client).await?;
+            note_timeline(conn, timeline).await?
         }
-        // Some hosted databases do not tell their timeline.
+        raised => raised?,
+    };
+    if shards > 0 {
+        tracing::warn!(
+            shards,
+            "the database has failed over; all epochs were raised"
+        );
+    }
+    Ok(())
+}
+
+/// The server's timeline. Some hosted databases do not tell it.
+async fn timeline(conn: &Conn) -> Result<Option<i64>, Problem> {
+    let rows = conn.client.query_typed(sql::TIMELINE, &[]).await;
+    match rows.map_err(Problem::from) {
+        Ok(rows) => Ok(rows.first().ok_or_else(|| no_row("timeline"))?.try_get(0)?),
         Err(Problem::Refused { detail, .. }) => {
             tracing::debug!(%detail, "the database does not tell its timeline");
-            Ok(())
+            Ok(None)
         }
         Err(problem) => Err(problem),
     }
+}
+
+/// Returns the number of shards whose epochs it has raised.
+async fn note_timeline(conn: &Conn, timeline: i64) -> Result<u64, Problem> {
+    let raised = conn
+        .client
+        .execute_typed(sql::FOLLOW_TIMELINE, &[(&timeline, Type::INT8)])
+        .await;
+    Ok(raised?)
 }
 
 /// Takes the shards among `shards` that nobody owns, or whose owner is dead.

@@ -174,13 +174,15 @@ pub(crate) const COUNTS: &str = r#"SELECT status, sum(runs)::bigint FROM (
 pub(crate) const UNFINISHED_COUNTS: &str = r#"SELECT status, count(*) FROM runs
     WHERE status < 10 AND NOT labels @> '{"=delivery": ""}' GROUP BY status"#;
 
-/// Raises all epochs and ends all leases when the server's timeline is another than it was. The nodes get time
+/// The server's timeline.
+pub(crate) const TIMELINE: &str =
+    "SELECT ('x' || substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8))::bit(32)::bigint";
+
+/// Raises all epochs and ends all leases when the server's timeline ($1) is another than it was. The nodes get time
 /// to give up a silent server and to check this one.
-pub(crate) const FOLLOW_TIMELINE: &str = "WITH now AS (
-        SELECT ('x' || substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8))::bit(32)::bigint AS id
-    ), moved AS (
-        UPDATE timeline t SET id = now.id FROM now, (SELECT id FROM timeline) before
-        WHERE t.id <> now.id RETURNING before.id
+pub(crate) const FOLLOW_TIMELINE: &str = "WITH moved AS (
+        UPDATE timeline t SET id = $1 FROM (SELECT id FROM timeline) before
+        WHERE t.id <> $1 RETURNING before.id
     ), ended AS (
         UPDATE nodes SET dead = true, awaited_until = clock_timestamp() + interval '6 seconds'
         WHERE NOT dead AND EXISTS (SELECT FROM moved WHERE id <> 0)

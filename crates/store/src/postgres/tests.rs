@@ -15,6 +15,7 @@ mod outage;
 mod paused;
 mod payloads;
 mod proxy;
+mod publications;
 mod rewound;
 mod server;
 mod setup;

@@ -14,6 +14,7 @@ fn every_field_of_a_cluster_is_read_and_nothing_secret_is_shown() {
         url = "postgres://crane:s3cret@db/crane"
         schema = "other"
         allow_unsafe = true
+        durable_without_fsync = true
         retention_age = "1d"
         [cluster]
         id = "blue"
@@ -36,6 +37,7 @@ fn every_field_of_a_cluster_is_read_and_nothing_secret_is_shown() {
         (postgres.schema.as_str(), postgres.allow_unsafe),
         ("other", true)
     );
+    assert!(postgres.is_durable_without_fsync());
     let cluster = &loaded.config.cluster;
     assert_eq!(
         (cluster.id.as_str(), cluster.zone.as_str()),

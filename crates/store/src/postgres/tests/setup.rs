@@ -39,10 +39,19 @@ async fn refuses_a_server_without_fsync_unless_allowed() {
         &["fsync = off, full_page_writes = off", "may lose runs"],
     );
     let mut options = database.options("a");
-    options.allow_unsafe = true;
-    let store = kit::open(options).await.unwrap();
+    options.durable_without_fsync = true;
+    let store = kit::open(options.clone()).await.unwrap();
     let fences = store.acquire(all_shards()).await.unwrap();
     tell(&store, &mut Told::new(1, &fences)).await;
+
+    let name = &database.name;
+    database.sql(&format!(
+        "ALTER DATABASE {name} SET synchronous_commit = off"
+    ));
+    let text = refusal(options.clone()).await;
+    assert_says(&text, &["has synchronous_commit = off and"]);
+    options.allow_unsafe = true;
+    kit::open(options).await.unwrap();
 }
 
 #[tokio::test]

@@ -1,0 +1,123 @@
+//! Finding a pooler in transaction or statement mode, before a connection changes anything.
+//!
+//! Such a pooler would hand Crane's settings and prepared statements to its other clients. It does not tell its mode,
+//! but two things never happen to a connection that has a session of its own:
+//!
+//! * Its backend changes. That shows a pool which is busy, or takes its backends in turn.
+//! * Another open connection gets the same backend. That shows a pool which is idle, or has only one.
+//!
+//! So a few more connections, the witnesses, log in at the same address, and all ask for their backends in turn. A
+//! refusal always rests on one of these two proofs, and the questions leave nothing behind.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use futures_core::stream::BoxStream;
+use futures_util::{StreamExt as _, stream};
+use tokio_postgres::SimpleQueryMessage;
+
+use super::{Conn, within};
+use crate::Error;
+use crate::postgres::problem::Problem;
+
+/// How many witnesses there are. With up to as many poolers behind one address, two of the connections meet in one.
+pub(super) const WITNESSES: usize = 3;
+
+/// How often the turns go through all connections and back. On a busy pool, each answer can be the same by chance.
+const SWEEPS: usize = 2;
+
+/// How long the next question waits for a witness, which gets no backend if a pool of sessions is full. A later answer
+/// counts in the witness's next turn.
+const TURN: Duration = Duration::from_millis(25);
+
+/// A backend. One address may lead to several servers, whose processes can have the same ids.
+const BACKEND: &str =
+    "SELECT concat(pg_backend_pid(), ' ', extract(epoch FROM pg_postmaster_start_time()))";
+
+/// Amazon's RDS Proxy shares backends only until a client changes a setting, so it is safe. A statement of more than
+/// this length ends the sharing too, and changes nothing.
+const PINNING_BYTES: usize = 16 * 1024;
+
+/// What a user can do about such a pooler.
+pub(in crate::postgres) const REMEDY: &str = "connect to the database directly, or through a pool in session mode \
+     (pool_mode = session in PgBouncer)";
+
+/// Refuses `conn` if it does not keep its backend to itself. Each of its answers may take as long as `limit`.
+pub(super) async fn check(
+    conn: &Conn,
+    witnesses: &[Conn],
+    limit: Duration,
+    place: &str,
+) -> Result<(), Problem> {
+    let mut answers = vec![backends(conn)];
+    for witness in witnesses {
+        answers.push(backends(witness));
+    }
+    let mut seen = Seen::default();
+    for asker in turns(answers.len()) {
+        let answer = answers[asker].next();
+        let backend = if asker == 0 {
+            within(limit, async { answer.await.transpose() }).await?
+        } else {
+            // A witness that fails proves nothing.
+            let answer = tokio::time::timeout(TURN, answer).await;
+            answer.ok().flatten().and_then(Result::ok)
+        };
+        if let Some(backend) = backend
+            && !seen.admits(asker, backend)
+        {
+            // A pool of sessions passes on the backend of a connection that has ended.
+            if conn.is_closed() || witnesses.iter().any(Conn::is_closed) {
+                return Err(Problem::Lost("the connection ended after the login".into()));
+            }
+            let text = format!(
+                "{place} is behind a pooler in transaction or statement mode, which would pass Crane's settings on \
+                 to its other clients; {REMEDY}"
+            );
+            return Err(Error::Unsuitable(text.into()).into());
+        }
+    }
+    Ok(())
+}
+
+/// The order in which the connections ask. It turns back, since in a circle each could always get the same backend
+/// from a pool that goes in a circle too.
+fn turns(connections: usize) -> Vec<usize> {
+    let there_and_back = (0..connections).chain((0..connections).rev());
+    Vec::from_iter(there_and_back).repeat(SWEEPS)
+}
+
+/// The connection that each backend has served.
+#[derive(Default)]
+struct Seen(HashMap<String, usize>);
+
+impl Seen {
+    /// Notes an answer. Returns whether each connection can still have one backend of its own.
+    fn admits(&mut self, asker: usize, backend: String) -> bool {
+        if let Some(served) = self.0.get(&backend) {
+            return *served == asker;
+        }
+        let is_first = self.0.values().all(|served| *served != asker);
+        self.0.insert(backend, asker);
+        is_first
+    }
+}
+
+/// The backend of a connection, asked anew for each item. A question stays open when its caller stops waiting.
+fn backends(conn: &Conn) -> BoxStream<'_, Result<String, Problem>> {
+    let first = format!("{BACKEND} /*{}*/", " ".repeat(PINNING_BYTES));
+    let questions = stream::iter([first]).chain(stream::repeat(BACKEND.to_owned()));
+    questions.then(move |sql| ask(conn, sql)).boxed()
+}
+
+/// Uses the simple protocol, which leaves not even an unnamed prepared statement.
+async fn ask(conn: &Conn, sql: String) -> Result<String, Problem> {
+    for message in conn.client.simple_query(&sql).await? {
+        if let SimpleQueryMessage::Row(row) = message
+            && let Some(backend) = row.try_get(0)?
+        {
+            return Ok(backend.to_owned());
+        }
+    }
+    Err(Problem::Lost("PostgreSQL did not name its backend".into()))
+}
