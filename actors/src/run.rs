@@ -30,6 +30,7 @@ mod in_place;
 mod inbox;
 mod loading;
 mod memory;
+mod preconditions;
 mod proxy;
 mod rehearsal;
 mod steps;

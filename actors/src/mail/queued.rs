@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crane_core::run::Input;
+use crane_core::run::{Input, Precondition};
 use crane_core::workflow::Answer;
 use crane_core::{Run, ShardId};
 use tokio::sync::oneshot;
@@ -29,6 +29,14 @@ impl Queued {
             input,
             by: None,
             reply: Reply::None,
+        }
+    }
+
+    /// What has to hold of the run when it takes the input.
+    pub(crate) fn precondition(&self) -> Option<Precondition> {
+        match &self.reply {
+            Reply::Verdict(viewer) => viewer.precondition,
+            _ => None,
         }
     }
 

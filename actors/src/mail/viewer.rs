@@ -7,6 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crane_core::run::Precondition;
 use crane_core::{Run, limits};
 use tokio::sync::oneshot;
 
@@ -21,6 +22,8 @@ pub(crate) struct Viewer {
     look: Box<Look>,
     /// Set when the run accepts the input that the viewer comes with.
     is_decided: Option<Arc<AtomicBool>>,
+    /// What the caller relies on. The run refuses that input if it does not hold.
+    pub(crate) precondition: Option<Precondition>,
 }
 
 impl Viewer {
@@ -35,8 +38,12 @@ impl Viewer {
                 drop(sender.send(run.map(show)));
             }
         };
-        let (look, is_decided) = (Box::new(look), None);
-        (Self { look, is_decided }, shown)
+        let viewer = Self {
+            look: Box::new(look),
+            is_decided: None,
+            precondition: None,
+        };
+        (viewer, shown)
     }
 
     /// Lets the caller tell an input that may have been written from one that never had its turn, if no answer comes.

@@ -102,6 +102,7 @@ impl RunState {
     /// Decides what has arrived, and returns the effects that need not wait for the disk.
     pub(super) fn take_turn(&mut self) -> Vec<Effect> {
         let count = self.queue.len().min(limits::TURN_INPUTS);
+        self.check_preconditions(count);
         self.admit_entries(count);
         self.keep_requests(count);
         self.complete_stops(count);

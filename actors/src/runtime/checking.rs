@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::Arc;
 
-use crane_core::run::{OutcomeCheck, Rejected, Rest};
+use crane_core::run::{OutcomeCheck, Precondition, Rejected, Rest};
 use crane_core::{Json, Run, RunId, limits};
 use crane_store::tables::CHECKS as TABLE;
 use crane_store::{Receipt, RowWrite, Table, Write, checks_key, commit};
@@ -33,6 +33,22 @@ impl Runtime {
         withdrawn: bool,
         by: Option<Arc<str>>,
     ) -> Result<Run, ChangeError> {
+        self.mark_checked_if(id, None, comment, withdrawn, by).await
+    }
+
+    /// As [`Runtime::mark_checked`], if the precondition holds of the round and the late results that the mark covers.
+    ///
+    /// # Errors
+    /// The same; the run refuses the mark if the precondition does not hold.
+    #[doc(hidden)]
+    pub async fn mark_checked_if(
+        &self,
+        id: RunId,
+        precondition: Option<Precondition>,
+        comment: Option<String>,
+        withdrawn: bool,
+        by: Option<Arc<str>>,
+    ) -> Result<Run, ChangeError> {
         let most = limits::CHECK_COMMENT_CHARS;
         let length = comment.as_deref().map_or(0, |text| text.chars().count());
         if length > most {
@@ -45,6 +61,10 @@ impl Runtime {
         }
         if !run.needs_check() {
             return Err(Rejected::NothingToCheck.into());
+        }
+        if precondition.is_some_and(|precondition| !precondition.holds_for(&run)) {
+            let (input, status) = ("this mark", run.status());
+            return Err(Rejected::WrongStatus { input, status }.into());
         }
         // It covers the late results so far, whichever node's clock has dated them.
         let at = run
@@ -138,6 +158,22 @@ impl Runtime {
             });
         }
         Ok(stored)
+    }
+
+    /// A run with its late results, for a decision that must not overlook one.
+    ///
+    /// # Errors
+    /// When the store fails, also if it has returned the run itself.
+    #[doc(hidden)]
+    pub async fn load_with_late_results(&self, id: RunId) -> Result<Option<Run>, ReadError> {
+        let Some(mut run) = self.folded(id).await? else {
+            return Ok(None);
+        };
+        if run.may_have_late_results() {
+            let results = late::read(&self.services, &run).await?;
+            run.show_late_results(results);
+        }
+        Ok(Some(run))
     }
 
     /// Adds the checks and late results of a run. If they cannot be read, the run is shown without them: it must stay

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crane_core::model::FixedArguments;
-use crane_core::run::{Control, Input, Rejected, RetryOptions, Signal, SignalTo};
+use crane_core::run::{Control, Input, Precondition, Rejected, RetryOptions, Signal, SignalTo};
 use crane_core::{Address, Json, Run, RunCommand, RunId};
 
 use super::signal::{addressed, asking_call, check_signal, edits_call};
@@ -12,6 +12,24 @@ use super::{ChangeError, ReadError, Runtime};
 use crate::mail::queued::{Queued, Reply};
 use crate::mail::shards::until_answered;
 use crate::mail::viewer::Viewer;
+
+/// An input for an existing run.
+pub(super) struct Change {
+    pub(super) input: Input,
+    /// The person or client that it comes from, if it has a name.
+    by: Option<Arc<str>>,
+    precondition: Option<Precondition>,
+}
+
+impl Change {
+    fn new(input: Input, by: Option<Arc<str>>) -> Self {
+        Self {
+            input,
+            by,
+            precondition: None,
+        }
+    }
+}
 
 impl Runtime {
     /// Applies a command to a run; that is durable when this returns. Its events name `by`, the person or client
@@ -25,9 +43,30 @@ impl Runtime {
         command: RunCommand,
         by: Option<Arc<str>>,
     ) -> Result<Run, ChangeError> {
-        match command.needs_admission() {
-            true => Box::pin(self.reopen(id, command.into(), by)).await,
-            false => self.change(id, command.into(), by).await,
+        self.command_if(id, None, command, by).await
+    }
+
+    /// As [`Runtime::command`], if the precondition holds at the moment in which the run takes the command.
+    ///
+    /// # Errors
+    /// The same; the run refuses the command if the precondition does not hold.
+    #[doc(hidden)]
+    pub async fn command_if(
+        &self,
+        id: RunId,
+        precondition: Option<Precondition>,
+        command: RunCommand,
+        by: Option<Arc<str>>,
+    ) -> Result<Run, ChangeError> {
+        let needs_admission = command.needs_admission();
+        let change = Change {
+            input: command.into(),
+            by,
+            precondition,
+        };
+        match needs_admission {
+            true => Box::pin(self.reopen(id, change)).await,
+            false => self.apply(id, change).await,
         }
     }
 
@@ -117,7 +156,8 @@ impl Runtime {
     ) -> Result<T, ChangeError> {
         let input = Input::Signal(Box::new(self.checked(id, signal).await?));
         // It has the name of its sender in it.
-        self.change_and_show(id, input, None, show).await
+        self.change_and_show(id, Change::new(input, None), show)
+            .await
     }
 
     /// The signal as its run gets it.
@@ -184,17 +224,21 @@ impl Runtime {
         input: Input,
         by: Option<Arc<str>>,
     ) -> Result<Run, ChangeError> {
-        self.change_and_show(id, input, by, Run::clone).await
+        self.apply(id, Change::new(input, by)).await
+    }
+
+    pub(super) async fn apply(&self, id: RunId, change: Change) -> Result<Run, ChangeError> {
+        self.change_and_show(id, change, Run::clone).await
     }
 
     async fn change_and_show<T: Send + 'static>(
         &self,
         id: RunId,
-        input: Input,
-        by: Option<Arc<str>>,
+        change: Change,
         show: impl Fn(&Run) -> T + Clone + Send + Sync + 'static,
     ) -> Result<T, ChangeError> {
-        let (decision, is_idempotent) = (Arc::new(AtomicBool::new(false)), is_idempotent(&input));
+        let input = &change.input;
+        let (decision, is_idempotent) = (Arc::new(AtomicBool::new(false)), is_idempotent(input));
         let may_be_written = || decision.load(Ordering::Acquire);
         let elsewhere = |shard| match may_be_written() {
             true => ChangeError::NotOwner(shard),
@@ -210,16 +254,17 @@ impl Runtime {
                 return Err(ChangeError::NotFound(id));
             };
             // It would otherwise be woken for nothing, and could get ahead of others that wait.
-            if matches!(&input, Input::Retry(options) if options.budget.is_none() || known.waits.is_empty())
+            if matches!(input, Input::Retry(options) if options.budget.is_none() || known.waits.is_empty())
                 && !known.status.is_reopenable()
             {
                 let (input, status) = ("retry", known.status);
                 return Err(Rejected::WrongStatus { input, status }.into());
             }
-            let (viewer, answer) = Viewer::new(show.clone());
+            let (mut viewer, answer) = Viewer::new(show.clone());
+            viewer.precondition = change.precondition;
             let queued = Queued {
                 input: input.clone(),
-                by: by.clone(),
+                by: change.by.clone(),
                 reply: Reply::Verdict(viewer.reporting_to(decision.clone())),
             };
             self.shards.deliver(id, queued);

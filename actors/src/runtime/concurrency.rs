@@ -1,12 +1,11 @@
 //! What concurrency keys and threads need of the handle of a node: retries, hints, and the line of a request.
 
-use std::sync::Arc;
-
 use crane_core::concurrency::Claim;
 use crane_core::event::Labels;
 use crane_core::run::{Input, Rejected, Run};
 use crane_core::{Round, RunId};
 
+use super::commands::Change;
 use super::{ChangeError, ReadError, Runtime};
 use crate::mail::runs::Hint;
 use crate::mail::submit::{Request, SubmitError};
@@ -50,12 +49,7 @@ impl Runtime {
     }
 
     /// Makes a change that begins another round of an ended run, for which it needs its places again.
-    pub(super) async fn reopen(
-        &self,
-        id: RunId,
-        input: Input,
-        by: Option<Arc<str>>,
-    ) -> Result<Run, ChangeError> {
+    pub(super) async fn reopen(&self, id: RunId, change: Change) -> Result<Run, ChangeError> {
         let known = if self.holds(id.shard()) {
             self.load(id).await?
         } else {
@@ -65,9 +59,9 @@ impl Runtime {
             return Err(Rejected::Joined(turn).into());
         }
         let Some(run) = known.filter(|run| run.status().is_reopenable()) else {
-            return self.change(id, input, by).await;
+            return self.apply(id, change).await;
         };
-        if let Input::Retry(options) = &input {
+        if let Input::Retry(options) = &change.input {
             run.check_late_results(options)?;
         }
         let round = run.round.next();
@@ -91,9 +85,9 @@ impl Runtime {
             .map_err(ReadError::from)??;
         let changed = match &thread {
             Some(thread) => {
-                Box::pin(self.reopen_turn((id, round), (thread, kind, due), (input, by))).await
+                Box::pin(self.reopen_turn((id, round), (thread, kind, due), change)).await
             }
-            None => self.change(id, input, by).await,
+            None => self.apply(id, change).await,
         };
         if changed.is_err() {
             entry::withdraw(&self.services, (id, round), &lines).await;

@@ -10,6 +10,7 @@ use crane_core::{Round, Run, RunId, Timestamp, limits};
 use crane_store::Error;
 use tokio::sync::oneshot;
 
+use super::commands::Change;
 use super::{
     ChangeError, EraseMarks, ReadError, Runtime, SentTurn, ThreadPage, ThreadView, TurnPage,
 };
@@ -245,7 +246,7 @@ impl Runtime {
         &self,
         (id, round): (RunId, Round),
         (thread, kind, due): (&Thread, Kind, Option<Timestamp>),
-        (input, by): (Input, Option<Arc<str>>),
+        change: Change,
     ) -> Result<Run, ChangeError> {
         let term = self.services.terms.get(id.shard());
         let epoch = term.ok_or(ChangeError::Elsewhere(id.shard()))?.epoch();
@@ -255,7 +256,7 @@ impl Runtime {
             Entered::Reused => return Err(ChangeError::Lost(id)),
             Entered::Admitted(_) | Entered::Waits | Entered::Exists => {}
         }
-        let changed = self.change(id, input, by).await;
+        let changed = self.apply(id, change).await;
         // After the other errors the round may still begin.
         if let Err(ChangeError::Rejected(_) | ChangeError::TooMany { .. }) = &changed {
             entry.withdraw().await;

@@ -42,7 +42,28 @@ pub enum RunCommand {
     GuardedRetry(Box<RetryOptions>),
 }
 
+/// What a command can do to a call whose effect is uncertain.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Hazard {
+    /// It can make the call or its undo again, in the run or in a child.
+    Repeats,
+    /// It can start a look-up of a call in doubt before its time, and a look-up that finds nothing repeats the call.
+    HastensLookUp,
+}
+
 impl RunCommand {
+    /// Why only an operator of the installation may send it while the run has such a call; `None` if anybody may.
+    #[doc(hidden)]
+    pub fn hazard(&self) -> Option<Hazard> {
+        match self {
+            Self::Retry(_) | Self::GuardedRetry(_) | Self::Undo => Some(Hazard::Repeats),
+            Self::TryNow(_) | Self::TryAllNow | Self::SkipTimer => Some(Hazard::HastensLookUp),
+            // A cancel leaves the call listed, and look-ups go on during a pause.
+            Self::Cancel | Self::Abort | Self::Pause | Self::Resume => None,
+        }
+    }
+
     /// Its name in the audit log and, with hyphens, in its route.
     pub fn name(&self) -> &'static str {
         match self {

@@ -27,6 +27,8 @@ pub mod event;
 pub mod expr;
 pub mod fair;
 pub mod file;
+#[doc(hidden)]
+pub mod foreign;
 pub mod hook;
 pub mod ids;
 pub mod json;
@@ -61,6 +63,8 @@ pub mod warning;
 pub mod workflow;
 
 pub use cause::Cause;
+#[doc(hidden)]
+pub use command::Hazard;
 pub use command::RunCommand;
 pub use event::{Event, Record};
 pub use ids::{

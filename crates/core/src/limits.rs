@@ -186,6 +186,15 @@ pub const CHECK_COMMENT_CHARS: usize = 1_000;
 pub const CHECKS_PER_ROUND: usize = 10;
 /// Limit: the idempotency key of a request.
 pub const REQUEST_KEY_BYTES: usize = 255;
+/// Limit: one text in a refusal. A longer one loses its middle.
+pub const REFUSAL_TEXT_BYTES: usize = 4 << 10;
+/// The same for a word of such a text, which is a name that the request has had. No valid name is that long.
+pub const REFUSAL_WORD_BYTES: usize = 1 << 10;
+/// Limit: connections that are kept for workers, health checks and tokens without a tenant. A node with fewer than four
+/// times as many keeps a quarter.
+pub const KEPT_CONNECTIONS: usize = 1_000;
+/// One tenant, thread, pass or run's follow links may have a stream on one in so many of the other connections.
+pub const STREAM_SHARES: usize = 4;
 /// Connections that the kernel holds for a listener before they are accepted.
 pub const LISTEN_BACKLOG: u32 = 4_096;
 /// Limit: runs, or other things, on one page of a list.

@@ -10,6 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};
 
 use crate::event::{Labels, WaitKind};
+use crate::foreign;
 use crate::ids::{Address, Round, RunId, Seq, ToolName};
 use crate::limits;
 use crate::names::named;
@@ -137,9 +138,11 @@ impl Message {
         type_name(self.topic, self.data.kind)
     }
 
-    /// The message as its receiver gets it.
+    /// The message as its receiver gets it. Receivers show it to people, so characters that control a display are
+    /// written as text.
     pub fn to_json(&self) -> Value {
         let mut written = json!(self);
+        foreign::rewrite_texts(&mut written, &foreign::visible);
         if self.data.kind == Some(OUTCOME_KIND) {
             written["type"] = self.type_name().into();
             written["data"]["kind"] = "outcome".into();

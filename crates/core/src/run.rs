@@ -67,6 +67,8 @@ pub use machine::repeats::Repetition;
 pub use machine::rest::Rest;
 pub use machine::sequence_check;
 pub use machine::sequence_check as order;
+#[doc(hidden)]
+pub use machine::uncertain::{Precondition, Uncertainty};
 pub use machine::unknown::OutcomeCheck;
 pub use state::doubts::{Doubt, RunningBodies};
 pub use state::kind::{RunKind, SlotRule, Traits, Unlisted};

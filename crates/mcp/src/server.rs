@@ -11,10 +11,11 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{HeaderValue, header};
 use axum::response::Response;
+use crane_core::foreign;
 use futures_util::future::BoxFuture;
 use rmcp::model::{
-    CallToolRequestParams, CallToolResponse, CallToolResult, ListToolsResult,
-    PaginatedRequestParams, ServerCapabilities, ServerConfig,
+    CallToolRequestParams, CallToolResponse, CallToolResult, CustomRequest, CustomResult,
+    ErrorCode, ListToolsResult, PaginatedRequestParams, ServerCapabilities, ServerConfig,
 };
 use rmcp::service::{RequestContext, ServerInitializeError};
 use rmcp::transport::streamable_http_server::session::never::NeverSessionManager;
@@ -78,6 +79,7 @@ impl CraneServer {
             None => match tools::target_of(api, name).await {
                 Ok(Some(target)) => runs::run_named(api, target, arguments).await,
                 Ok(None) => {
+                    let name = foreign::cut(name);
                     return Err(ErrorData::invalid_params(
                         format!("unknown tool {name:?}"),
                         None,
@@ -111,6 +113,16 @@ impl ServerHandler for CraneServer {
                     None,
                 )
             })
+    }
+
+    /// The library would repeat the name of an unknown method in full.
+    async fn on_custom_request(
+        &self,
+        request: CustomRequest,
+        _: RequestContext<RoleServer>,
+    ) -> Result<CustomResult, ErrorData> {
+        let method = foreign::cut(&request.method).into_owned();
+        Err(ErrorData::new(ErrorCode::METHOD_NOT_FOUND, method, None))
     }
 
     async fn call_tool(

@@ -136,9 +136,10 @@ impl RouteError {
     pub(crate) fn unknown(run: RunId, request: &Request) -> Self {
         match request {
             Request::Submit(_) => SubmitError::Lost.into(),
-            Request::Command(..) | Request::Family(_) | Request::Signal(_) => {
-                ChangeError::Lost(run).into()
-            }
+            Request::Command(..)
+            | Request::CommandIf(..)
+            | Request::Family(_)
+            | Request::Signal(_) => ChangeError::Lost(run).into(),
             Request::Load(_)
             | Request::Summarize
             | Request::Outcome

@@ -16,9 +16,8 @@ use crane_actors::Runtime;
 use crane_actors::follow::{Piece, Tail, TailItem};
 use crane_actors::runtime::{ChangeError, ReadError};
 use crane_actors::submit::{SubmitError, Submitted};
-use crane_core::run::Repetition;
-use crane_core::run::Signal;
 use crane_core::run::view::ValueBudget;
+use crane_core::run::{Precondition, Repetition, Signal};
 use crane_core::{NodeName, Run, RunCommand, RunId, limits};
 use crane_store::{Filter, Page};
 use futures_util::FutureExt as _;
@@ -27,7 +26,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::error::RouteError;
 use crate::protocol::{
-    After, Events, Form, ListedRun, NewRun, Outline, RenderedRun, Request, Response, RunPage,
+    After, By, Events, Form, ListedRun, NewRun, Outline, RenderedRun, Request, Response, RunPage,
     Unanswered, View,
 };
 use crate::reader_cache::ReaderCache;
@@ -192,6 +191,28 @@ impl Local {
         rendered.await.map_err(|_| Unanswered::Unknown)
     }
 
+    async fn command(
+        &self,
+        run: RunId,
+        precondition: Option<Precondition>,
+        command: &RunCommand,
+        by: &By,
+        node: &NodeName,
+    ) -> Answered {
+        let runtime = &self.runtime;
+        if let RunCommand::GuardedRetry(options) = command
+            && let Err(error) =
+                Box::pin(repeats::guard(runtime, run, Repetition::Retry, options)).await
+        {
+            return Ok(Response::Refused(error));
+        }
+        let applied = runtime.command_if(run, precondition, command.clone(), by.clone());
+        match applied.await {
+            Ok(mut run) => self.changed(&mut run, View::Whole, node, false).await,
+            Err(error) => self.of_change(error),
+        }
+    }
+
     /// Responds with the run without its payloads.
     async fn signal(&self, run: RunId, signal: &Signal, node: &NodeName) -> Answered {
         let (runtime, node) = (self.runtime.clone(), node.clone());
@@ -273,24 +294,10 @@ impl Responder for Local {
                         .await
                 }
                 Request::Command(command, by) => {
-                    Box::pin(async {
-                        if let RunCommand::GuardedRetry(options) = command
-                            && let Err(error) = Box::pin(repeats::guard(
-                                &self.runtime,
-                                run,
-                                Repetition::Retry,
-                                options,
-                            ))
-                            .await
-                        {
-                            return Ok(Response::Refused(error));
-                        }
-                        match self.runtime.command(run, command.clone(), by.clone()).await {
-                            Ok(mut run) => self.changed(&mut run, View::Whole, node, false).await,
-                            Err(error) => self.of_change(error),
-                        }
-                    })
-                    .await
+                    Box::pin(self.command(run, None, command, by, node)).await
+                }
+                Request::CommandIf(precondition, command, by) => {
+                    Box::pin(self.command(run, Some(*precondition), command, by, node)).await
                 }
                 Request::Family(message) => Box::pin(self.family(run, message)).await,
                 Request::Signal(signal) => Box::pin(self.signal(run, signal, node)).await,

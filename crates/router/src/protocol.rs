@@ -9,7 +9,7 @@ use crane_actors::links::LinkAnswer;
 use crane_actors::submit;
 use crane_core::event::WaitKind;
 use crane_core::run::view::ValueBudget;
-use crane_core::run::{ChildOrder, Signal, SignalTo};
+use crane_core::run::{ChildOrder, Precondition, Signal, SignalTo};
 use crane_core::{Address, RunCommand, RunId, RunStatus, Seq, StepStatus, Timestamp};
 use crane_store::{Paged, Position, Summary};
 use futures_util::FutureExt as _;
@@ -35,6 +35,8 @@ pub(crate) enum Request {
     Outcome,
     /// Apply a command to it.
     Command(RunCommand, By),
+    /// The same if this holds of it. An owner of an earlier version applies the command in any case.
+    CommandIf(Precondition, RunCommand, By),
     /// Hand it a message of its parent or of a child.
     Family(FamilyMessage),
     /// Hand it what was sent to it, or to one of its steps.
@@ -359,7 +361,7 @@ impl Request {
             | Self::Payload(_)
             | Self::Inspect(_)
             | Self::Waits(_) => true,
-            Self::Command(command, _) => command.is_idempotent(),
+            Self::Command(command, _) | Self::CommandIf(_, command, _) => command.is_idempotent(),
             Self::Link(link) => {
                 let answer = link.answer.as_ref();
                 answer.is_none_or(|answer| answer.key.is_some() || answer.step.is_some())
@@ -385,6 +387,7 @@ impl Request {
             | Self::Summarize
             | Self::Outcome
             | Self::Command(..)
+            | Self::CommandIf(..)
             | Self::Family(_)
             | Self::Signal(_)
             | Self::Steps(_)

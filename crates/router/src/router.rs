@@ -10,6 +10,7 @@ mod held_up;
 mod links;
 mod observe;
 mod repeats;
+mod restricted;
 mod summaries;
 mod waits;
 

@@ -154,9 +154,11 @@ impl Routing {
             Request::Events(after) if after.wait.is_zero() => {
                 return self.stored(run, request).await;
             }
-            Request::Submit(_) | Request::Command(..) | Request::Family(_) | Request::Signal(_) => {
-                self.budget
-            }
+            Request::Submit(_)
+            | Request::Command(..)
+            | Request::CommandIf(..)
+            | Request::Family(_)
+            | Request::Signal(_) => self.budget,
             Request::End { .. } | Request::Events(_) => RetryBudget::of_poll(),
             Request::Link(_) => self.budget,
         };
@@ -214,6 +216,7 @@ impl Routing {
             | Request::Inspect(_)
             | Request::Waits(_)
             | Request::Command(..)
+            | Request::CommandIf(..)
             | Request::Steps(_)
             | Request::Payload(_)
             | Request::Signal(_)

@@ -15,13 +15,14 @@
 //! **Slow clients.** Every wait for a client has its time (see `activity`). When all places are taken
 //! and another client waits for one, that time is short for everybody, so that clients that send
 //! nothing take places from each other. Connections that wait for the node keep theirs; while all do,
-//! new ones queue in the kernel.
+//! new ones queue in the kernel. Callers from outside of the installation cannot bring that about (see `places`).
 //!
 //! What never lives here: routes, tokens, what a request means.
 
 mod activity;
 mod connection;
 pub(crate) mod files;
+pub(crate) mod places;
 mod requests;
 mod rewake;
 mod stream;
@@ -47,6 +48,7 @@ use crate::config::ApiConfig;
 use crate::life::{Life, Phase};
 use activity::{Activity, ClientTimeouts};
 use connection::Shared;
+use places::Places;
 use requests::RequestLimits;
 use tls::Tls;
 
@@ -105,7 +107,6 @@ impl Bound {
 pub struct Server {
     shared: Arc<Shared>,
     timeouts: ClientTimeouts,
-    places: usize,
     life: Life,
 }
 
@@ -125,13 +126,13 @@ impl Server {
                 http: connection::http(&limits),
                 limits,
                 tls,
+                places: Arc::new(Places::new(files::room_for(config.max_connections))),
             }),
             timeouts: ClientTimeouts {
                 head: config.header_timeout,
                 write: config.write_timeout,
                 idle: config.idle_timeout,
             },
-            places: files::room_for(config.max_connections),
             life,
         }
     }
@@ -208,7 +209,10 @@ impl Connections {
                 }
                 // Without connections nothing ticks.
                 () = sleep_until(look_again), if !self.tasks.is_empty() => {
-                    self.cut_slow(if self.waiting.is_some() { GRACE } else { Duration::MAX });
+                    match self.waiting {
+                        Some(_) => self.make_room(),
+                        None => self.cut_slow(Duration::MAX),
+                    }
                 }
             }
         }
@@ -216,7 +220,7 @@ impl Connections {
 
     /// Serves a connection if a place is free, or else lets it wait for one.
     fn seat(&mut self, stream: TcpStream, peer: SocketAddr) {
-        if self.tasks.len() >= self.server.places {
+        if self.tasks.len() >= self.server.shared.places.all() {
             self.waiting = Some((stream, peer));
             return;
         }
@@ -235,6 +239,17 @@ impl Connections {
             None => head.min(write).min(idle),
         };
         (shortest / 4).clamp(Duration::from_millis(20), Duration::from_secs(1))
+    }
+
+    /// Frees places for a client that waits for one.
+    fn make_room(&mut self) {
+        self.cut_slow(GRACE);
+        // A client that is never idle for long would keep its place with requests that are refused.
+        for Open { activity, .. } in &self.open {
+            if activity.is_foreign() {
+                activity.close();
+            }
+        }
     }
 
     /// Cuts the connections whose clients have taken longer than they may, or than `most`.

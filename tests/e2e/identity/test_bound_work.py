@@ -116,7 +116,7 @@ def test_its_own_work_succeeds_on_every_open_route(nodes):
     use(f"DELETE {RUN}", id=shaky)
     site.when("acme", shaky, "cancelled")
     use(f"POST {RUN}/retry", id=shaky)
-    use(f"POST {RUN}/mark-checked", id=run("doubtful", "failed"))
+    use(f"POST {RUN}/mark-checked", id=run("broken", "failed"))
 
     thread = {"key": unique()}
     use("PUT /threads/{name}/state", {"state": "mine"}, {**thread, "wait": "30s"}, name="chat")

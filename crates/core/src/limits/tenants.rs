@@ -20,6 +20,8 @@ pub const TENANT_COST_WRITES: usize = 16;
 pub const TASK_RUN_TRIES: usize = 20;
 /// Pause between two of these.
 pub const TASK_RUN_PAUSE: Duration = Duration::from_millis(50);
+/// How often the command of a bound caller is checked and sent while its run changes in between.
+pub const PRECONDITION_TRIES: usize = 3;
 
 /// Limit: groups of approvers of one approval.
 pub const APPROVER_GROUPS: usize = 32;

@@ -77,6 +77,10 @@ pub const ANSWER_SOURCES: usize = 100;
 pub const SOURCE_NAME_BYTES: usize = 2 << 10;
 /// A turn records the reasoning and the sources of Crane's own model calls until it has so many bytes of them.
 pub const TURN_GROUNDS_BYTES: usize = 2 << 20;
+/// Limit: open streams of one chat pass on a node. A page has up to two.
+pub const PASS_STREAMS: usize = 64;
+/// Limit: open streams of all passes of one thread on a node.
+pub const THREAD_STREAMS: usize = 128;
 /// Turns of a page of a chat's messages, unless it asks for another number.
 pub const CHAT_PAGE: usize = 50;
 /// Most turns of such a page, and of a snapshot.

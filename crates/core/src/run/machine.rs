@@ -38,6 +38,7 @@ mod start;
 mod stop;
 mod thread;
 mod turn;
+pub(super) mod uncertain;
 pub(super) mod unknown;
 mod waiting;
 mod warn;

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crane_actors::follow::TextCursor;
 use crane_actors::submit;
 use crane_core::run::view::ValueBudget;
-use crane_core::run::{ChildOrder, Control};
+use crane_core::run::{ChildOrder, Control, Precondition};
 use crane_core::{Address, Json, RunCommand};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -52,6 +52,8 @@ pub(super) struct CommandBody<'a> {
     pub(super) command: Cow<'a, RunCommand>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) by: By,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) precondition: Option<Precondition>,
 }
 
 #[derive(Serialize, Deserialize)]

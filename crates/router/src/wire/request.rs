@@ -6,7 +6,7 @@ use std::time::Duration;
 use crane_actors::submit;
 use crane_cluster::gateway::envelope::{self, Trace};
 use crane_core::run::view::ValueBudget;
-use crane_core::run::{Control, RetryOptions};
+use crane_core::run::{Control, Precondition, RetryOptions};
 use crane_core::trace::TraceContext;
 use crane_core::{RunCommand, RunId, Seq};
 use serde::Serialize;
@@ -64,6 +64,9 @@ pub(crate) fn encode(run: RunId, request: &Request) -> envelope::Request {
         // Earlier versions read no more than the version of it, and return the summary.
         Request::Outcome => (kind::SUMMARIZE, json(&View::Outcome)),
         Request::Command(command, by) => encode_command(command, by),
+        Request::CommandIf(precondition, command, by) => {
+            command_if(Some(*precondition), command, by)
+        }
         Request::Family(message) => {
             let body = match message {
                 FamilyMessage::ToChild(order) => OrderBody::ToChild(Cow::Borrowed(order)),
@@ -145,8 +148,16 @@ fn encode_command(command: &RunCommand, by: &By) -> (u16, Vec<u8>) {
 }
 
 pub(super) fn general_command(command: &RunCommand, by: &By) -> (u16, Vec<u8>) {
-    let (command, by) = (Cow::Borrowed(command), by.clone());
-    (kind::COMMAND, json(&CommandBody { command, by }))
+    command_if(None, command, by)
+}
+
+fn command_if(precondition: Option<Precondition>, command: &RunCommand, by: &By) -> (u16, Vec<u8>) {
+    let body = CommandBody {
+        command: Cow::Borrowed(command),
+        by: by.clone(),
+        precondition,
+    };
+    (kind::COMMAND, json(&body))
 }
 
 /// Earlier versions read no more than the version of it.
@@ -260,8 +271,12 @@ fn empty(message: &envelope::Request, request: Request) -> Result<Request, NotUn
 }
 
 impl Request {
-    fn commanded(CommandBody { command, by }: CommandBody<'_>) -> Self {
-        Self::Command(command.into_owned(), by)
+    fn commanded(body: CommandBody<'_>) -> Self {
+        let command = body.command.into_owned();
+        match body.precondition {
+            Some(precondition) => Self::CommandIf(precondition, command, body.by),
+            None => Self::Command(command, body.by),
+        }
     }
 
     fn ordered(body: OrderBody<'_>) -> Self {

@@ -9,3 +9,4 @@ pub(super) mod doors;
 pub(super) mod expiry;
 pub(super) mod issuers;
 pub(super) mod roles;
+pub(super) mod room;

@@ -1,8 +1,8 @@
 //! What surrounds every request: one layer, since each one is cloned and boxed for every request.
 //!
 //! ```text
-//!   request ──> id ──> access (auth.rs) ──> known parameters (query.rs) ──> handler, in time
-//!   response <── id, metrics (measure.rs), a log line if it failed <────────┘  a panic is a 500
+//!   request ──> id ──> access (auth.rs) ──> room (room.rs) ──> known parameters (query.rs) ──> handler, in time
+//!   response <── id, metrics (measure.rs), a log line if it failed <───────────────────────────┘  a panic is a 500
 //! ```
 //!
 //! Access comes before everything else that depends on the route, so that a client without a token
@@ -28,6 +28,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, header};
 use axum::response::{IntoResponse, Response};
 use crane_actors::{Runtime, passes};
+use crane_api_types::ErrorType;
 use crane_core::limits;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Either};
@@ -41,6 +42,7 @@ use super::access::auth::{self, Access, Checked};
 use super::access::bound::{self, Passed};
 use super::access::expiry;
 use super::access::issuers::Expiry;
+use super::access::{roles, room};
 use super::http::error::{ApiError, Failure};
 use super::http::measure::{self, RouteMetrics};
 use super::http::memory;
@@ -55,6 +57,7 @@ use super::routes::links;
 use super::routes::proxy;
 use super::state::Api;
 use crate::config::ApiConfig;
+use crate::server::places::Guest;
 
 /// Marks a response whose status is what was asked for, such as that the node is not ready: the
 /// request has not failed, however often a probe sends it.
@@ -85,6 +88,19 @@ struct Route {
     path: String,
     metrics: RouteMetrics,
     parameters: Parameters,
+    /// Whether its requests are guests of the listener, whoever sends them.
+    is_public: bool,
+}
+
+impl Route {
+    /// The response to a request that does not reach its handler.
+    fn refuse(&self, refusal: ApiError) -> Response {
+        // A browser never opens a follow link again after a status other than 200.
+        match self.path == follow_links::ROUTE && refusal.error_type == ErrorType::TooManyRequests {
+            true => follow_links::put_off(&refusal),
+            false => refusal.into_response(),
+        }
+    }
 }
 
 impl Middleware {
@@ -102,6 +118,8 @@ impl Middleware {
                     proxy::DOCUMENTED => Parameters::default(),
                     _ => Parameters::of(item),
                 },
+                // The model proxy needs no token either, but serves workers.
+                is_public: roles::is_public(path) && path != proxy::DOCUMENTED,
             };
             let matched = match path.as_str() {
                 proxy::DOCUMENTED => proxy::ROUTE,
@@ -116,6 +134,7 @@ impl Middleware {
                 path: String::new(),
                 metrics: RouteMetrics::unmatched(),
                 parameters: Parameters::default(),
+                is_public: false,
             }),
             allowed: config.request_timeout,
             body_rate: config.body_rate.max(1),
@@ -239,7 +258,10 @@ impl Rules {
         let expiry = admitted.enter(&mut parts.extensions);
         match bound {
             Some(bound) => Ok((expiry, Some(bound::gate(api, &bound, parts).await?))),
-            None => Ok((expiry, None)),
+            None => {
+                room::note_own(&parts.extensions);
+                Ok((expiry, None))
+            }
         }
     }
 
@@ -301,11 +323,19 @@ where
         };
         let known = &record.route.parameters;
         let parameters = |request: &Request| known.check(request.method(), request.uri());
-        let mut expiry = None;
+        let (mut expiry, mut guest) = (None, None);
+        let is_public = record.route.is_public;
         let handling = checked.and_then(|checked| {
+            if is_public {
+                guest = room::admit_guest(request.extensions())?;
+            }
             match checked {
                 Checked::Anonymous => {}
                 Checked::Admitted(admitted) if admitted.bound.is_none() => {
+                    // A node without tokens admits every request.
+                    if !is_public {
+                        room::note_own(request.extensions());
+                    }
                     expiry = admitted.enter(request.extensions_mut());
                 }
                 Checked::Admitted(_) | Checked::Unverified(_) => {
@@ -323,12 +353,13 @@ where
         });
         let response = match handling {
             Ok(handling) => Either::Right(handling),
-            Err(refusal) => Either::Left(ready(refusal.into_response())),
+            Err(refusal) => Either::Left(ready(record.route.refuse(refusal))),
         };
         Answering {
             response,
             record,
             expiry,
+            guest,
             rules,
         }
     }
@@ -355,6 +386,7 @@ pin_project! {
         response: Either<Ready<Response>, Handling<F>>,
         record: Record,
         expiry: Option<Expiry>,
+        guest: Option<Guest>,
         rules: Arc<Rules>,
     }
 }
@@ -368,7 +400,10 @@ where
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
         let response = poll_ready!(this.response.poll(cx));
-        let response = this.rules.until(*this.expiry, response);
+        let mut response = this.rules.until(*this.expiry, response);
+        if let Some(guest) = this.guest.take() {
+            response = room::hold(response, guest);
+        }
         let response = outgoing::prepare(response, this.rules.runtime());
         Poll::Ready(Ok(this.record.finish(response)))
     }

@@ -11,6 +11,7 @@ use crane_core::Limits;
 use crane_router::Wait;
 
 use super::access::issuers::Issuers;
+use super::access::room::OpenStreams;
 use super::http::error::ApiError;
 use super::routes::approvals::asked::AskedGroups;
 use super::routes::backups::BackupList;
@@ -37,6 +38,7 @@ struct Shared {
     backups: BackupList,
     asked_groups: AskedGroups,
     issuers: Issuers,
+    open_streams: OpenStreams,
 }
 
 /// What an API is made of.
@@ -65,6 +67,7 @@ impl Api {
             document: OnceLock::new(),
             backups: BackupList::default(),
             asked_groups: AskedGroups::default(),
+            open_streams: OpenStreams::default(),
         }))
     }
 
@@ -102,6 +105,11 @@ impl Api {
     /// The groups that runs ask for their approval, as far as the inboxes of approvers have read them.
     pub(super) fn asked_groups(&self) -> &AskedGroups {
         &self.shared().asked_groups
+    }
+
+    /// The streams of passes, follow links and bound callers.
+    pub(super) fn open_streams(&self) -> &OpenStreams {
+        &self.shared().open_streams
     }
 
     /// The text of the OpenAPI document, once somebody has asked for it.

@@ -6,9 +6,10 @@
 //! Architecture Invariant: `output` filters all that it writes for people, so no command has to know which parts of a
 //! line are foreign. Crane's own colors pass because each follows a random mark, which only this process knows.
 
-use std::fmt::Write as _;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::LazyLock;
+
+use crane_core::foreign;
 
 /// It has the form of a style, so that it has no width for those who measure and cut colored text.
 static MARK: LazyLock<String> = LazyLock::new(|| {
@@ -19,13 +20,7 @@ static MARK: LazyLock<String> = LazyLock::new(|| {
 
 /// Whether a character controls a terminal or the direction of text. Line ends and tabs do not count.
 pub fn controls_display(character: char) -> bool {
-    match character {
-        '\n' | '\t' => false,
-        '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => {
-            true
-        }
-        other => other.is_control(),
-    }
+    foreign::controls_display(character)
 }
 
 /// A style of Crane's own, such as `ESC[31m`, in the form that passes the filter.
@@ -71,17 +66,7 @@ fn filter(text: &str, write_style: fn(&str) -> String) -> String {
         if !style.is_empty() {
             shown.push_str(&write_style(style));
         }
-        let mut characters = plain.chars().peekable();
-        while let Some(character) = characters.next() {
-            match character {
-                '\r' if characters.peek() == Some(&'\n') => {}
-                // Writing to a string cannot fail.
-                _ if controls_display(character) => {
-                    let _ = write!(shown, "\\u{:04x}", u32::from(character));
-                }
-                _ => shown.push(character),
-            }
-        }
+        shown.push_str(&foreign::visible(plain));
     }
     shown
 }

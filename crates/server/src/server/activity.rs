@@ -18,6 +18,8 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use super::places::{Guest, Places};
+
 /// How long a client may keep a connection waiting.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ClientTimeouts {
@@ -39,6 +41,10 @@ pub(super) struct Activity {
     has_served: AtomicBool,
     /// Whether the last write found the client's window full.
     is_blocked: AtomicBool,
+    /// Those of the requests in progress that are guests.
+    pub(super) guests: AtomicU32,
+    /// Whether a worker or a token without a tenant has used the connection.
+    is_own: AtomicBool,
     closing: Notify,
 }
 
@@ -59,14 +65,32 @@ impl InProgress {
 
 /// The connection of a request, as an extension of it, for a handler that has to notice when its client leaves.
 #[derive(Clone, Debug)]
-pub struct ClientWatch(pub(super) Arc<Activity>);
+pub struct ClientWatch {
+    pub(super) activity: Arc<Activity>,
+    pub(super) places: Arc<Places>,
+}
 
 impl ClientWatch {
     /// As long as the returned value lives, the handler is dropped when the client closes its side.
     pub fn begin(&self) -> impl Send + use<> {
-        let mut watched = self.0.begin();
+        let mut watched = self.activity.begin();
         watched.streams();
         watched
+    }
+
+    /// The places of the connection's listener.
+    pub(crate) fn places(&self) -> Arc<Places> {
+        Arc::clone(&self.places)
+    }
+
+    /// Counts the request as a guest; `None` if there is no room for one.
+    pub(crate) fn admit_guest(&self) -> Option<Guest> {
+        self.places.admit(&self.activity)
+    }
+
+    /// Notes that the request is one of the installation itself.
+    pub(crate) fn note_own(&self) {
+        self.activity.is_own.store(true, Ordering::Relaxed);
     }
 }
 
@@ -90,6 +114,8 @@ impl Activity {
             streams: AtomicU32::new(0),
             has_served: AtomicBool::new(false),
             is_blocked: AtomicBool::new(false),
+            guests: AtomicU32::new(0),
+            is_own: AtomicBool::new(false),
             closing: Notify::new(),
         }
     }
@@ -126,6 +152,11 @@ impl Activity {
     /// Whether a request has ever come.
     pub(super) fn has_served(&self) -> bool {
         self.has_served.load(Ordering::Relaxed)
+    }
+
+    /// Whether requests have come, and none of them from the installation itself.
+    pub(super) fn is_foreign(&self) -> bool {
+        self.has_served() && !self.is_own.load(Ordering::Relaxed)
     }
 
     /// How long the client has kept the connection waiting, and how long it may; `None` while the

@@ -10,7 +10,8 @@ use hyper_util::server::conn::auto;
 use tokio::net::TcpStream;
 use tokio_util::either::Either;
 
-use super::activity::Activity;
+use super::activity::{Activity, ClientWatch};
+use super::places::Places;
 use super::requests::{RequestLimits, Requests};
 use super::rewake::rewaking;
 use super::stream::Stream;
@@ -30,6 +31,7 @@ pub(super) struct Shared {
     pub(super) http: auto::Builder<TokioExecutor>,
     pub(super) limits: RequestLimits,
     pub(super) tls: Option<Tls>,
+    pub(super) places: Arc<Places>,
 }
 
 /// HTTP/1.1 and HTTP/2, as the client begins. The listener cuts slow clients.
@@ -74,7 +76,10 @@ pub(super) async fn serve(
     let requests = Requests {
         router: shared.router.clone(),
         limits: shared.limits,
-        activity: Arc::clone(&activity),
+        client: ClientWatch {
+            activity: Arc::clone(&activity),
+            places: Arc::clone(&shared.places),
+        },
     };
     let stream = TokioIo::new(Stream::new(stream, Arc::clone(&activity)));
     let mut connection = pin!(shared.http.serve_connection(stream, requests));

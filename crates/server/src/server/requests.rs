@@ -3,7 +3,6 @@
 use std::convert::Infallible;
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -18,7 +17,7 @@ use pin_project_lite::pin_project;
 use tokio::time::{Instant, Sleep, sleep_until};
 use tower::Service as _;
 
-use super::activity::{Activity, ClientWatch, InProgress};
+use super::activity::{ClientWatch, InProgress};
 use super::window;
 
 /// What requests may send.
@@ -41,7 +40,7 @@ pub(super) struct RequestLimits {
 pub(super) struct Requests {
     pub(super) router: Router,
     pub(super) limits: RequestLimits,
-    pub(super) activity: Arc<Activity>,
+    pub(super) client: ClientWatch,
 }
 
 impl hyper::service::Service<Request<Incoming>> for Requests {
@@ -59,14 +58,12 @@ impl hyper::service::Service<Request<Incoming>> for Requests {
             true => Body::empty(),
             false => Body::new(Received::new(incoming, self.limits)),
         });
-        request
-            .extensions_mut()
-            .insert(ClientWatch(self.activity.clone()));
+        request.extensions_mut().insert(self.client.clone());
         Either::Left(Answering {
             window_timeout: (request.version() == Version::HTTP_2).then_some(self.limits.write),
             // A router is always ready.
             route: self.router.clone().call(request),
-            in_progress: Some(self.activity.begin()),
+            in_progress: Some(self.client.activity.begin()),
         })
     }
 }

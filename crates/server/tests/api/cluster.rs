@@ -2,6 +2,7 @@
 //! byte, and a run that moves is followed.
 
 mod answers;
+mod bound;
 mod checks;
 mod forks;
 mod proxy;

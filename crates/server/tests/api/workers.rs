@@ -1,5 +1,6 @@
 //! The protocol of workers on one node, in paused time.
 
+mod bound;
 mod caps;
 mod children;
 mod declaring;

@@ -9,7 +9,8 @@
 //! nothing, otherwise `admin`. So a new route is closed until it has its line here.
 //!
 //! The last column is for callers that are bound to a tenant. To them a request without a line is closed, even if it
-//! only reads.
+//! only reads. Such a caller must not repeat, settle or hide an effect, so a line that opens a change to it needs its
+//! reason in tests/api/workers/bound.rs.
 //!
 //! The role `approve` stands apart. It opens the requests in [`INBOX`], and no others.
 
@@ -216,6 +217,13 @@ pub(in crate::api) fn need(method: &Method, route: &str) -> Need {
         None if is_command(method, without_base(route)) => OPERATE,
         None => ADMIN,
     }
+}
+
+/// Whether a route takes requests without a token, be it with a pass, a link or nothing.
+pub(in crate::api) fn is_public(route: &str) -> bool {
+    TABLE.iter().any(|(_, pattern, need, _)| {
+        matches!(need, Need::Nothing | Need::Pass) && is_same(pattern, without_base(route))
+    })
 }
 
 /// What the same request is to a caller that is bound to a tenant.

@@ -1,10 +1,14 @@
 //! The one form in which the API refuses or fails.
+//!
+//! Architecture Invariant: every text of an error is cut here, so no handler has to know which parts of a message repeat
+//! a name from the request.
 
 use std::ops::Deref;
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use crane_api_types::ErrorType;
+use crane_core::foreign;
 use crane_core::plan::Finding;
 use crane_router::{ErrorKind, RouteError};
 use serde_json::{Map, Value, json};
@@ -46,7 +50,7 @@ impl ApiError {
         );
         let body = crane_api_types::ApiError {
             error_type,
-            detail: detail.into(),
+            detail: foreign::cut(&detail.into()).into_owned(),
             details: Map::new(),
         };
         Self {
@@ -74,7 +78,8 @@ impl ApiError {
 
     /// The error with what programs need to know, a JSON object.
     #[must_use]
-    pub fn with(mut self, details: Value) -> Self {
+    pub fn with(mut self, mut details: Value) -> Self {
+        foreign::rewrite_texts(&mut details, &foreign::cut);
         if let Value::Object(details) = details {
             self.body.details = details;
         }

@@ -20,6 +20,7 @@ use crane_core::{Seq, limits};
 use super::events;
 use super::links::question_link::{check_expiry, unknown};
 use super::plans::{self, failed};
+use crate::api::access::room::{self, Owner, Room};
 use crate::api::http::error::ApiError;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::http::{answer, body};
@@ -124,20 +125,30 @@ struct FollowEvent {
 async fn get_follow(
     State(api): State<Api>,
     plans::Named(token): plans::Named,
+    room: Room,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let seen = events::last_event_id(&headers)?;
     // The time limit of requests would answer with 503.
     let patience = api.config.request_timeout / 2;
-    match tokio::time::timeout(patience, Box::pin(open(&api, &token, seen))).await {
+    match tokio::time::timeout(patience, Box::pin(open(&api, &room, &token, seen))).await {
         Ok(Err(error)) if error.error_type == ErrorType::Unavailable => {}
+        Ok(Err(error)) if error.error_type == ErrorType::TooManyRequests => {
+            return Ok(put_off(&error));
+        }
         Ok(response) => return response,
         Err(_) => {}
     }
     Ok(events::respond(Body::from(stream::opening())))
 }
 
-async fn open(api: &Api, token: &str, seen: Seq) -> Result<Response, ApiError> {
+/// A stream without messages for a reader for whom there is no room. It has the reason as a comment.
+pub(in crate::api) fn put_off(reason: &ApiError) -> Response {
+    let text = format!("{}: {}\n\n", stream::opening(), reason.detail);
+    events::respond(Body::from(text))
+}
+
+async fn open(api: &Api, room: &Room, token: &str, seen: Seq) -> Result<Response, ApiError> {
     let runtime = api.node.runtime();
     let grant = runtime.follow_grant(token).await.map_err(failed)?;
     let grant = grant.ok_or_else(unknown)?;
@@ -147,8 +158,13 @@ async fn open(api: &Api, token: &str, seen: Seq) -> Result<Response, ApiError> {
     if run.status().is_ended() && seen >= run.seq {
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
+    let labels = run.accepted.as_ref().map(|accepted| &accepted.labels);
+    let mut owners = vec![Owner::Links(run.id)];
+    owners.extend(labels.and_then(|labels| Owner::of_labels(api, labels)));
+    let slot = room.take(owners)?;
     let tail = api.node.router().tail(run.id, run.seq, false).await?;
     let (tail, until) = (tail.ok_or_else(unknown)?, grant.until);
     let viewer = Viewer::new(runtime.clone(), grant, run, seen);
-    Ok(events::respond(stream::body(api, viewer, tail, until)))
+    let body = stream::body(api, viewer, tail, until);
+    Ok(room::hold(events::respond(body), slot))
 }

@@ -1,5 +1,6 @@
 //! Making chat passes, and what the node does with the requests that have one. tests/e2e/chat has the real clients.
 
+mod room;
 mod streams;
 
 use crane_store::RowQuery;

@@ -6,7 +6,7 @@ use crane_api_types::ErrorType;
 use crane_core::RunId;
 use crane_core::run::RunKind;
 use crane_core::run::view::{Lineage, Search};
-use crane_router::RouteError;
+use crane_router::{ErrorKind, RouteError};
 use crane_store::Filter;
 use serde_json::json;
 
@@ -68,6 +68,16 @@ impl Scope {
     pub(in crate::api) fn refuse(&self, rule: &str) -> ApiError {
         let detail = format!("a caller that is bound to a tenant {rule}");
         ApiError::new(ErrorType::Forbidden, detail).with(json!({ "tenant": self.tenant() }))
+    }
+
+    /// An error of the router. A refusal names the tenant, as those of [`Self::refuse`] do.
+    pub(in crate::api) fn explain(&self, mut error: RouteError) -> ApiError {
+        if let Some(details) = error.details.as_object_mut()
+            && error.kind == ErrorKind::Forbidden
+        {
+            details.insert("tenant".to_owned(), json!(self.tenant()));
+        }
+        error.into()
     }
 
     /// The value that the parameter `tenant` has for this caller, which may leave it out.

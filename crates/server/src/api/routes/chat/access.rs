@@ -13,6 +13,7 @@ use crane_core::{Run, RunId, Timestamp};
 
 use super::{files, refusal};
 use crate::api::access::auth;
+use crate::api::access::room::{Owner, Room, Slot};
 use crate::api::http::error::ApiError;
 use crate::api::state::Api;
 
@@ -27,6 +28,26 @@ impl FromRequestParts<Api> for Holder {
         let mut pass = Box::pin(pass_of(api, &parts.headers)).await?;
         Box::pin(files::link(api, &mut pass)).await?;
         Ok(Self(Arc::new(pass)))
+    }
+}
+
+/// The pass of a request whose response is a stream, and the slot of that stream. The slot is taken first, so a message
+/// that gets 429 was not sent.
+#[derive(Debug)]
+pub(super) struct Listener(pub(super) Arc<Pass>, pub(super) Slot);
+
+impl FromRequestParts<Api> for Listener {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, ApiError> {
+        let Holder(pass) = Holder::from_request_parts(parts, api).await?;
+        let mut owners = vec![
+            Owner::Pass(pass.id.clone()),
+            Owner::Thread(pass.thread.line()),
+        ];
+        owners.extend(Owner::of_labels(api, &pass.labels));
+        let slot = Room::of(&parts.extensions, api).take(owners)?;
+        Ok(Self(pass, slot))
     }
 }
 

@@ -9,13 +9,14 @@ use axum::response::Response;
 use crane_actors::passes::Pass;
 use crane_core::limits;
 
-use super::access::Holder;
+use super::access::Listener;
 use super::ai_sdk::ChatEvent;
 use super::difference::Baseline;
 use super::encoder::Reach;
 use super::posted::Posted;
 use super::stream::plan::{self, Plan, Wanted, Which};
 use super::{member, refusal, send, stream};
+use crate::api::access::room;
 use crate::api::http::error::ApiError;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::state::Api;
@@ -59,12 +60,12 @@ struct AgUiRequest {
         (status = OK, body = ChatEvent, description = "The events", content_type = "text/event-stream"),
         (status = NOT_FOUND, body = crane_api_types::ApiError, description = "The thread has no such approval"),
         (status = CONFLICT, body = crane_api_types::ApiError, description = "The approval is over, or the turn cannot be regenerated"),
-        (status = TOO_MANY_REQUESTS, body = crane_api_types::ApiError, description = "Too many messages are waiting"),
+        (status = TOO_MANY_REQUESTS, body = crane_api_types::ApiError, description = "Too many messages are waiting, or too many streams are open"),
     ),
 )]
 async fn post_run(
     State(api): State<Api>,
-    Holder(pass): Holder,
+    Listener(pass, slot): Listener,
     request: Request,
 ) -> Result<Response, ApiError> {
     let input = request::parse(&member::read(&api, request).await?)?;
@@ -90,7 +91,7 @@ async fn post_run(
     encoder.receipt = input.receipt;
     // Without a baseline a snapshot comes first, and the old receipt must last until the client has that.
     encoder.received = last.filter(|_| plan.baseline.is_some());
-    Ok(stream::respond(api, pass, plan, encoder))
+    Ok(room::hold(stream::respond(api, pass, plan, encoder), slot))
 }
 
 /// Does what was posted. The client must answer its interrupts in every request until a run has finished, so answers

@@ -7,10 +7,11 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 
-use super::access::Holder;
+use super::access::Listener;
 use super::encoder::Reach;
 use super::stream::plan::{self, Plan, Wanted, Which};
 use super::{member, refusal, send, stream};
+use crate::api::access::room;
 use crate::api::http::error::ApiError;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::state::Api;
@@ -58,12 +59,12 @@ pub(super) struct ChatEvent {
         (status = OK, body = ChatEvent, description = "A UI message stream", content_type = "text/event-stream"),
         (status = NOT_FOUND, body = crane_api_types::ApiError, description = "The thread has no such approval"),
         (status = CONFLICT, body = crane_api_types::ApiError, description = "The approval is over, or the turn cannot be regenerated"),
-        (status = TOO_MANY_REQUESTS, body = crane_api_types::ApiError, description = "Too many messages are waiting"),
+        (status = TOO_MANY_REQUESTS, body = crane_api_types::ApiError, description = "Too many messages are waiting, or too many streams are open"),
     ),
 )]
 async fn post_message(
     State(api): State<Api>,
-    Holder(pass): Holder,
+    Listener(pass, slot): Listener,
     request: Request,
 ) -> Result<Response, ApiError> {
     let (posted, decided) = request::parse(&member::read(&api, request).await?)?;
@@ -82,7 +83,10 @@ async fn post_message(
         (plan.baseline, plan.has_decided) = (Some(baseline), true);
     }
     let encoder = Box::new(PartEncoder::new(Reach::Answer));
-    Ok(marked(stream::respond(api, pass, plan, encoder)))
+    Ok(marked(room::hold(
+        stream::respond(api, pass, plan, encoder),
+        slot,
+    )))
 }
 
 /// Streams the current or latest answer from its start, in the AI SDK's protocol.
@@ -94,15 +98,22 @@ async fn post_message(
     responses(
         (status = OK, body = ChatEvent, description = "A UI message stream", content_type = "text/event-stream"),
         (status = NO_CONTENT, description = "The thread has no turn that the pass shows"),
+        (status = TOO_MANY_REQUESTS, body = crane_api_types::ApiError, description = "The pass, its thread or the node has too many open streams"),
     ),
 )]
-async fn get_stream(State(api): State<Api>, Holder(pass): Holder) -> Result<Response, ApiError> {
+async fn get_stream(
+    State(api): State<Api>,
+    Listener(pass, slot): Listener,
+) -> Result<Response, ApiError> {
     let plan = Box::pin(plan::resume(&api, &pass, Reach::Answers)).await?;
     if plan.turns.is_empty() {
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
     let encoder = Box::new(PartEncoder::new(Reach::Answers));
-    Ok(marked(stream::respond(api, pass, plan, encoder)))
+    Ok(marked(room::hold(
+        stream::respond(api, pass, plan, encoder),
+        slot,
+    )))
 }
 
 fn marked(mut response: Response) -> Response {

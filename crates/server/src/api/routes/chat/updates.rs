@@ -9,8 +9,9 @@ use crane_core::limits;
 use futures_util::{StreamExt as _, stream};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::access::Holder;
+use super::access::Listener;
 use super::ai_sdk::ChatEvent;
+use crate::api::access::room;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::routes::events::{self, Subscriber};
 use crate::api::routes::followed::COMMENT;
@@ -29,9 +30,12 @@ pub(super) fn routes() -> Routes {
 /// ends when the pass expires or is revoked, and when the node stops or cannot read its store.
 #[utoipa::path(
     get, path = "/chat/updates", tag = "chat", operation_id = "watch_chat_updates",
-    responses((status = OK, body = ChatEvent, description = "The events", content_type = "text/event-stream")),
+    responses(
+        (status = OK, body = ChatEvent, description = "The events", content_type = "text/event-stream"),
+        (status = TOO_MANY_REQUESTS, body = crane_api_types::ApiError, description = "The pass, its thread or the node has too many open streams"),
+    ),
 )]
-async fn get_updates(State(api): State<Api>, Holder(pass): Holder) -> Response {
+async fn get_updates(State(api): State<Api>, Listener(pass, slot): Listener) -> Response {
     let (runtime, life) = (api.node.runtime(), api.life.clone());
     let expires = Instant::now() + pass.until.since(runtime.now());
     let end = async move {
@@ -51,5 +55,6 @@ async fn get_updates(State(api): State<Api>, Holder(pass): Holder) -> Response {
             Some((Ok::<_, Infallible>(text), (changes, subscriber)))
         },
     );
-    events::respond(Body::from_stream(texts.take_until(end)))
+    let body = Body::from_stream(texts.take_until(end));
+    room::hold(events::respond(body), slot)
 }

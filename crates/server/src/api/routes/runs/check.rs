@@ -8,6 +8,7 @@ use crane_api_types::{NewOutcomeCheck, Run};
 use crane_router::RouteError;
 
 use super::commands::about;
+use crate::api::access::bound::Scope;
 use crate::api::http::answer::{self, Named};
 use crate::api::http::body;
 use crate::api::http::error::ApiError;
@@ -30,6 +31,7 @@ use crate::token::Caller;
 )]
 pub(super) async fn post_mark_checked(
     State(api): State<Api>,
+    scope: Option<Scope>,
     Extension(caller): Extension<Caller>,
     Named(id): Named,
     request: Request,
@@ -37,7 +39,14 @@ pub(super) async fn post_mark_checked(
     api.admit()?;
     let given: NewOutcomeCheck = body::read_options(request, api.limits.request_bytes).await?;
     let runtime = api.node.runtime();
-    let run = Box::pin(runtime.mark_checked(id, given.comment, given.withdraw, caller.name))
+    let mut precondition = None;
+    if let Some(scope) = scope {
+        let certain = Box::pin(api.node.router().check_certain(id)).await;
+        precondition = Some(certain.map_err(|error| scope.explain(error))?);
+    }
+    let marked =
+        runtime.mark_checked_if(id, precondition, given.comment, given.withdraw, caller.name);
+    let run = Box::pin(marked)
         .await
         .map_err(|error| about(id, RouteError::from(error).into()))?;
     let run = Box::pin(api.node.router().render(run)).await?;

@@ -3,11 +3,13 @@
 //!
 //! A command is `POST /runs/{id}/NAME`, or `POST /runs/{id}/steps/{address}/NAME` if it is for a step, with its options
 //! as the body. Clients rely on that. Only a cancellation is a `DELETE`.
+//!
+//! A caller that is bound to a tenant may not repeat, settle or hide an effect, which the router checks.
 
 use std::sync::LazyLock;
 
-use axum::Extension;
-use axum::extract::{Request, State};
+use axum::extract::{FromRequestParts, Request, State};
+use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
 use crane_api_types::{ErrorType, Run, UndoOptions};
@@ -18,6 +20,7 @@ use utoipa::openapi::Paths;
 
 use super::guard;
 use crate::api::access::bound::Scope;
+use crate::api::access::decider::Decider;
 use crate::api::http::answer::{self, Named, NamedInRun};
 use crate::api::http::body;
 use crate::api::http::error::ApiError;
@@ -48,17 +51,41 @@ pub(in crate::api) fn patterns(method: &Method) -> impl Iterator<Item = &'static
     paths.map(|(pattern, _)| pattern.as_str())
 }
 
+/// Who sends a command. No command is applied without one, so none can skip the rule for bound callers.
+struct Sender {
+    caller: Caller,
+    scope: Option<Scope>,
+}
+
+impl FromRequestParts<Api> for Sender {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, ApiError> {
+        let Decider { caller, scope, .. } = Decider::from_request_parts(parts, api).await?;
+        Ok(Self { caller, scope })
+    }
+}
+
 async fn apply(
     api: &Api,
     id: RunId,
     command: RunCommand,
-    caller: Caller,
+    Sender { caller, scope }: Sender,
 ) -> Result<Response, ApiError> {
     if command.needs_admission() {
         api.admit()?;
     }
-    let applied = api.node.router().command(id, command, caller.name).await;
-    let run = applied.map_err(|error| about(id, error.into()))?;
+    let router = api.node.router();
+    let applied = match scope {
+        Some(scope) => Box::pin(router.restricted_command(id, command, caller.name))
+            .await
+            .map_err(|error| scope.explain(error)),
+        None => router
+            .command(id, command, caller.name)
+            .await
+            .map_err(ApiError::from),
+    };
+    let run = applied.map_err(|error| about(id, error))?;
     Ok(answer::respond(StatusCode::ACCEPTED, run))
 }
 
@@ -73,10 +100,10 @@ async fn apply(
 )]
 async fn delete_run(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    sender: Sender,
     Named(id): Named,
 ) -> Result<Response, ApiError> {
-    apply(&api, id, RunCommand::Cancel, caller).await
+    apply(&api, id, RunCommand::Cancel, sender).await
 }
 
 /// Retries a failed or cancelled run; completed steps do not run again.
@@ -96,15 +123,16 @@ async fn delete_run(
 )]
 async fn post_retry(
     State(api): State<Api>,
-    scope: Option<Scope>,
-    Extension(caller): Extension<Caller>,
+    sender: Sender,
     Named(id): Named,
     request: Request,
 ) -> Result<Response, ApiError> {
     let members = body::read_options(request, api.limits.request_bytes).await?;
     let (options, is_guarded) = guard::read::<Box<RetryOptions>>(members)?;
     // They would raise a budget, make up the output of a step, or repeat a payment.
-    if let Some(scope) = scope.filter(|_| *options != RetryOptions::default()) {
+    if let Some(scope) = &sender.scope
+        && *options != RetryOptions::default()
+    {
         return Err(scope.refuse(
             "retries without budget, assume and repeat; ask an operator of this installation",
         ));
@@ -113,7 +141,7 @@ async fn post_retry(
         true => RunCommand::GuardedRetry(options),
         false => RunCommand::Retry(options),
     };
-    apply(&api, id, command, caller).await
+    apply(&api, id, command, sender).await
 }
 
 /// Pauses a run and its children: nothing starts and no timer fires, and running calls end. It can be repeated.
@@ -127,10 +155,10 @@ async fn post_retry(
 )]
 async fn post_pause(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    sender: Sender,
     Named(id): Named,
 ) -> Result<Response, ApiError> {
-    apply(&api, id, RunCommand::Pause, caller).await
+    apply(&api, id, RunCommand::Pause, sender).await
 }
 
 /// Resumes a paused run; its durations are longer by the pause. It can be repeated.
@@ -144,10 +172,10 @@ async fn post_pause(
 )]
 async fn post_resume(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    sender: Sender,
     Named(id): Named,
 ) -> Result<Response, ApiError> {
-    apply(&api, id, RunCommand::Resume, caller).await
+    apply(&api, id, RunCommand::Resume, sender).await
 }
 
 /// Repeats the undos of a failed or cancelled run that have failed, or starts those that it has kept back.
@@ -162,16 +190,17 @@ async fn post_resume(
 )]
 async fn post_undo(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    sender: Sender,
     Named(id): Named,
     request: Request,
 ) -> Result<Response, ApiError> {
     let options: UndoOptions = body::read_options(request, api.limits.request_bytes).await?;
-    if options.refuse_unknown_outcomes {
+    // The rule for a bound caller is stricter, and its advice is the one that such a caller can follow.
+    if options.refuse_unknown_outcomes && sender.scope.is_none() {
         let checked = Box::pin(api.node.router().guard_undos(id)).await;
         checked.map_err(|error| about(id, error.into()))?;
     }
-    apply(&api, id, RunCommand::Undo, caller).await
+    apply(&api, id, RunCommand::Undo, sender).await
 }
 
 /// Starts the next attempt of a step now, in place of waiting for its time.
@@ -190,10 +219,10 @@ async fn post_undo(
 )]
 async fn post_try_now(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    sender: Sender,
     NamedInRun(id, step): NamedInRun,
 ) -> Result<Response, ApiError> {
-    apply(&api, id, RunCommand::TryNow(Address::new(step)), caller).await
+    apply(&api, id, RunCommand::TryNow(Address::new(step)), sender).await
 }
 
 /// Ends the run's next timer now: a sleep, the timeout of a wait, or a backoff.
@@ -209,10 +238,10 @@ async fn post_try_now(
 )]
 async fn post_skip_timer(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    sender: Sender,
     Named(id): Named,
 ) -> Result<Response, ApiError> {
-    apply(&api, id, RunCommand::SkipTimer, caller).await
+    apply(&api, id, RunCommand::SkipTimer, sender).await
 }
 
 /// The error, with the run that it is about if it is in no state for what was asked.

@@ -1,0 +1,39 @@
+//! Commands that a run takes only if it is still as their senders saw it.
+
+use crane_core::run::{Input, Precondition, Rejected};
+
+use super::RunState;
+use crate::mail::queued::Queued;
+
+impl RunState {
+    /// Refuses those of the first `count` inputs whose preconditions do not hold. The others that have one move to the
+    /// front, so that no input of the same turn comes between the check and the command.
+    pub(super) fn check_preconditions(&mut self, count: usize) {
+        let (mut has_any, mut may_reopen) = (false, false);
+        for queued in self.queue.iter_mut().take(count) {
+            let Some(precondition) = queued.precondition() else {
+                continue;
+            };
+            let is_for_round = matches!(precondition, Precondition::Certain { .. });
+            // The first such command may open a round that the sender of the second has not seen.
+            if precondition.holds_for(&self.run) && !(is_for_round && may_reopen) {
+                has_any = true;
+                may_reopen |= is_for_round;
+                continue;
+            }
+            // A timer that is not due changes nothing.
+            let refused = std::mem::replace(queued, Queued::silent(Input::TimerFired));
+            let (input, status) = ("this command", self.run.status());
+            let conflict = Rejected::WrongStatus { input, status };
+            refused.reply.refuse(conflict.into());
+        }
+        if has_any {
+            let rank = |queued: &Queued| match queued.precondition() {
+                Some(Precondition::Certain { .. }) => 0,
+                Some(Precondition::NoDoubt) => 1,
+                None => 2,
+            };
+            self.queue.make_contiguous()[..count].sort_by_key(rank);
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! The calls whose effect is uncertain. Only an operator of the installation may repeat, settle or hide one.
+//!
+//! The node that takes the request of any other caller looks for such calls in the run and its children. The run may
+//! change before the command reaches it, so the command carries what was seen as a [`Precondition`].
+
+use serde::{Deserialize, Serialize};
+
+use crate::ids::{Round, StepIndex};
+use crate::run::Run;
+
+/// Why the effect of a call or an undo is uncertain.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Uncertainty {
+    /// It has `reconcile`, and is not settled.
+    InDoubt,
+    /// It is an at-most-once undo whose result came after the end of its attempt.
+    LateUndo,
+    /// It is at most once, and got no answer.
+    UnknownOutcome,
+    /// It is at most once, and failed with an error that does not rule an effect out.
+    PossibleEffect,
+}
+
+/// What has to hold of a run at the moment in which it takes a command.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Precondition {
+    /// The run has no uncertain call, and has neither ended nor been opened again since its children were checked.
+    Certain {
+        /// The round of the run at that check.
+        round: Round,
+        /// Whether that round had ended.
+        has_ended: bool,
+    },
+    /// No call of the run is in doubt.
+    NoDoubt,
+}
+
+impl Precondition {
+    /// The precondition that `run` stays as certain as it is now.
+    pub fn certain(run: &Run) -> Self {
+        Self::Certain {
+            round: run.round,
+            has_ended: run.status().is_ended(),
+        }
+    }
+
+    /// Whether it is true of `run`.
+    pub fn holds_for(self, run: &Run) -> bool {
+        match self {
+            Self::Certain { .. } => self == Self::certain(run) && run.uncertain_call().is_none(),
+            Self::NoDoubt => run.calls_in_doubt().next().is_none(),
+        }
+    }
+}
+
+impl Run {
+    /// A call or an undo of this run whose effect is uncertain, if it has any. A mark as checked does not count, since it
+    /// does not say what the call has done. Only a reader's copy has the late results.
+    #[doc(hidden)]
+    pub fn uncertain_call(&self) -> Option<(StepIndex, Uncertainty)> {
+        let is_of_undo = |call: &StepIndex| {
+            let mut around = self.outward_steps(*call);
+            around.any(|step| self.facts.graph.undone_by(step).is_some())
+        };
+        let late = self.late_results().iter();
+        let mut late = late.filter_map(|late| self.find(late.step.as_str()));
+        let first = [
+            (self.calls_in_doubt().next(), Uncertainty::InDoubt),
+            (late.find(is_of_undo), Uncertainty::LateUndo),
+            (self.unknown_calls().next(), Uncertainty::UnknownOutcome),
+            (self.possible_effects().next(), Uncertainty::PossibleEffect),
+        ];
+        first.into_iter().find_map(|(call, why)| Some((call?, why)))
+    }
+}

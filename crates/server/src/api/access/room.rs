@@ -1,0 +1,219 @@
+//! No caller can take all connections: how many requests and streams those outside of the installation may have open.
+//!
+//! Two things are counted on each node. The listener counts the connections of all such [guests](crate::server::places)
+//! together, and keeps some for everybody else. This module counts the streams of each [`Owner`], so that no guest
+//! takes the room of the others either. A request that waits for a run counts as a stream.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use axum::body::{Body, HttpBody as _};
+use axum::extract::{FromRequestParts, MatchedPath};
+use axum::http::Extensions;
+use axum::http::request::Parts;
+use axum::response::Response;
+use crane_api_types::{BASE, ErrorType};
+use crane_core::event::Labels;
+use crane_core::{RunId, limits, tenant};
+use http_body_util::BodyExt as _;
+use serde_json::json;
+
+use super::auth::OnBehalfOf;
+use crate::api::http::error::ApiError;
+use crate::api::http::query;
+use crate::api::routes::mcp;
+use crate::api::state::Api;
+use crate::server::ClientWatch;
+use crate::server::places::{Guest, Places};
+
+/// Whose streams are counted together. A stream may have several owners.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::api) enum Owner {
+    /// The chat pass with this id.
+    Pass(Arc<str>),
+    /// All passes of the thread with this line.
+    Thread(RunId),
+    /// All follow links of this run.
+    Links(RunId),
+    /// The callers that are bound to this tenant, with the passes that they make and the links to their runs.
+    Tenant(String),
+}
+
+impl Owner {
+    /// The tenant of a pass or a run with these labels, if a bound caller has made it. Such a caller could otherwise get
+    /// any number of streams from new passes and links.
+    pub(in crate::api) fn of_labels(api: &Api, labels: &Labels) -> Option<Self> {
+        let name = labels.get(api.node.runtime().tenant_label()?)?;
+        tenant::is_bound(labels).then(|| Self::Tenant(name.clone()))
+    }
+
+    /// How many streams it may have on a node with room for so many.
+    fn limit(&self, room: usize) -> usize {
+        // A page needs two.
+        let share = (room / limits::STREAM_SHARES).max(2);
+        match self {
+            Self::Pass(_) => share.min(limits::PASS_STREAMS),
+            Self::Thread(_) => share.min(limits::THREAD_STREAMS),
+            Self::Links(_) | Self::Tenant(_) => share,
+        }
+    }
+
+    fn refusal(&self, limit: usize) -> ApiError {
+        let (subject, advice) = match self {
+            Self::Pass(_) => ("this pass has", "close other pages of the chat"),
+            Self::Thread(_) => ("this chat has", "close other pages of the chat"),
+            Self::Links(_) => ("the links of this run have", "close other pages"),
+            Self::Tenant(_) => ("this tenant has", "close some"),
+        };
+        let detail = format!(
+            "{subject} {limit} open streams, which is the limit; {advice}, or try again later"
+        );
+        ApiError::new(ErrorType::TooManyRequests, detail).with(json!({ "limit": limit }))
+    }
+}
+
+/// How many streams each owner has open. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub(in crate::api) struct OpenStreams(Arc<Mutex<BTreeMap<Owner, usize>>>);
+
+impl OpenStreams {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Owner, usize>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// One stream in the counts of its owners, until it is dropped.
+#[derive(Debug)]
+#[must_use = "the stream counts only as long as this lives"]
+pub(in crate::api) struct Slot {
+    open: OpenStreams,
+    owners: Vec<Owner>,
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        let mut open = self.open.lock();
+        for owner in &self.owners {
+            match open.get_mut(owner) {
+                Some(count) if *count > 1 => *count -= 1,
+                Some(_) | None => _ = open.remove(owner),
+            }
+        }
+    }
+}
+
+/// The room for streams, as a request finds it.
+#[derive(Debug)]
+pub(in crate::api) struct Room {
+    open: OpenStreams,
+    places: Arc<Places>,
+}
+
+impl FromRequestParts<Api> for Room {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, Infallible> {
+        Ok(Self::of(&parts.extensions, api))
+    }
+}
+
+impl Room {
+    pub(in crate::api) fn of(request: &Extensions, api: &Api) -> Self {
+        // A program that embeds the routes may have a listener of its own.
+        let unwatched = || Arc::new(Places::new(api.config.max_connections));
+        let client = request.get::<ClientWatch>();
+        Self {
+            open: api.open_streams().clone(),
+            places: client.map_or_else(unwatched, ClientWatch::places),
+        }
+    }
+
+    /// Counts a stream of these owners.
+    ///
+    /// # Errors
+    /// `too_many_requests` if one of them has its limit, or all guests together have theirs.
+    pub(in crate::api) fn take(&self, owners: Vec<Owner>) -> Result<Slot, ApiError> {
+        let mut open = self.open.lock();
+        for owner in &owners {
+            let limit = owner.limit(self.places.for_streams());
+            if open.get(owner).is_some_and(|count| *count >= limit) {
+                return Err(owner.refusal(limit));
+            }
+        }
+        if !self.places.have_room_for_stream() {
+            return Err(crowded());
+        }
+        for owner in &owners {
+            *open.entry(owner.clone()).or_default() += 1;
+        }
+        let open = self.open.clone();
+        Ok(Slot { open, owners })
+    }
+}
+
+/// Notes that a request is one of the installation itself, so that its connection is not closed to make room.
+pub(in crate::api) fn note_own(request: &Extensions) {
+    if let Some(client) = request.get::<ClientWatch>() {
+        client.note_own();
+    }
+}
+
+/// Counts a request as a guest of the listener; `None` if it has not come through one.
+///
+/// # Errors
+/// `too_many_requests` if only the kept connections are left.
+pub(in crate::api) fn admit_guest(request: &Extensions) -> Result<Option<Guest>, ApiError> {
+    let client = request.get::<ClientWatch>();
+    let guest = client.map(|client| client.admit_guest().ok_or_else(crowded));
+    guest.transpose()
+}
+
+/// Counts a request of a caller that is bound to this tenant. Only streams count for the tenant, so it can always cancel.
+///
+/// # Errors
+/// As [`admit_guest`] and [`Room::take`].
+pub(in crate::api) fn admit_bound(
+    api: &Api,
+    tenant: &str,
+    request: &Parts,
+) -> Result<(Option<Guest>, Option<Slot>), ApiError> {
+    let guest = admit_guest(&request.extensions)?;
+    let take = || Room::of(&request.extensions, api).take(vec![Owner::Tenant(tenant.to_owned())]);
+    Ok((guest, is_lasting(request).then(take).transpose()?))
+}
+
+fn crowded() -> ApiError {
+    let detail = "this node has no connection left for chats, links and customers; try again later, or ask an \
+                  operator to raise api.max_connections";
+    ApiError::new(ErrorType::TooManyRequests, detail)
+}
+
+/// Whether a request of the API follows events or waits for a run.
+fn is_lasting(request: &Parts) -> bool {
+    // The request to the MCP server that it comes from is counted already.
+    if request.extensions.get::<OnBehalfOf>().is_some() {
+        return false;
+    }
+    let route = request.extensions.get::<MatchedPath>();
+    let route = route.map_or("", MatchedPath::as_str);
+    let waits = || matches!(query::values(request.uri.query(), ["wait"]), Ok([Some(_)]));
+    let route_of_api = route.strip_prefix(BASE);
+    route == mcp::ROUTE
+        || matches!(route_of_api, Some("/runs/events" | "/runs/{id}/events"))
+        || waits()
+}
+
+/// Keeps `counted` alive until the response has ended. One of a known length has ended as far as the listener is
+/// concerned, which cuts its connection if the client is slow.
+pub(in crate::api) fn hold(response: Response, counted: impl Send + 'static) -> Response {
+    if response.body().size_hint().exact().is_some() {
+        return response;
+    }
+    response.map(|body| {
+        Body::new(body.map_frame(move |frame| {
+            let _held = &counted;
+            frame
+        }))
+    })
+}
