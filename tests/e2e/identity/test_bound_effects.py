@@ -30,7 +30,7 @@ def test_a_refund_that_answers_too_late_is_left_to_an_operator(start_site, tmp_p
             refused = site.post("acme", f"/runs/{run}/{command}")
             assert refused.status_code == 403, refused.text
             assert "ask an operator" in refused.json()["detail"]
-        assert (shown()["round"], (tmp_path / "refunds").read_text()) == (1, "A-17\n")
+        assert (shown()["status"], (tmp_path / "refunds").read_text()) == ("cancelled", "A-17\n")
         assert listed(site, "root", unknown_outcomes="true") == [run]
         ok(site.post("root", f"/runs/{run}/mark-checked"))
         assert listed(site, "root", unknown_outcomes="true") == []

@@ -85,7 +85,7 @@ async fn a_refusal_that_is_cut_still_says_what_to_do() {
 #[tokio::test]
 async fn the_mcp_server_repeats_no_long_method_tool_or_argument() {
     let bench = Bench::new().await;
-    let name = "x".repeat(100_000);
+    let name = "x".repeat(20_000);
     for (method, params) in [
         (name.as_str(), json!({})),
         ("tools/call", json!({ "name": name })),

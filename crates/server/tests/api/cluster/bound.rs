@@ -2,6 +2,7 @@
 
 use std::pin::pin;
 
+use crane_core::{Round, Run};
 use crane_router::testing::Fault;
 use futures_util::FutureExt as _;
 
@@ -19,9 +20,9 @@ async fn cancelled(pair: &Pair) -> String {
     run
 }
 
-async fn end_of(pair: &Pair, run: &str) {
+async fn end_of(pair: &Pair, run: &str) -> Run {
     let runtime = pair.b.api.node.runtime();
-    runtime.ended(run.parse().unwrap()).await.unwrap();
+    runtime.ended(run.parse().unwrap()).await.unwrap().unwrap()
 }
 
 #[tokio::test]
@@ -49,5 +50,5 @@ async fn the_owner_refuses_a_retry_that_another_round_has_overtaken() {
     }
     end_of(&pair, &run).await;
     assert_eq!(retry.await.refused(403, "forbidden")["step"], "pay");
-    assert_eq!(pair.b.get(&format!("/runs/{run}")).await.json()["round"], 2);
+    assert_eq!(end_of(&pair, &run).await.round, Round(2));
 }

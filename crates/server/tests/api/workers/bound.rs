@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crane_core::RunCommand;
+use crane_core::{Round, RunCommand};
 
 use super::super::customers::{Customers, for_acme, with_tenants};
 use super::super::documents::document;
@@ -128,7 +128,7 @@ async fn every_change_that_is_open_to_a_bound_caller_has_its_reason() {
         for method in methods.filter(|it| ["post", "put", "patch", "delete"].contains(&it.as_str()))
         {
             let mut request = Request::builder().method(method.to_uppercase().as_str());
-            request = request.uri(path.replace(['{', '}'], ""));
+            request = request.uri(path.replace("{name}", "t").replace(['{', '}'], ""));
             let request = request.header("authorization", "Bearer acme");
             let answer = customers.0.call(request.body(Body::empty()).unwrap()).await;
             if answer.status != 403 {
@@ -275,7 +275,7 @@ async fn a_command_or_a_mark_counts_only_for_the_round_that_was_checked() {
         .mark_checked_if(id, checked, None, false, None)
         .await;
     assert!(marked.is_err());
-    assert_eq!(shop.run(&run).await["round"], 2);
+    assert_eq!(runtime.load(id).await.unwrap().unwrap().round, Round(2));
 }
 
 #[tokio::test(start_paused = true)]
