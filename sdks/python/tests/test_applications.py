@@ -1,8 +1,7 @@
-"""What applications use: files, streamed text, labels, fixed arguments, traces of errors, and plans with own tools."""
+"""What applications use: files, streamed text, fixed arguments, traces of errors, and plans with own tools."""
 
 import asyncio
 import io
-import json
 import os
 import subprocess
 import sys
@@ -13,7 +12,6 @@ from typing import Any
 
 import pytest
 from pydantic import BaseModel, TypeAdapter
-from scripted_model import Model
 
 import crane
 from crane._http.transport import Incoming
@@ -48,17 +46,6 @@ async def binding(ctx: crane.Flow, first: crane.File) -> Folder:
     second = crane.File.from_bytes(b" world", "second.txt")
     uploads.append(second.id)
     return Folder(pages=[await ctx.call(shout, await joined(Folder(pages=[first, second])))], cover="none")
-
-
-@worker.workflow
-async def reading(ctx: crane.Flow, scan: crane.File) -> str:
-    await ctx.approve("Read it?", files=[scan])
-    return await ctx.llm("read", prompt="What is it?", files=[scan], temperature=0, reasoning="low")
-
-
-@worker.tool
-def orders(customer: str, ctx: crane.Context) -> str:
-    return f"orders of {customer} in {ctx.labels['region']}"
 
 
 @worker.tool
@@ -98,14 +85,8 @@ def adding() -> int:
 
 
 @pytest.fixture(scope="module")
-def model() -> Iterator[Model]:
-    with Model() as model:
-        yield model
-
-
-@pytest.fixture(scope="module")
-def client(model: Model) -> Iterator[Client]:
-    config = f'{model.config()}[limits]\npayload_bytes = "9MiB"'
+def client() -> Iterator[Client]:
+    config = '[limits]\npayload_bytes = "9MiB"'
     with crane.testing.server(worker, config=config, replay=True) as server, server.client() as client:
         yield client
 
@@ -163,26 +144,9 @@ def test_the_async_client_uploads_and_hears_why_it_cannot(client: Client):
     asyncio.run(main())
 
 
-def test_a_person_and_a_model_get_a_file(client: Client, model: Model):
-    scan = client.upload(b"\x89PNG\r\n\x1a\n", name="scan.png")
-    handle = reading.start(scan)
-    next(event for event in client.events(handle) if event.type == "step_waiting" and "approval" in str(event.step))
-    [wait] = client.waits()
-    assert json.loads(str(wait.text).removeprefix("Read it? ")) == scan.to_json()
-    client.approve(wait, wait.step)
-    assert handle.result() == "said parts"
-    sent = model.requests[-1].json
-    assert (sent["temperature"], sent["reasoning_effort"]) == (0, "low") and "data:image/png" in json.dumps(sent)
-
-
-def test_an_agents_tool_gets_fixed_arguments_and_labels(client: Client, model: Model):
-    entry = orders.for_agent(input={"customer": "${input.user}"}, approve=False, approve_timeout=60)
-    step = crane.agent_step("chat", prompt="My orders?", tools=[entry], continue_=None)
-    run = client.wait(client.submit([step], input={"user": "ada"}, labels={"region": "eu"}))
-    assert "orders of ada in eu" in run.result["text"]
-    assert "customer" not in json.dumps(model.requests[-1].json["tools"])
-    with pytest.raises(TypeError, match='cannot fix "user" of tool "orders"; its parameters are customer'):
-        orders.for_agent(input={"user": "ada"})
+def test_only_parameters_can_be_fixed_for_an_agent():
+    with pytest.raises(TypeError, match='cannot fix "user" of tool "count"; its parameters are signal'):
+        count.for_agent(input={"user": "ada"})
 
 
 @pytest.mark.parametrize("kind", ["tool", "step"])

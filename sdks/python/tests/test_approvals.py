@@ -1,92 +1,16 @@
-"""`Approve` in all its places, `Expired`, and the people who may not decide."""
+"""What is particular to `Approve` in Python. sdks/tests/twins has the scenarios of both SDKs."""
 
 import asyncio
 import functools
-import threading
-from collections.abc import Callable
 from typing import Any
 
-import kit
 import pytest
-from payouts import LOST, Declined, Office, raising
+from payouts import Office
 
 import crane
 from crane import Approve
 
 LARGE = Approve(when=lambda cents: cents > 50_000, text=lambda cents: f"Pay {cents}?", groups=["finance"], timeout="3d")
-RULE = Approve(when="${input.cents > 50000}", text="Pay ${input.cents}?", groups=["finance"], timeout="3d")
-CALLS = ["step", "call of a tool", "tool by name", "declared", "declared, by name"]
-
-
-def payment(office: Office, way: str, cents: int) -> Callable[[], Any]:
-    ctx, tool, input = crane.sync.current, office.payers["once_tool"], {"claim": 7, "cents": cents}
-    return {
-        "step": office.payment("step", cents, approve=LARGE),
-        "call of a tool": office.payment("once_tool", cents, approve=LARGE),
-        "tool by name": lambda: ctx().call("once_tool", input, approve=LARGE),
-        "declared": office.payment("guarded", cents, approve=False),
-        "declared, by name": lambda: ctx().call("guarded", input),
-        "agent": lambda: ctx().agent("a", prompt=str(cents), tools=[tool.for_agent(approve=RULE)]),
-        "declared, by an agent": lambda: ctx().agent("a", prompt=str(cents), tools=[office.payers["guarded"]]),
-        "agent in a plan": lambda: ctx().plan("clerk", {"prompt": str(cents)}),
-        "wait": lambda: ctx().approve("Pay?", groups=["finance"], timeout="3d"),
-        "workflow": lambda: office.blocking.options(approve=Approve(timeout="3d"))(0),
-    }[way]
-
-
-@pytest.mark.parametrize("way", [*CALLS, "agent", "declared, by an agent", "agent in a plan"])
-def test_asks_its_group_for_large_amounts(office: Office, way: str):
-    tools = [office.payers["once_tool"].for_agent(approve=RULE)]
-    office.client.put_plan("clerk", [crane.agent_step("a", prompt="${input.prompt}", tools=tools)])
-    office.start(payment(office, way, 5)).result()
-    wait = office.server.question(run := office.start(payment(office, way, 60_000)))
-    assert wait.call and (wait.call.text, wait.call.arguments) == ("Pay 60000?", {"claim": 7, "cents": 60_000})
-    for person in list[Any]([{}, {"by": "max", "groups": ["sales"]}]):
-        with pytest.raises(crane.ApiError, match="403"):
-            office.server.approve(run, **person)
-    office.server.approve(run, by="eve", groups=["finance"])
-    run.result()
-    assert office.bank.approvers == [None, "eve"]
-
-
-@pytest.mark.parametrize("way", [*CALLS, "wait", "workflow"])
-def test_expires_or_is_rejected_without_a_call(office: Office, way: str):
-    office.server.question(run := office.start(payment(office, way, 60_000)))
-    office.server.skip(run)
-    # The second time, the error comes from the record.
-    for _ in range(2):
-        with pytest.raises(crane.Expired) as raised:
-            run.result()
-        assert raised.value.kind == "timeout"
-    office.client.retry(run, refuse_unknown_outcomes=True)
-    office.server.reject(run, by="eve", groups=["finance"])
-    with pytest.raises(crane.Rejected):
-        run.result()
-    assert office.bank.paid == []
-
-
-@pytest.mark.parametrize("way", ["timeout", "wait in a step", "wait in a workflow", "wait in a plan"])
-def test_call_that_has_begun_does_not_expire(office: Office, way: str):
-    def wait() -> None:
-        crane.sync.current().approve("Go on?", timeout=0)
-
-    rule, inner = Approve(when=False, timeout="3d"), office.add(wait)
-    office.client.put_plan("waiting", [{"id": "w", "wait": {"approval": "Go on?"}, "timeout": "1ms"}])
-    programs: dict[str, Callable[[], Any]] = {
-        "timeout": crane.step(lambda: office.bank.slowly(), name="slow", timeout=0.01, retry=1, approve=rule),
-        "wait in a step": crane.step(wait, approve=rule),
-        "wait in a workflow": lambda: office.blocking.options(approve=rule)(inner),
-        "wait in a plan": lambda: crane.sync.current().plan("waiting", approve=rule),
-    }
-    with pytest.raises(crane.CallFailed) as raised:
-        office.start(programs[way]).result()
-    assert (type(raised.value), raised.value.kind) == (crane.CallFailed, "timeout")
-
-
-@pytest.mark.parametrize("when", [lambda: None, lambda: 0, LOST])
-def test_only_false_skips_the_question(office: Office, when: Any):
-    office.server.approve(run := office.pay("step", approve=Approve(when=when)), by="eve")
-    assert (office.warnings(run), office.bank.approvers) == (["misuse"] * (when is LOST), ["eve"])
 
 
 def test_shows_defaults_files_and_literal_text(office: Office):
@@ -129,63 +53,6 @@ def test_edit_does_not_release_a_call_that_has_asked(office: Office):
     office.server.approve(run, by="eve", groups=["finance"])
     run.result()
     assert (office.bank.approvers, judged) == ([None, "eve"], [7])
-
-
-@pytest.mark.parametrize("before", [5, 60_000])
-def test_judges_new_arguments_anew(office: Office, before: int):
-    office.bank.answers, amounts = [raising(Declined())], [before]
-    run = office.start(lambda: office.payment("keyed", amounts[-1], approve=LARGE, if_changed="repeat")())
-    if before > 50_000:
-        office.server.approve(run, by="eve", groups=["finance"])
-    failed = office.client.wait(run)
-    amounts.append(90_000)
-    office.client.retry(failed)
-    assert (office.server.question(run).text, len(office.bank.paid)) == ("Pay 90000?", 1)
-
-
-@pytest.mark.parametrize("payer", ["once", "once_tool"])
-@pytest.mark.parametrize("is_undone", [False, True])
-def test_repeat_under_a_new_key_asks_again(office: Office, payer: str, is_undone: bool):
-    office.bank.answers = [] if is_undone else [LOST]
-    pay = office.payment(payer, approve=Approve(), undo=office.undo)
-    run = office.start(lambda: [pay(), crane.step(raising(Declined()))()])
-    office.server.approve(run, by="eve")
-    office.client.retry(office.client.wait(run))
-    office.server.approve(run, by="max")
-    office.client.wait(run)
-    assert office.bank.approvers == ["eve", "max"]
-
-
-@pytest.mark.parametrize("way", ["options", "submit", "plan", "fork", "start", "keyed", "in a tool", "pass"])
-def test_excludes_the_person_for_whom_it_acts(office: Office, way: str):
-    client, flow, ada = office.client, office.blocking, "Ada@example.com"
-    pay = office.add(lambda: crane.sync.current().approve("Pay?", not_submitter=True).by)
-    input, started = {"program": pay}, list[Any]()
-    if way == "options":
-        run = flow.options(on_behalf_of=ada).start(pay)
-    elif way == "submit":
-        run = client.submit(workflow="blocking", input=input, on_behalf_of=ada)
-    elif way == "plan":
-        client.put_plan("claim", [{"id": "pay", "workflow": "blocking", "input": input}])
-        run = client.run_plan("claim", on_behalf_of=ada)
-    elif way == "fork":
-        run = client.fork(client.wait(client.cancel(flow.start(pay))), on_behalf_of=ada)
-    elif way == "pass":
-        made = office.chat.chat_pass_sync(input=input, on_behalf_of=ada)
-        message = {"id": "m", "role": "user", "parts": [{"type": "text", "text": "hi"}]}
-        request = f"{made.url}/chat/ai-sdk", {"messages": [message]}, {"Authorization": f"Bearer {made.token}"}
-        threading.Thread(target=kit.fetch, args=request, daemon=True).start()
-        run = kit.eventually(lambda: client.list(plan="chat"))[0]
-    else:
-        other = flow.options(on_behalf_of="bob") if way == "start" else flow.options(key=way)
-        office.bank.answers = [lambda: started.append(other.start(pay))]
-        program = office.payment("once_tool") if way == "in a tool" else office.bank.answers[0]
-        client.wait(office.start(program, on_behalf_of=ada))
-        run = started[0]
-    with pytest.raises(crane.ApiError, match="403"):
-        office.server.approve(run, by=ada.lower())
-    office.server.approve(run, by="eve")
-    assert client.wait(run).result == "eve"
 
 
 def test_declared_approval_has_no_other_door(office: Office):

@@ -13,6 +13,7 @@ from urllib.request import urlopen
 import pytest
 
 import crane
+from crane._client.text import fresh
 from crane.sync import Client
 from crane.testing import Server
 
@@ -299,3 +300,9 @@ def test_labels_worker_with_host_and_process_id():
         client.wait(client.submit([{"id": "a", "tool": "nothing"}]))
         with urlopen(f"{server.url}/api/v1/workers") as response:
             assert json.load(response)[0]["worker"].endswith(f"@{socket.gethostname()}:{os.getpid()}")
+
+
+def test_drops_known_text_when_reconnected():
+    delta = crane.Delta.model_validate({"step": "a", "attempt": 1, "from": 0, "text": "😀ab"})
+    assert fresh(delta, {"a": 2})
+    assert (delta.from_, delta.text) == (2, "b")

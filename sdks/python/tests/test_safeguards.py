@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from payouts import LOST, Declined, Office, Receipt, raising
+from payouts import LOST, Office, Receipt, raising
 from pydantic import create_model
 
 import crane
@@ -116,21 +116,6 @@ def test_call_that_asks_again_shows_what_it_may_run_with(office: Office, has_beg
     assert (call := office.server.question(run).call) and call.arguments == {"order": shown}
     office.server.approve(run)
     assert (run.result(), len(office.bank.paid)) == (repr(shown), 1 + has_begun)
-
-
-def test_permanent_of_an_inner_call_leaves_the_outer_one_in_doubt(office: Office):
-    office.bank.answers, office.bank.finds = [crane.step(raising(Declined()))], lambda: Receipt(8)
-    assert (office.pay("step").result(), len(office.bank.paid)) == (8, 1)
-
-
-@pytest.mark.parametrize("payer", ["keyed", "once_tool"])
-@pytest.mark.parametrize("approve", [Approve(timeout="1d"), None, True])
-def test_options_keep_the_terms_that_they_do_not_name(office: Office, payer: str, approve: Any):
-    pay = office.payers[payer].options(approve=FINANCE).options(approve=approve)
-    assert office.server.question(run := office.start(lambda: pay(7), on_behalf_of="ada")).text == "Pay?"
-    for name, group in [("max", "sales"), ("ada", "finance")]:
-        with pytest.raises(crane.ApiError, match="403"):
-            office.server.approve(run, by=name, groups=[group])
 
 
 @pytest.mark.parametrize("options", [{"approve": True}, {"approvers": {"groups": ["finance"]}}, {"idempotent": False}])

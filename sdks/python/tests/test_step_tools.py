@@ -1,4 +1,4 @@
-"""Steps as undos and as tools of agents."""
+"""Which steps can be undos and tools of agents, and who serves them. sdks/tests/twins shows that their options hold."""
 
 import asyncio
 import json
@@ -20,7 +20,6 @@ from crane._engine.scope import current
 from crane._worker.served_steps import ServedSteps
 
 ROLES = ["undo", "tool"]
-FINANCE = crane.Approve(text="Is ${this} right?", groups=["finance"], timeout="3d")
 
 
 @crane.step
@@ -40,90 +39,23 @@ def unbook(db: sqlite3.Connection, output: str) -> Receipt:
     return Receipt(db.execute("INSERT INTO returned VALUES (?)", [output]).rowcount)
 
 
-def find_given(claim: int) -> Receipt:
-    return Receipt(claim + 1)
-
-
 def top(name: str, **settings: Any) -> Any:
     return crane.step(give_back, name=name, **settings)
 
 
-def use(office: Office, role: str, step: Any, **entry: Any) -> crane.sync.RunHandle[Any]:
+def use(office: Office, role: str, step: Any) -> crane.sync.RunHandle[Any]:
     def program() -> object:
         if role == "tool":
-            return crane.sync.current().agent("a", prompt="5", tools=[step.for_agent(**entry) if entry else step])
+            return crane.sync.current().agent("a", prompt="5", tools=[step])
         hold_seat.options(undo=step)(7, 5)
         raise Declined("no")
 
     return office.start(program)
 
 
-def stub(office: Office, step: Any, error: Exception | None = None) -> Mock:
-    office.server.stub(step, body := Mock(return_value=Receipt(3), side_effect=error))
+def stub(office: Office, step: Any) -> Mock:
+    office.server.stub(step, body := Mock(return_value=Receipt(3)))
     return body
-
-
-def history(office: Office, run: crane.sync.RunHandle[Any]) -> str:
-    return "".join(event.model_dump_json() for event in office.client.events(run)).replace(" ", "")
-
-
-def test_undo_gets_arguments_and_output(office: Office):
-    body = stub(office, step := top("free_seat"))
-    counts = office.client.wait(use(office, "undo", step)).undo
-    assert counts and counts.completed == 1
-    body.assert_called_once_with(claim=7, cents=5, output="seat 1")
-
-
-def test_agent_calls_with_fixed_arguments_and_other_steps_stay_private(office: Office):
-    body = stub(office, step := top("fixed_back"))
-    assert json.loads(use(office, "tool", step, input={"output": "mine"}).result()) == {"id": 3}
-    body.assert_called_once_with(claim=7, cents=5, output="mine")
-    with pytest.raises(crane.ApiError, match="hold_seat"):
-        office.client.submit([{"id": "a", "tool": "hold_seat", "input": {"claim": 1, "cents": 1}}])
-
-
-@pytest.mark.parametrize("role", ROLES)
-def test_keeps_approval(office: Office, role: str):
-    body = stub(office, step := top(f"approved_{role}", approve=FINANCE))
-    assert office.server.question(run := use(office, role, step)).text == FINANCE.text
-    with pytest.raises(crane.ApiError, match="finance"):
-        office.server.approve(run, by="bob", groups=["sales"])
-    body.assert_not_called()
-    office.server.approve(run, by="ada", groups=["finance"])
-    office.client.wait(run)
-    body.assert_called_once()
-
-
-def test_asks_for_every_call_in_place_of_a_function_when_told_so(office: Office):
-    step = top("computed_back", approve=crane.Approve(when=lambda cents: cents > 9, groups=["finance"]))
-    run = use(office, "tool", step, approve=True)
-    with pytest.raises(crane.ApiError, match="finance"):
-        office.server.approve(run, by="bob", groups=["sales"])
-    office.server.approve(run, by="ada", groups=["finance"])
-    assert json.loads(run.result()) == {"id": 7}
-
-
-@pytest.mark.parametrize("role", ROLES)
-def test_keeps_look_up(office: Office, role: str):
-    body = stub(office, step := top(f"reconciled_{role}", reconcile=find_given))
-    office.server.lose_answer(step)
-    office.client.wait(run := use(office, role, step, approve=False))
-    assert '{"id":8}' in history(office, run)
-    body.assert_called_once()
-
-
-@pytest.mark.parametrize("role", ROLES)
-def test_runs_at_most_once(office: Office, role: str):
-    body = stub(office, step := top(f"once_as_{role}", idempotent=False), ConnectionResetError())
-    office.client.wait(use(office, role, step, approve=False))
-    body.assert_called_once()
-
-
-@pytest.mark.parametrize("role", ROLES)
-def test_keeps_retry(office: Office, role: str):
-    body = stub(office, step := top(f"retried_{role}", retry={"max_attempts": 4, "initial": "1ms"}), OSError())
-    office.client.wait(use(office, role, step))
-    assert body.call_count == 4
 
 
 def test_edit_of_retry_holds_no_agent(office: Office):
@@ -140,12 +72,6 @@ def test_edit_of_retry_holds_no_agent(office: Office):
     office.client.retry(office.client.wait(run := office.start(program)))
     assert json.loads(run.result(timeout=kit.PATIENCE)) == {"id": 3}
     body.assert_called_once()
-
-
-@pytest.mark.parametrize("role", ROLES)
-def test_keeps_timeout(office: Office, role: str):
-    step = crane.step(hang, name=f"timed_{role}", timeout="70ms", idempotent=False)
-    assert "70ms" in history(office, use(office, role, step, approve=False))
 
 
 def nested() -> Any:

@@ -1,4 +1,4 @@
-"""The SDK's side of threads: the state, the inbox, handles, what a workflow may do with a thread, and the kit."""
+"""Threads in Python: typed states, both kinds of function, handles and scripts. sdks/tests/twins has the rest."""
 
 import asyncio
 import json
@@ -53,13 +53,6 @@ async def pause() -> None:
 def pay(cents: int) -> str:
     effects.append(cents)
     return f"paid {cents}"
-
-
-@worker.tool
-def look() -> str:
-    if effects:
-        awaiting.start(str(effects.pop()), "also this")
-    return "found"
 
 
 @dataclass
@@ -138,15 +131,6 @@ def test_hands_state_on_between_workflows_with_and_without_async():
     assert thread.turns(before=turns[-1].number, limit=1) == turns[1:2]
 
 
-@once
-def test_seeds_and_resets_state():
-    thread = awaiting.thread(key := new(append))
-    assert thread.set_state(["seed"]).status == "completed"
-    assert awaiting.run(key, "a") == ["seed", "a"]
-    thread.set_state(None)
-    assert awaiting.run(key, "b") == ["b"]
-
-
 def test_next_turn_learns_what_a_failed_one_has_done(server: Server):
     def program(ctx: crane.sync.Flow, text: str) -> list[object]:
         if text == "fail":
@@ -222,45 +206,6 @@ def test_cancelling_an_inbox_that_was_read_changes_nothing(server: Server):
     assert (turn.result(), blocking.run(key, "c")) == (["a", "b"], ["c"])
 
 
-def test_agent_continues_the_thread_and_is_steered(model: Model):
-    async def program(ctx: crane.Flow, text: str) -> str:
-        return await ctx.agent("reply", prompt=text, tools=[look] * (text == "one"), continue_=ctx.thread, steer=True)
-
-    key = new(program)
-    effects.append(key)
-    model.requests.clear()
-    awaiting.run(key, "one")
-    assert awaiting.run(key, "two") == "said two"
-    said = [one["content"] for one in model.requests[-1].json["messages"] if one["role"] == "user"]
-    assert said == ["one", "also this", "two"]
-    assert awaiting.thread(key).get().state[-1]["content"] == "said two"
-
-    def trim(ctx: crane.sync.Flow, _: str) -> None:
-        ctx.set_state(ctx.state([])[-2:])
-
-    programs[key] = trim
-    blocking.run(key, "")
-    programs[key] = program
-    awaiting.run(key, "three")
-    assert [one["content"] for one in model.requests[-1].json["messages"]] == ["two", "said two", "three"]
-
-
-@crane.step
-async def set_in_step() -> None:
-    effects.append("step")
-    crane.current().set_state(1)
-
-
-async def set_then_continue(ctx: crane.Flow, text: str) -> None:
-    ctx.set_state([])
-    await ctx.agent("reply", prompt=text, continue_=ctx.thread)
-
-
-async def continue_then_set(ctx: crane.Flow, text: str) -> None:
-    await ctx.agent("reply", prompt=text, continue_=ctx.thread)
-    ctx.set_state([])
-
-
 async def set_unfit(ctx: crane.Flow, _: str) -> None:
     ctx.state(0, int)
     ctx.set_state("many")
@@ -271,16 +216,9 @@ async def set_secret(ctx: crane.Flow, _: str) -> None:
 
 
 MISTAKES: dict[str, tuple[Callable[..., Any], str]] = {
-    "in a step": (lambda *_: set_in_step(), 'cannot set the state inside step "set_in_step"'),
-    "before continue": (set_then_continue, "beside continue_=ctx.thread"),
-    "after continue": (continue_then_set, "beside continue_=ctx.thread"),
-    "too large": (lambda *_: crane.current().set_state("x" * 2**24), "has 16777218 bytes"),
-    "no JSON": (lambda *_: crane.current().set_state({"a": object()}), "has a object at state.a"),
     "unfit": (set_unfit, "does not fit its declared type"),
     "secret": (set_secret, "cannot be kept"),
     "unfit for reading": (lambda *_: crane.current().state(Cart()), "does not fit its declared type: state"),
-    "quiet alone": (lambda *_: crane.current().inbox(quiet=1), "add within="),
-    "limit": (lambda *_: crane.current().inbox(limit=0), "invalid limit 0"),
 }
 
 
@@ -292,7 +230,7 @@ def test_mistake_fails_the_turn_and_leaves_the_state(mistake: str):
     thread.set_state(state := 7 if "unfit" in mistake else [])
     with pytest.raises(Exception, match=message):
         awaiting.run(key, "hello")
-    assert thread.get().state == state and len(effects) <= 1
+    assert thread.get().state == state
 
 
 @once
@@ -340,29 +278,6 @@ def test_warns_of_a_changed_state_that_the_turn_has_not_read(value: object, hint
 
 
 @once
-def test_state_may_nest_as_deeply_as_the_node_allows():
-    def program(ctx: crane.sync.Flow, text: str) -> bool:
-        state: object = ["\\", '"[[', "{"]
-        for level in range(int(text) - 1):
-            state = {"]": state} if level % 2 else [[], state]
-        is_same = ctx.state() == state
-        ctx.set_state(state)
-        return is_same
-
-    key = new(program)
-    assert [blocking.run(key, "64"), blocking.run(key, "64")] == [False, True]
-    with pytest.raises(ValueError, match="the state nests deeper than 64 levels"):
-        blocking.run(key, "65")
-
-
-@once
-def test_negative_durations_count_as_zero():
-    key = new(lambda *_: crane.current().inbox(within=-1, quiet=-1))
-    turn = awaiting.options(delay=-1).start(key, "")
-    assert (turn.result(), turn.get().delayed_until) == ([], None)
-
-
-@once
 def test_keeps_a_state_above_the_size_of_a_request():
     def program(ctx: crane.sync.Flow, text: str) -> int:
         ctx.set_state(ctx.state("") + text * 1_500_000)
@@ -400,13 +315,6 @@ def test_workflow_cannot_wait_for_a_turn(way: str):
     with pytest.raises(Exception, match="start"):
         outsider.run(new(lambda *_: WAITS[way](key)))
     assert len(awaiting.thread(key).turns()) == (way == "result") and len(effects) <= 1
-
-
-@once
-@pytest.mark.parametrize("member", ["state", "inbox", "thread", "interrupted"])
-def test_workflow_without_thread_has_no_state(member: str):
-    with pytest.raises(RuntimeError, match=f'ctx.{member} needs a thread, which workflow "outsider" does not have'):
-        outsider.run(new(lambda *_: getattr(crane.current(), member)()))
 
 
 @pytest.mark.parametrize("blocks", [False, True])

@@ -1,4 +1,4 @@
-// What applications use: files, streamed text, labels, fixed arguments, traces of errors, and plans with own tools.
+// What applications use: files, streamed text, fixed arguments, traces of errors, and plans with own tools.
 
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { it } from 'node:test'
-import { agentStep, current, File, Permanent, type RunRef, step, Worker } from 'crane-runtime'
+import { current, File, Permanent, type RunRef, step, Worker } from 'crane-runtime'
 import { z } from 'zod'
 import { prepare } from './flows.js'
 import { startModel } from './model.js'
@@ -41,7 +41,7 @@ const total = worker.tool('total', {
     throw new Permanent('no total', { cause: new RangeError('x'.repeat(30_000)) })
   },
 })
-const { node, client, waitOf } = await serve({
+const { node, client } = await serve({
   config: `${model.config}[limits]\npayload_bytes = "9MiB"`,
   replay: true,
 })
@@ -114,27 +114,7 @@ it('uploads a web File, a Blob and an ArrayBuffer', async () => {
   ])
 })
 
-it('gives a file to a person and to a model', async () => {
-  const scan = await client.upload(Buffer.from('\x89PNG\r\n\x1a\n', 'latin1'), { name: 'scan.png' })
-  const handle = await start(async (ctx) => {
-    await ctx.approve('Read it?', { files: [scan] })
-    return ctx.llm('read', { prompt: 'What is it?', files: [scan], temperature: 0, reasoning: 'low' })
-  })
-  const wait = await waitOf(handle, 'approval')
-  assert.equal(wait.text, `Read it? ${JSON.stringify(scan)}`)
-  await client.approve(wait, wait.step)
-  assert.equal(await handle.result(), 'said parts')
-  const { temperature, reasoning_effort, messages } = model.requests.at(-1)!
-  assert.deepEqual([temperature, reasoning_effort], [0, 'low'])
-  assert.match(JSON.stringify(messages), /data:image\/png/)
-})
-
-it("gives an agent's tool fixed arguments and labels, and never leaves a missing one to the model", async () => {
-  const tools = [{ tool: orders, input: { customer: '${input.user}' }, approveTimeout: 60_000 }]
-  const steps = [agentStep('chat', { prompt: 'My orders?', tools })]
-  const ended = await client.wait(await client.submit({ steps, input: { user: 'ada' }, labels: { region: 'eu' } }))
-  assert.match(JSON.stringify(ended.result), /orders of ada in eu/)
-  assert.doesNotMatch(JSON.stringify(model.requests.at(-1)!.tools), /customer/)
+it('never leaves a missing fixed argument to the model', async () => {
   const missing = { prompt: 'My orders?', tools: [{ tool: orders, input: { customer: undefined } }] }
   const asked = model.requests.length
   await assert.rejects(

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { runInThisContext } from 'node:vm'
-import { Expired, Permanent, step } from 'crane-runtime'
+import { Expired, step } from 'crane-runtime'
 import { z } from 'zod'
 import { caught, prepare, until } from './flows.js'
 import { warningsOf } from './warned.js'
@@ -27,31 +27,10 @@ const outer = worker.tool('outer', {
       ].map((call) => call.catch((error) => /outside of a workflow/.test(String(error)))),
     ),
 })
-const inner = step('inner', () => Promise.reject(new Permanent('no such address')))
-const notify = step('notify', (isGroup: boolean): Promise<string> => (isGroup ? Promise.any([inner()]) : inner()), {
-  reconcile: () => 'found',
-})
-const pay = step('pay', (cents: number) => cents, {
-  approve: { when: (cents) => cents > 500, text: 'Pay?', groups: ['finance'], notSubmitter: true },
-})
 const { node, client } = await serve({ replay: true })
 
 it('refuses a protected tool inside another tool', async () => {
   assert.deepEqual(await run(() => outer({})), ['paid', true, true, true, true])
-})
-
-it('looks a step up that passes on the Permanent of an inner call', async () => {
-  for (const isGroup of [false, true]) assert.equal(await run(() => notify(isGroup)), 'found')
-})
-
-it("keeps the terms of a step's approval that a call does not name", async () => {
-  for (const approve of [{ timeout: '1d' }, { groups: undefined }, true, undefined]) {
-    const { text, approvers } = await node.question(
-      await start(() => pay.options({ approve })(approve === true ? 1 : 900)),
-    )
-    assert.deepEqual([text, approvers], ['Pay?', { groups: ['finance'], not_submitter: true }])
-  }
-  assert.equal(await run(() => pay.options({ approve: false })(900)), 900)
 })
 
 describe('a default that the approver would not see', () => {

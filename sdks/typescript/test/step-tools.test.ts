@@ -1,7 +1,7 @@
-// Steps as undos and as tools of agents. sdks/tests/workflows/test_typescript_step_tools.py has kills and rehearsals.
+// Which steps can be undos and tools of agents. sdks/tests/twins shows that their options hold, and
+// sdks/tests/workflows/test_typescript_step_tools.py has kills and rehearsals.
 
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
 import { beforeEach, describe, it } from 'node:test'
 import { type AgentOptions, current, Permanent, step, transaction, Worker } from 'crane-runtime'
 import { z } from 'zod'
@@ -12,7 +12,6 @@ const { worker, run, start, serve } = prepare()
 const seen: unknown[] = []
 const see = (value: unknown) => void seen.push(value)
 const input = z.object({})
-const retry = { max_attempts: 2, initial: 1 }
 
 const unbook = step('unbook', ({ city, output }: { city: string; output?: string }) => see([city, output]))
 const book = step('book', ({ city }: { city: string }) => `room in ${city}`, { undo: unbook, idempotent: false })
@@ -30,7 +29,6 @@ const payLarge = step('pay_large', () => see('paid'), { input, approve: { when: 
 const payOld = step('pay_old', () => see('paid'), { input, approvers: { groups: ['finance'] } })
 const send = step('send', () => see('sent'), { input, idempotent: false })
 const mail = worker.tool('mail', { input, idempotent: false, run: () => see('mailed') })
-const slow = step('slow', () => once(current().abortSignal, 'abort'), { input, timeout: 50, retry })
 const find = step('find', ({ customer }: { customer: string }) => `orders of ${customer}`, {
   input: z.object({ customer: z.string() }),
   description: 'Finds orders.',
@@ -47,7 +45,7 @@ type Entry = NonNullable<AgentOptions['tools']>[number]
 
 const asking = (tool: Entry) => start((ctx) => ctx.agent('help', { model: 'm', prompt: 'Go.', tools: [tool] }))
 const failing = (call: () => Promise<unknown>) => start(() => call().then(() => Promise.reject(new Permanent('no'))))
-const undoing = (undo: typeof send | typeof slow) => failing(() => current().run('first', () => 1, { undo }))
+const undoing = (undo: typeof send) => failing(() => current().run('first', () => 1, { undo }))
 
 beforeEach(() => void (seen.length = 0))
 
@@ -97,16 +95,11 @@ describe('a step as a tool of an agent', () => {
     assert.deepEqual([timeout_ms, pure], [365 * 86_400_000, true])
   })
 
-  it('asks its approvers for each call in place of a function, if the entry says so', async () => {
-    for (const entry of [
-      { tool: payLarge, approve: 'always' },
-      { tool: payOld, approve: 'never' },
-    ] as const) {
-      const handle = await asking(entry)
-      await assert.rejects(node.approve(handle, { by: 'eve' }), { status: 403 })
-      await node.reject(handle, { by: 'ada', groups: ['finance'] })
-      await handle.result()
-    }
+  it('asks its approvers whatever the entry says', async () => {
+    const handle = await asking({ tool: payOld, approve: 'never' })
+    await assert.rejects(node.approve(handle, { by: 'eve' }), { status: 403 })
+    await node.reject(handle, { by: 'ada', groups: ['finance'] })
+    await handle.result()
     assert.deepEqual(seen, [])
   })
 
@@ -124,35 +117,9 @@ describe('a step as a tool of an agent', () => {
   })
 })
 
-const uses = { 'an undo': undoing, 'a tool': (tool: typeof send | typeof slow) => asking({ tool, approve: 'never' }) }
+const uses = { 'an undo': undoing, 'a tool': (tool: typeof send) => asking({ tool, approve: 'never' }) }
 for (const [role, use] of Object.entries(uses)) {
   describe(`the options of a step as ${role}`, () => {
-    it('have it approved, and looked up after a lost answer', async () => {
-      node.loseAnswer(pay)
-      const handle = await use(pay)
-      assert.match((await node.question(handle)).text ?? '', /^Pay \$\{all\}\?/)
-      await assert.rejects(node.approve(handle, { by: 'eve' }), { status: 403 })
-      await node.approve(handle, { by: 'ada', groups: ['finance'] })
-      const ended = await client.wait(handle)
-      assert.deepEqual([seen, ended.undo?.failed ?? 0, ended.unknown_outcomes?.length ?? 0], [['paid for ada'], 0, 0])
-    })
-
-    it('run it at most once', async () => {
-      node.loseAnswer(send)
-      await client.wait(await use(send))
-      assert.deepEqual(seen, ['sent'])
-    })
-
-    it('limit the time and the number of its attempts', async () => {
-      const handle = await use(slow)
-      const attempts: unknown[] = []
-      for await (const event of client.events(handle)) {
-        if (event.type === 'step_started' && /(:undo|help\.1\.1\.1)$/.test(event.step ?? ''))
-          attempts.push(event.attempt)
-      }
-      assert.deepEqual(attempts, [1, 2])
-    })
-
     it('are refused if the node cannot follow them', async () => {
       const refusals = [
         [payLarge, /cannot call the function "when"/],

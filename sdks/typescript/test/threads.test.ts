@@ -1,4 +1,5 @@
-// What the SDK does for threads. sdks/tests/workflows/threads has the rules of the node, and random messages.
+// What is particular to threads in TypeScript. sdks/tests/twins has the scenarios of both SDKs, and
+// sdks/tests/workflows/threads the rules of the node.
 
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
@@ -9,11 +10,10 @@ import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { describe, it } from 'node:test'
 import { promisify } from 'node:util'
-import { current, File, type Flow, Permanent, type RunOptions, step, workflow } from 'crane-runtime'
+import { File, type Flow, type RunOptions, step, workflow } from 'crane-runtime'
 import { server } from 'crane-runtime/testing'
 import { z } from 'zod'
 import { caught, prepare } from './flows.js'
-import { startModel } from './model.js'
 import { warningsOf } from './warned.js'
 
 const input = z.object({
@@ -33,8 +33,7 @@ const chat = worker.workflow('chat', { ...settings, thread: { key: '${input.chat
 const handler = worker.workflow('handler', { ...settings, thread: { key: '${input.chat}', name: 'chat' } })
 const waiter = worker.tool('waiter', { input: z.object({}), run: () => chat.run({ chat: 'never', code: 0 }) })
 const reader = worker.workflow('reader', { run: async () => (await chat.thread('shared').get()).state })
-const model = await startModel()
-const { node, client } = await serve({ replay: true, config: `${model.config}[tenants]\nlabel = "customer"` })
+const { node, client } = await serve({ replay: true, config: '[tenants]\nlabel = "customer"' })
 const options = { concurrency: true, timeout: 300_000 }
 
 let keys = 0
@@ -74,17 +73,6 @@ describe('the state', options, () => {
     assert.deepEqual(await watch(append), [[true, ['chat']]])
     await handler.run({ chat: key, code: codes.push(append) - 1 })
     for (const one of [thread, handler.thread(key)]) assert.deepEqual((await one.get()).state, ['chat', 'chat'])
-  })
-
-  it('stays if a turn sets none or fails, and null brings the initial one back', async () => {
-    const { thread, watch, start } = open()
-    await thread.setState(0)
-    assert.deepEqual(await watch((ctx) => ctx.state(7)), [0])
-    const failing = await start((ctx) => (ctx.setState(1), Promise.reject(new Permanent('no luck'))))
-    await caught(failing.result())
-    assert.equal((await thread.get()).state, 0)
-    assert.deepEqual(await watch((ctx) => (ctx.setState(null), ctx.state(7))), [7])
-    assert.equal((await thread.get()).state, null)
   })
 
   it('keeps dates, maps, bytes and files, and stays plain JSON with a schema', async () => {
@@ -133,34 +121,6 @@ describe('the state', options, () => {
     }
     assert.match(await set(new Date(5), z.number()), /^,changed_value: the state does not fit its schema/)
     assert.deepEqual([await set([null, { b: undefined }]), await set(new Set([1]), z.set(z.int()))], ['', ''])
-  })
-
-  it('may nest as deeply as the node allows', async () => {
-    const { watch } = open()
-    const nested = (levels: number): unknown => (levels > 1 ? { ']': nested(levels - 1) } : ['\\', '"[[', '{'])
-    await watch((ctx) => ctx.setState(nested(64)))
-    await watch((ctx) => assert.deepEqual(ctx.state(), nested(64)))
-    await watch((ctx) => assert.throws(() => ctx.setState(nested(65)), /the state nests deeper than 64 levels/))
-  })
-
-  it('cannot be set inside a step, without a JSON form, or above 16 MiB', async () => {
-    const { thread, start } = open()
-    let attempts = 0
-    const inside = step('inside', () => current().setState(++attempts))
-    const refusal = async (turn: Turn) => (await caught((await start(turn)).result())).message
-    assert.match(await refusal(() => inside()), /cannot set the state inside step "inside"/)
-    assert.match(await refusal((ctx) => ctx.setState({ f() {} })), /cannot set the state: state.f is a function/)
-    assert.match(await refusal((ctx) => ctx.setState('é'.repeat(2 ** 23))), /the state has 16777218 bytes/)
-    assert.deepEqual([attempts, (await thread.get()).state], [1, null])
-  })
-
-  it('and all else of a turn need a thread', async () => {
-    const uses: ((ctx: Flow) => unknown)[] = [
-      ...[(ctx: Flow) => ctx.state(), (ctx: Flow) => ctx.setState(1), (ctx: Flow) => ctx.inbox()],
-      ...[(ctx: Flow) => ctx.thread, (ctx: Flow) => ctx.interrupted, (ctx: Flow) => ctx.agent('a', { steer: true })],
-    ]
-    await Promise.all(uses.map((use) => assert.rejects(run(use), /needs a thread, which workflow "any" does not/)))
-    assert.throws(() => reader.thread('a'), /workflow "reader" has no threads/)
   })
 })
 
@@ -227,33 +187,18 @@ describe('the inbox', { timeout: 300_000 }, () => {
   it('refuses invalid options, and a forgotten await', async () => {
     const { start } = open()
     const refusal = async (turn: Turn) => (await caught((await start(turn)).result())).message
-    assert.match(await refusal((ctx) => ctx.inbox({ quiet: '1s' })), /quiet but no within/)
     assert.match(await refusal((ctx) => ctx.inbox({ within: '1 sec' })), /"1 sec" as the option within of ctx.inbox/)
-    assert.match(await refusal((ctx) => ctx.inbox({ limit: 0 })), /invalid limit 0/)
     assert.match(await refusal((ctx) => void ctx.inbox()), /without waiting for ctx.inbox\(\); put `await` before it$/m)
-  })
-
-  it('steers an agent, whose conversation is the state', async () => {
-    const { start, send, watch } = open()
-    const reply = (ctx: Flow, prompt: string, tools: string[] = []) =>
-      ctx.agent('reply', { prompt, tools, continue: ctx.thread, steer: true })
-    const [turn] = await node.burst(async () => [await start((ctx) => reply(ctx, 'one', ['echo'])), await send('two')])
-    await turn!.result()
-    assert.deepEqual(await watch((ctx) => reply(ctx, 'three')), ['said three'])
-    const asked = model.requests.at(-1)!.messages.filter(({ role }) => role === 'user')
-    assert.deepEqual(
-      asked.map(({ content }) => content),
-      ['one', 'two', 'three'],
-    )
-    const orders: Turn[] = [
-      async (ctx) => (await reply(ctx, 'four'), ctx.setState([])),
-      (ctx) => (ctx.setState([]), reply(ctx, 'four')),
-    ]
-    for (const both of orders) await assert.rejects((await start(both)).result(), /ctx.setState beside continue/)
   })
 })
 
 describe('a workflow', options, () => {
+  it('needs a thread for steering and for handles', async () => {
+    const steering = run((ctx) => ctx.agent('a', { steer: true }))
+    await assert.rejects(steering, /needs a thread, which workflow "any" does not/)
+    assert.throws(() => reader.thread('a'), /workflow "reader" has no threads/)
+  })
+
   it('can only start a turn, and so can its steps and tools', async () => {
     const message = { chat: open().key, code: 0 }
     const uses: ((ctx: Flow) => unknown)[] = [
@@ -339,9 +284,7 @@ describe('a program', options, () => {
     )
   })
 
-  it('counts a negative duration as zero, and refuses an unknown overflow', async () => {
-    const turn = await open().start((ctx) => ctx.inbox({ within: -1, quiet: -1 }), { delay: -1 })
-    assert.deepEqual([await turn.result(), (await turn.get()).delayed_until ?? null], [[], null])
+  it('refuses an unknown overflow', () => {
     const thread = { key: 'a', overflow: 'cancelRunning' as never }
     assert.throws(() => worker.workflow('camel', { thread, run() {} }), /invalid overflow "cancelRunning"/)
   })

@@ -1,0 +1,206 @@
+"""A node, a worker and a client for the scenarios: `app.py SETTINGS`. typescript/test/cases/twins/app.ts is its twin.
+
+The bodies of its steps and tools ask the test's bank what to do.
+"""
+
+import asyncio
+import json
+import sys
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, NoReturn
+
+import crane
+
+if TYPE_CHECKING:
+    from twins import bridge
+else:
+    import bridge
+
+# A tool that hangs takes all slots.
+worker = crane.Worker(slots=1)
+programs: dict[int, Callable[[], Any]] = {}
+current = crane.sync.current
+BREAKER = {"failures_in_a_row": 0, "minimum_calls": 1000}
+FINANCE: Any = {"groups": ["finance"], "not_submitter": True, "timeout": "3d"}
+
+
+@dataclass
+class Receipt:
+    id: int
+
+
+class Declined(crane.Permanent):
+    pass
+
+
+def connect(bank: Callable[[str, object], Any]) -> None:
+    bridge.names["bank"] = bank
+
+
+def ask_bank(verb: str, **arguments: object) -> Any:
+    call = current()
+    approver = call.approval.by if call.approval else None
+    match answer := bridge.names["bank"](verb, {"reference": call.reference, "approver": approver, **arguments}):
+        case {"id": int(id)}:
+            return Receipt(id)
+        case _:
+            return answer
+
+
+def pay(claim: int, cents: int) -> Receipt:
+    return ask_bank("pay", claim=claim, cents=cents)
+
+
+def find(claim: int, cents: int) -> Any:
+    return ask_bank("find", claim=claim, cents=cents)
+
+
+def give_back(claim: int, cents: int, output: str | None = None) -> Receipt:
+    return ask_bank("pay", claim=claim, cents=cents, output=output)
+
+
+async def hang(claim: int, cents: int) -> None:
+    await asyncio.Event().wait()
+
+
+@worker.tool
+def undo(claim: int, cents: int) -> None:
+    ask_bank("undo", claim=claim, cents=cents)
+
+
+@crane.step
+def reserve(claim: int, cents: int) -> str:
+    return "seat 1"
+
+
+def is_large(cents: int) -> bool:
+    return cents > 50_000
+
+
+def question(cents: int) -> str:
+    return f"Pay {cents}?"
+
+
+large = crane.Approve(when=is_large, text=question, **FINANCE)
+rule = crane.Approve(when="${input.cents > 50000}", text="Pay ${input.cents}?", **FINANCE)
+literal = crane.Approve(text="Is ${this} right?", groups=["finance"], timeout="3d")
+payers: dict[str, Any] = {
+    "step": crane.step(pay, reconcile=find),
+    "tool": worker.tool(pay, name="wire", reconcile=find, breaker=BREAKER),
+    "once": crane.step(pay, name="once", idempotent=False),
+    "once_tool": worker.tool(pay, name="once_tool", idempotent=False, breaker=BREAKER),
+    "keyed": crane.step(pay, name="keyed"),
+    "unsure": crane.step(pay, name="unsure", reconcile="ask"),
+    "asking": crane.step(pay, name="asking", idempotent=False, approve=large),
+    "guarded": worker.tool(pay, name="guarded", approve=rule, reconcile="ask"),
+}
+served: dict[str, Any] = {
+    "plain": crane.step(give_back, name="plain_back"),
+    "approved": crane.step(give_back, name="approved_back", approve=literal, reconcile=find),
+    "computed": crane.step(give_back, name="computed_back", approve=large),
+    "once": crane.step(give_back, name="once_back", idempotent=False),
+    "retried": crane.step(give_back, name="retried_back", retry={"max_attempts": 4, "initial": "1ms"}),
+    "timed": crane.step(hang, name="timed_back", timeout="70ms", retry={"max_attempts": 2, "initial": "1ms"}),
+}
+
+
+@worker.tool
+def perform(program: int) -> Any:
+    return programs[program]()
+
+
+@worker.workflow
+def flow(program: int) -> Any:
+    return programs[program]()
+
+
+@worker.workflow(thread={"key": "${input.chat}"})
+def chat(chat: str, program: int, text: str) -> Any:
+    return programs[program]()
+
+
+@worker.workflow
+def read(letter: crane.File) -> str:
+    return letter.read().decode()
+
+
+@worker.tool
+def orders(customer: str, ctx: crane.Context) -> str:
+    return f"orders of {customer} in {ctx.labels['region']}"
+
+
+@worker.tool
+def look() -> str:
+    return "found"
+
+
+refund = crane.step(reserve.function, name="pay_back", approve=True)
+draft = crane.step(lambda: "a draft", name="draft").options(name="first")
+
+
+@worker.workflow(thread={"key": "${input.chat}", "confirm": [refund]})
+def desk(chat: str, text: str, plan: str = "free") -> str:
+    if text == "work":
+        look()
+        draft()
+        refund(1, 5)
+    return f"{plan}: {text}"
+
+
+# The rest hides where the two languages spell a thing differently.
+
+
+def make_pass(chat: str) -> object:
+    return desk.chat_pass_sync(input={"chat": chat})
+
+
+def chat_of_other_worker(url: str, name: str, confirm: list[Any]) -> object:
+    other = crane.Worker(server=url, proxy="")
+    return other.workflow(name=name, thread={"key": "${input.chat}", "confirm": confirm})(desk.function)
+
+
+def client_of(url: str) -> object:
+    return crane.sync.Client(url, proxy="")
+
+
+def for_agent(tool: Any, **entry: object) -> object:
+    return tool.for_agent(**entry)
+
+
+def in_step(name: str, body: Callable[[], Any], **options: Any) -> Any:
+    return crane.step(body, name=name, **options)()
+
+
+def new_step(**options: Any) -> object:
+    return crane.step(lambda: None, **options)
+
+
+def while_calling(target: Any, input: dict[str, Any], body: Callable[[], Any]) -> Any:
+    call = current().start(target, **input)
+    body()
+    return call.result()
+
+
+def in_burst(send: Callable[[], Any]) -> Any:
+    with server.burst():
+        return send()
+
+
+def constant(value: object) -> Callable[[], object]:
+    return lambda: value
+
+
+def last(*values: object) -> object:
+    return values[-1]
+
+
+def fail(error: BaseException) -> NoReturn:
+    raise error
+
+
+settings = json.loads(sys.argv[1])
+with crane.testing.server(worker, **settings) as server, server.client() as client:
+    bridge.names.update(globals(), define=programs.__setitem__, url=server.url)
+    bridge.names.update(Approve=crane.Approve, Error=LookupError, encode=str.encode, to_json=json.dumps)
+    bridge.serve()
