@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import crane
+from forks import WorkerPopen
 from proxy import Proxy
 
 SDKS = Path(__file__).parent.parent
@@ -22,7 +23,7 @@ COMMANDS = {
 }
 
 
-class WorkerProcess(subprocess.Popen[str]):
+class WorkerProcess(WorkerPopen[str]):
     """A started tools.py or tools.js."""
 
     def next_event(self) -> dict[str, Any]:

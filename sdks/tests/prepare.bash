@@ -48,11 +48,26 @@ add_example_tools() {
     PATH=$(pyright_directory)/node_modules/.bin:$PATH
 }
 
+# Loading zod's hundred modules would be a quarter of each start of Node.
+bundle_zod() {
+    mkdir -p "$1/node_modules" &&
+        cp -r "$node_modules/zod" "$1/node_modules" &&
+        esbuild --bundle --format=esm --log-level=warning "$node_modules/zod/index.js" \
+            --outfile="$1/node_modules/zod/index.js"
+}
+
 prepare_main() {
+    local zod=$node_modules/zod bundled=${node_modules%/*}-zod
     add_example_tools
-    ln -s "$node_modules/zod" "$SDK_NODE_MODULES"
+    if ! is_full; then
+        install_once "$bundled" bundle_zod
+        zod=$bundled/node_modules/zod
+    fi
+    ln -s "$zod" "$SDK_NODE_MODULES"
     (cd "$sdks" && copy_sources "$SDK_BUILD" typescript)
-    ln -s "$node_modules" "$SDK_BUILD/typescript/node_modules"
+    mkdir "$SDK_BUILD/typescript/node_modules"
+    ln -s "$node_modules"/{*,.bin} "$SDK_BUILD/typescript/node_modules"
+    ln -sfn "$zod" "$SDK_BUILD/typescript/node_modules/zod"
     cp -r "$SDK_NODE_MODULES/crane-runtime/dist" "$SDK_BUILD/typescript"
     tsc --strict --project "$SDK_BUILD/typescript/test"
 }

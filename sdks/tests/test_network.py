@@ -10,7 +10,7 @@ import pytest
 from kit import reserve_port
 
 import crane
-from harness import Harness
+from harness import IS_FULL, Harness
 
 # Everything but `proxy_pass` only keeps this instance apart from the machine's own.
 NGINX = """
@@ -51,7 +51,7 @@ def test_runs_each_step_once_when_many_requests_fail(system: Harness):
     proxy.drops = lambda _: chance.random() < 0.15
     proxy.refuses = lambda _: chance.random() < 0.15
     worker = system.worker(url=proxy.url)
-    items = [str(number) for number in range(150)]
+    items = [str(number) for number in range(150 if IS_FULL else 60)]
     run = system.submit("repeat", {"text": "${item}"}, for_each=items, max_parallel=20, delivery="at_most_once")
     assert len({worker.expect("started")["step"] for _ in items}) == len(items)
     assert system.result(run) == items

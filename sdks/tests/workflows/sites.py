@@ -15,6 +15,7 @@ from typing import Any, TypeVar
 from kit import eventually
 
 import crane
+from forks import WorkerPopen
 from harness import BUILD, SDKS
 from workflows.programs import Program
 
@@ -98,7 +99,7 @@ class Site:
         environment = {**os.environ, "CRANE_SERVER": url or self.server.url, "CRANE_TOKEN": self.token}
         with (self.folder / "log").open("ab") as log:
             words = [*command(self.language, app, self.sdks), json.dumps(argument)]
-            process = subprocess.Popen(words, cwd=self.folder, env=environment, stdout=log, stderr=log)
+            process = WorkerPopen[bytes](words, cwd=self.folder, env=environment, stdout=log, stderr=log)
         self.workers[flow] = process
         until(lambda: ready.exists() or process.poll() is not None)
         assert ready.exists(), self.log()

@@ -24,7 +24,7 @@ from workflows.programs import (
 from workflows.provider import Provider
 from workflows.sites import Case, Site, is_held, until
 
-pytestmark = pytest.mark.server_rule
+pytestmark = [pytest.mark.server_rule, pytest.mark.alternating]
 
 
 def edit(site: Site, before: list[Program], after: list[Program], flow: str = "replayed") -> Case:

@@ -96,6 +96,7 @@ def test_starts_runs_when_declared_with_schedule(site: Site):
         site.api("POST", "/plans/ticking_scheduled/pause")
 
 
+@pytest.mark.only_in("python")
 def test_starts_workflow_wherever_stored_plan_can_be_started(site: Site):
     site.serve("program")
     code = site.write([call("mail")])

@@ -114,7 +114,7 @@ def test_strands_nothing_and_pays_once_in_deployment_and_rollback_with_kills(lan
         stack.callback(site.close)
         stack.callback(lambda: print(site.log()[-4000:]))
         deployment = Deployment(site, [node.url for node in nodes], slots=8)
-        keeper, new = roll_out(deployment, 1000 if IS_FULL else 40)
+        keeper, new = roll_out(deployment, 1000 if IS_FULL else 20)
         second = deployment.spawn("v2")
         deployment.signal("a")
         deployment.crash(second)

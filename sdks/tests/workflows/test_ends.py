@@ -24,7 +24,7 @@ from workflows.programs import (
 )
 from workflows.sites import Site
 
-pytestmark = pytest.mark.server_rule
+pytestmark = [pytest.mark.server_rule, pytest.mark.alternating]
 
 
 def test_ends_waits_and_finishes_running_calls_when_function_returns(site: Site):
@@ -134,7 +134,8 @@ def test_fails_when_limit_is_passed(site: Site, program: Program):
     assert (case.rest().get("reason"), case.effects()) == ("limit_exceeded", [])
 
 
-@pytest.mark.parametrize(("count", "size"), [pytest.param(10_000, 1, marks=pytest.mark.long), (1_000, 16 * 1024)])
+@pytest.mark.parametrize(("count", "size"), [(10_000, 1), (1_000, 16 * 1024), (150, 16 * 1024)])
+@pytest.mark.short_with(count=[150])
 @pytest.mark.only_in("python")
 def test_completes_large_workflow_with_default_settings(site: Site, count: int, size: int):
     """Values do not count as steps."""

@@ -10,6 +10,8 @@ import crane
 from proxy import Proxy
 from workflows.sites import ENDS, Case, Site, until
 
+pytestmark = pytest.mark.alternating
+
 
 @pytest.fixture
 def narrow(language: str, tmp_path: Path) -> Iterator[Site]:

@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 import crane
+from forks import WorkerPopen
 from harness import IS_FULL
 from proxy import Exchange, Proxy
 from workflows.generator import Generator
@@ -37,7 +38,8 @@ class Replays:
         variables = {**os.environ, "CRANE_SERVER": self.site.server.url, "CRANE_REPLAY_GROUP": self.group, **variables}
         with (self.site.folder / "log").open("ab") as log:
             words = [*command(self.site.language, app), *arguments]
-            process = subprocess.Popen(words, cwd=self.site.folder, env=variables, stdout=log, stderr=log)
+            start = subprocess.Popen[bytes] if app == "script" else WorkerPopen[bytes]
+            process = start(words, cwd=self.site.folder, env=variables, stdout=log, stderr=log)
         self._stack.enter_context(process)
         self._stack.callback(process.kill)
         return process

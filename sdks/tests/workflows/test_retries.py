@@ -5,7 +5,7 @@ import pytest
 from workflows.programs import attempt, call, gather, throw
 from workflows.sites import Site
 
-pytestmark = pytest.mark.server_rule
+pytestmark = [pytest.mark.server_rule, pytest.mark.alternating]
 
 DECLINED = {"fail": "declined"}
 

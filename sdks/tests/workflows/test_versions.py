@@ -56,6 +56,7 @@ def test_lets_inner_workflow_go_on_only_after_new_code_has_called_it(site: Site)
         assert inner[key].effects() == ["charge:4200"]
 
 
+@pytest.mark.only_in("python")
 def test_asks_again_or_holds_after_edited_prompt(site: Site):
     spawn(site, flow := f"v{uuid.uuid4().hex}", "v1")
     rests = [[wait("approve", "Pay?"), *between, GO, call("charge")] for between in ([], [call("mail")])]

@@ -22,6 +22,8 @@ from workflows.programs import (
 )
 from workflows.sites import Site
 
+pytestmark = pytest.mark.alternating
+
 
 @pytest.mark.parametrize("winner", [0, 1])
 @pytest.mark.parametrize("target", ["mail", "book"])

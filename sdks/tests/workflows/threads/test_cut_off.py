@@ -10,7 +10,7 @@ from workflows.sites import Case, Site, until
 from workflows.test_replay_workers import Replays
 from workflows.threads.chats import STORES, Chat, is_gone, opened
 
-pytestmark = pytest.mark.server_rule
+pytestmark = [pytest.mark.server_rule, pytest.mark.alternating]
 NOTE = "[That turn was cut off, so the user may have got no answer.%s]"
 REPLIED = ["B", "said B"]
 
