@@ -1,10 +1,14 @@
 """A private PostgreSQL server."""
 
+import fcntl
 import os
 import pwd
+import shutil
 import signal
 import subprocess
+import sys
 import tempfile
+import time
 from collections.abc import Generator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
@@ -150,7 +154,30 @@ class Postgres:
             send(signal.SIGCONT)
 
     def _create(self) -> None:
-        self._spawn("initdb", "-U", self._superuser, "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync")
+        """Begins to make the data of a new server. A copy takes a fraction of the time of `initdb`."""
+        shutil.copytree(self._template(), self.folder / "data", copy_function=shutil.copy)
+        for path in [self.folder / "data", *(self.folder / "data").rglob("*")]:
+            os.chown(path, self._user, -1)
+        # Each server has a system identifier of its own. It is the first field of this file, and `pg_resetwal` writes
+        # the checksum and the log that fit it.
+        with (self.folder / "data/global/pg_control").open("r+b") as control:
+            control.write(time.time_ns().to_bytes(8, sys.byteorder))
+        self._spawn("pg_resetwal", "--force", "--wal-segsize=16")
+
+    def _template(self) -> Path:
+        """Returns the result of `initdb`, which is kept for each build of PostgreSQL and each superuser."""
+        build = (self.programs / "postgres").stat().st_mtime_ns
+        template = Path.home() / f".cache/crane-ci/postgres-{build}-{self._superuser}"
+        template.mkdir(parents=True, exist_ok=True)
+        with (template / "lock").open("w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            if not (template / "complete").exists():
+                self._spawn("initdb", "-U", self._superuser, "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync")
+                assert self.process.wait() == 0, self.log
+                shutil.rmtree(template / "data", ignore_errors=True)
+                shutil.move(self.folder / "data", template / "data")
+                (template / "complete").touch()
+        return template / "data"
 
     def _spawn(self, name: str, *arguments: str) -> None:
         command = [self.programs / name, "-D", "data", *arguments]

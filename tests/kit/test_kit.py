@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from kit import Node, Relay, Response, Server, eventually, fetch, program, tool
+from kit import Node, Postgres, Relay, Response, Server, eventually, fetch, program, tool
 
 
 def test_a_wait_that_fails_shows_the_last_value_and_the_explanation() -> None:
@@ -38,6 +38,15 @@ def test_a_node_ignores_the_settings_of_the_developer(monkeypatch: pytest.Monkey
     monkeypatch.setenv("CRANE__TENANTS__LABEL", "customer")
     with Node() as node, Node(variables={"CRANE__TENANTS__LABEL": "team"}) as control:
         assert [one.api("GET", "/me").get("tenant_label") for one in (node, control)] == [None, "team"]
+
+
+def test_two_databases_share_neither_data_nor_their_identifier() -> None:
+    identifier = "SELECT system_identifier FROM pg_control_system()"
+    with Postgres() as first:
+        first.sql("CREATE TABLE own ()")
+        with Postgres() as second:
+            assert second.sql("SELECT to_regclass('own')") == ""
+            assert first.sql(identifier) != second.sql(identifier)
 
 
 def test_a_relay_fails_in_each_way_until_it_is_restored() -> None:
