@@ -29,7 +29,6 @@ def prepare_environment() -> None:
         CARGO_TERM_COLOR="never",
         PROGRAM=str(TARGET / "debug/crane"),
         RELEASE_PROGRAM=str(TARGET / "release/crane"),
-        AXE_CORE=str(Path.home() / ".cache/crane-ci/axe-core-4.14.1/node_modules/axe-core/axe.min.js"),
         # Thousands of short processes would each have huge pages cleared for them.
         MIMALLOC_ALLOW_THP="0",
     )

@@ -34,5 +34,5 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 @pytest.fixture(scope="session")
 def chromium(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Browser]:
-    with start_chromium(tmp_path_factory.mktemp("browser"), audits_both_views=IS_FULL) as browser:
+    with start_chromium(tmp_path_factory.mktemp("browser"), audits_both_views=IS_FULL, is_frugal=True) as browser:
         yield browser

@@ -1,79 +1,33 @@
-//! The web console in a real browser, against a real node.
-//!
-//! No test races a run: steps wait for a signal, or for a server that the test controls.
-
-#![allow(
-    clippy::unwrap_used,
-    reason = "helpers of a test may panic like the test"
-)]
-
-mod access;
-mod acting;
-mod forks;
-mod live;
-mod pages;
-mod surprises;
-mod workflows;
-
-use serde_json::{Value, json};
+//! The files of the web console. `tests/e2e/browser` tests what they do in a browser.
 
 use crate::program::Home;
-use crate::program::browser::Browser;
 use crate::program::serving::Serving;
 
-/// A node, and a browser for its console.
-struct Console {
-    browser: Browser,
-    node: Serving,
-    home: Home,
-}
-
-impl std::ops::Deref for Console {
-    type Target = Browser;
-
-    fn deref(&self) -> &Browser {
-        &self.browser
+#[test]
+fn serves_files_without_a_token_and_with_a_strict_policy() {
+    let home = Home::new();
+    let node = Serving::with(&home, &[("CRANE__API__TOKENS", "a-token-of-this-test")]);
+    assert_eq!(node.get("/runs").status, 401);
+    for (path, media_type) in [
+        ("/", "text/html"),
+        ("/console/js/pages/run.js", "text/javascript"),
+    ] {
+        let file = node.ask("GET", path, "", b"");
+        assert_eq!(file.status, 200);
+        assert!(file.header("content-type").starts_with(media_type));
+        let policy = file.header("content-security-policy");
+        assert!(policy.starts_with("default-src 'none'") && !policy.contains("unsafe"));
+        let status = |tag: &str| {
+            node.ask("GET", path, &format!("if-none-match: {tag}\r\n"), b"")
+                .status
+        };
+        assert_eq!(
+            (status(file.header("etag")), status("W/\"older\"")),
+            (304, 200)
+        );
     }
-}
-
-impl Console {
-    fn start(settings: &str) -> Self {
-        let home = Home::new();
-        home.file("crane.toml", settings);
-        Self {
-            browser: Browser::start(&home),
-            node: Serving::start(&home),
-            home,
-        }
-    }
-
-    /// Opens an address such as `/runs?status=failed`.
-    fn visit(&self, place: &str) {
-        self.open(&format!("http://{}/#{place}", self.node.address));
-    }
-
-    /// Starts a run, and returns its path in the console and in the API.
-    fn submit(&self, name: &str, steps: &Value) -> String {
-        let id = self
-            .node
-            .submit(&json!({"plan": {"name": name, "steps": steps}}));
-        format!("/runs/{id}")
-    }
-
-    /// Submits the open dialog, and waits until it has closed.
-    #[track_caller]
-    fn confirm(&self) {
-        self.click("dialog [type=submit]", "");
-        self.until("!document.querySelector('dialog')");
-    }
-
-    #[track_caller]
-    fn assert_no_errors(&self) {
-        assert_eq!(self.errors(), [""; 0]);
-    }
-}
-
-/// The steps of a run that waits for an approval.
-fn approval(text: &str) -> Value {
-    json!([{"id": "ok", "wait": {"approval": text}}])
+    assert_eq!(
+        node.ask("GET", "/console/../api/v1/runs", "", b"").status,
+        404
+    );
 }

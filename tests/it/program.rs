@@ -6,7 +6,6 @@
     reason = "a helper of a test may panic like the test, and its time is real"
 )]
 
-pub(crate) mod browser;
 pub(crate) mod panics;
 pub(crate) mod process;
 pub(crate) mod serving;

@@ -7,7 +7,6 @@
 )]
 
 mod access;
-mod browser;
 mod deployed;
 mod ends;
 mod life;

@@ -15,7 +15,9 @@ from .programs import tool
 from .waiting import PATIENCE, eventually
 from .web_client import fetch
 
-TAB, ENTER, SHIFT = "\ue004", "\ue007", "\ue008"
+TAB, ENTER, SHIFT, ESCAPE = "\ue004", "\ue007", "\ue008", "\ue00c"
+REBOUND = "rebound.example"
+"""A name that leads to this machine, as after DNS rebinding. The browser resolves no other."""
 # Chromium's own pages, and a new process for each navigation, would take a third of its time.
 UNUSED_FEATURES = """WebUIOmniboxPopup WebUIOmniboxAimPopup WebUIOmniboxFullPopup InitialWebUI WebUIReloadButton
     PreloadTopChromeWebUI SpareRendererForSitePerProcess BackForwardCache ProactivelySwapBrowsingInstance RenderDocument
@@ -32,10 +34,28 @@ ARGUMENTS = [
     "--disable-background-networking",
     "--disable-component-update",
     "--no-first-run",
-    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+    f"--host-resolver-rules=MAP {REBOUND} 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
     *(["--no-sandbox"] if os.geteuid() == 0 else []),
 ]
+# These save processor time, but would falsify a benchmark. A page of a test lives too briefly to
+# gain from optimized scripts, or from a process for each job.
+FRUGAL_ARGUMENTS = [
+    "--js-flags=--max-optimized-bytecode-size=0,--no-maglev",
+    "--enable-features=NetworkServiceInProcess2",
+    "--renderer-process-limit=1",
+    "--disable-breakpad",
+]
 VIEWS = [("dark", 375), ("light", 1280)]
+# A look within the page costs far less than a command of the driver. It gives up after a second, so that the test's
+# patience counts.
+WAIT = """
+    for (const end = performance.now() + 1000; performance.now() < end; ) {
+        try {
+            const value = (%s);
+            if (value) return value;
+        } catch {}
+        await new Promise((next) => setTimeout(next, 25));
+    }"""
 AUDIT = """
     const { violations } = await axe.run({ resultTypes: ['violations'], preload: false });
     return violations.map(({ id, nodes }) => `${id}: ${nodes[0].html} ${nodes[0].failureSummary}`)"""
@@ -44,10 +64,10 @@ AUDIT = """
 class Browser:
     """A session of chromedriver."""
 
-    def __init__(self, driver: str, downloads: Path, audits_both_views: bool) -> None:
+    def __init__(self, driver: str, downloads: Path, audits_both_views: bool, arguments: list[str]) -> None:
         self.audits_both_views = audits_both_views
         self.url, self.downloads = f"{driver}/session", downloads
-        wanted = {"goog:chromeOptions": {"args": ARGUMENTS}, "timeouts": {"script": PATIENCE * 1000}}
+        wanted = {"goog:chromeOptions": {"args": arguments}, "timeouts": {"script": PATIENCE * 1000}}
         self.url += "/" + self.send("", {"capabilities": {"alwaysMatch": wanted}})["sessionId"]
         self.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(downloads))
         self.show("light", 1280)
@@ -64,6 +84,9 @@ class Browser:
     def open(self, url: str) -> None:
         self.send("/url", {"url": url})
 
+    def reload(self) -> None:
+        self.send("/refresh", {})
+
     def run(self, script: str) -> Any:
         """Runs the body of an async function in the page."""
         return self.send("/execute/sync", {"script": f"return (async () => {{ {script} }})()", "args": []})
@@ -73,7 +96,7 @@ class Browser:
 
         def look() -> Any:
             try:
-                return self.run(f"return {expression}")
+                return self.run(WAIT % expression)
             except RuntimeError:
                 return None
 
@@ -85,19 +108,30 @@ class Browser:
     def has(self, selector: str, text: str = "") -> bool:
         return self.run(f"return Boolean({element(selector, text)})")
 
+    def each(self, selector: str, member: str = "textContent") -> list[Any]:
+        """Returns a member of each element that matches."""
+        return self.run(f"return [...document.querySelectorAll({json.dumps(selector)})].map((one) => one.{member})")
+
     def see(self, selector: str, text: str = "") -> None:
         self.until(f"Boolean({element(selector, text)})")
 
     def click(self, selector: str, text: str = "") -> None:
-        self.until(f"({element(selector, text)}.click(), true)")
+        # The elements of SVG have no `click`.
+        click = "one.click ? one.click() : one.dispatchEvent(new MouseEvent('click', { bubbles: true }))"
+        self.until(f"((one) => ({click}, true))({element(selector, text)})")
 
     def fill(self, selector: str, value: str) -> None:
-        self.until(f"({element(selector, '')}.value = {json.dumps(value)})")
+        """Replaces the text of a field, and tells the page as typing does."""
+        self._set_value(selector, value, ["input"])
 
     def choose(self, selector: str, value: str) -> None:
-        """Chooses an option of a `select`, and tells the page."""
-        chosen = f"Object.assign({element(selector, '')}, {json.dumps({'value': value})})"
-        self.until(f"{chosen}.dispatchEvent(new Event('change'))")
+        """Chooses an option of a `select`, or fills a field and leaves it."""
+        self._set_value(selector, value, ["input", "change"])
+
+    def _set_value(self, selector: str, value: str, events: list[str]) -> None:
+        field = f"Object.assign({element(selector, '')}, {json.dumps({'value': value})})"
+        tell = "(type) => field.dispatchEvent(new Event(type, { bubbles: true }))"
+        self.until(f"((field) => {json.dumps(events)}.every({tell}))({field})")
 
     def press(self, keys: str, holding: str = "") -> None:
         """Types into the element that has the focus."""
@@ -159,14 +193,17 @@ class Browser:
 
 
 @contextmanager
-def start_chromium(folder: Path, *, audits_both_views: bool = True) -> Generator[Browser, None, None]:
+def start_chromium(
+    folder: Path, *, audits_both_views: bool = True, is_frugal: bool = False
+) -> Generator[Browser, None, None]:
     """Yields a browser whose profile and downloads are in a folder."""
     (folder / "downloads").mkdir()
     with Process(
         folder, tool("chromedriver", "chromium-driver"), "--port=0", variables={"HOME": str(folder)}
     ) as driver:
         port = driver.printed(r"successfully on port (\d+)")
-        browser = Browser(f"http://127.0.0.1:{port}", folder / "downloads", audits_both_views)
+        arguments = ARGUMENTS + FRUGAL_ARGUMENTS if is_frugal else ARGUMENTS
+        browser = Browser(f"http://127.0.0.1:{port}", folder / "downloads", audits_both_views, arguments)
         yield browser
         browser.send("", method="DELETE")
 

@@ -62,8 +62,12 @@ class Node(Process):
     def close(self) -> None:
         with self.resources:
             self.kill()
-            panics = [line for line in self.log.splitlines() if '"message":"panic"' in line]
-            assert not panics, panics
+            self.check_for_panics()
+
+    def check_for_panics(self) -> None:
+        """Fails if its log reports a panic."""
+        panics = [line for line in self.log.splitlines() if '"message":"panic"' in line]
+        assert not panics, panics
 
     def is_ready(self) -> bool:
         """Whether it takes requests. Fails if it has ended."""

@@ -38,6 +38,8 @@ def test_a_plain_approval_shows_neither_json_nor_a_stream(browser: Browser, node
 def test_the_role_approve_has_only_an_inbox(browser: Browser, office: Office) -> None:
     office.api("POST", "/runs", {"plan": {"steps": [{"id": "a", "wait": {"approval": "Not for finance"}}]}})
     first = expense(office, "Two nights in Lisbon")
+    # The page's list of requests must have only those of this role.
+    browser.open("about:blank")
     browser.open(office.page(f"runs/{first}", "grace"))
     for text in ("Pay 700.00 EUR for this claim?", "Lisbon", "expires in 3 d", "Excluded from deciding", "Ada"):
         browser.see("article", text)

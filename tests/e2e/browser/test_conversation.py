@@ -11,6 +11,8 @@ from kit.browser import Browser
 from markdown_texts import Writer, comparable, markdown_it
 from tiers import longer
 
+from console import NOWHERE
+
 ANSWER = """## Your **refund**
 
 The order `A-17` is *on its way*, see [the receipt](https://shop.example/r?id=1).
@@ -94,7 +96,7 @@ def writer(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Desk]:
 
 def rendered(browser: Browser, node: Desk, texts: str, read: str) -> Any:
     """Renders each text of a JavaScript list, and returns the expression `read` of each `element`."""
-    browser.open(node.url)
+    browser.open(f"{node.url}/#{NOWHERE}")
     return browser.run(f"""
         const {{ markdown }} = await import(new URL('console/js/parts/markdown.js', location));
         return {texts}.map((text) => markdown(text)).map((element) => {read})""")

@@ -5,6 +5,8 @@ from kit import bearer, eventually
 from kit.browser import Browser
 from payments import Office, token
 
+from console import NOWHERE
+
 
 def test_each_answer_in_the_inbox_settles_its_call(browser: Browser, office: Office) -> None:
     runs = {claim: office.claim("settle", claim, team="travel") for claim in ("hotel", "train", "taxi")}
@@ -82,7 +84,7 @@ def test_a_cancelled_run_keeps_its_undos_until_a_person_runs_them(browser: Brows
     browser.open(office.page("runs?label=claim%3Ddinner"))
     browser.see(".runs .badge", "in doubt")
     assert not browser.has(".runs .badge", "unknown outcome")
-    browser.open("about:blank")
+    browser.open(f"{office.url}/#{NOWHERE}")
     office.api("DELETE", f"/runs/{run}")
     office.until(run, "cancelled")
     browser.open(office.page("runs?label=claim%3Ddinner&unknown_outcomes=true"))

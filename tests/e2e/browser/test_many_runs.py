@@ -9,6 +9,8 @@ from crane.sync import Client
 from fixtures import Desk, example_model
 from kit.browser import Browser
 
+from console import NOWHERE
+
 MARKUP = "<img src=x>"
 PRICE = "price = { input = 3, output = 15 }"
 TICKETS = [
@@ -49,13 +51,6 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Desk]:
             yield node
 
 
-def enter(browser: Browser, selector: str, text: str) -> None:
-    """Fills a field, and tells the page of it."""
-    browser.fill(selector, text)
-    browser.run(f"""for (const type of ['input', 'change'])
-        document.querySelector({json.dumps(selector)}).dispatchEvent(new Event(type, {{ bubbles: true }}))""")
-
-
 def see_runs(browser: Browser, count: int) -> None:
     """Waits until the list and the figures above it both have so many."""
     browser.until(f"document.querySelectorAll('.runs a.name').length === {count}")
@@ -73,7 +68,7 @@ def test_figures_follow_the_search_and_a_score(browser: Browser, shop: Desk) -> 
     see_runs(browser, 2)
     browser.click(".figures a", "model")
     browser.see(".breakdown tbody tr:only-child", "smart")
-    enter(browser, "[placeholder='Search input and result']", "TEAPOT")
+    browser.choose("[placeholder='Search input and result']", "TEAPOT")
     see_runs(browser, 1)
     browser.see(".preview", MARKUP)
 
@@ -115,7 +110,7 @@ def test_an_evaluation_shows_what_got_worse_and_where_a_case_diverged(browser: B
     browser.open(f"{shop.url}/#/runs?plan=desk")
     browser.click("button", "Evaluate")
     browser.see("dialog", "3 runs will be replayed")
-    enter(browser, "dialog [name=source]", "edited")
+    browser.choose("dialog [name=source]", "edited")
     browser.click("dialog [value=judge]")
     browser.click("dialog summary")
     browser.fill("dialog [name=score]", "mentioned")
@@ -164,7 +159,7 @@ def test_marks_are_on_the_words_that_differ_even_far_into_a_value(browser: Brows
             const sides = [...sideBySide(['', ''], {json.dumps([one, other])}).children];
             return sides.map((side) => [...side.querySelectorAll('mark')].map((mark) => mark.textContent))""")
 
-    browser.open(shop.url)
+    browser.open(f"{shop.url}/#{NOWHERE}")
     assert marks("We refund 41 EUR today", "We refund 20 EUR next week") == [["41", "today"], ["20", "next week"]]
     assert marks("word " * 100_000 + "yes", "word " * 100_000 + "no") == [["yes"], ["no"]]
     assert marks({"a": [1]}, {"a": [1]}) == [[], []]

@@ -10,6 +10,8 @@ from fixtures import example_model, start_worker, wait_for_tool
 from kit import Node, token_hash
 from kit.browser import Browser
 
+from console import confirm
+
 MARKUP = "'><img src=x onerror=alert(1) id=planted>"
 TENANT = "acme & co"
 
@@ -41,11 +43,6 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
         with Site(folder, settings, token="admin") as site, start_worker(site, script) as worker:
             wait_for_tool(site, "desk", worker)
             yield site
-
-
-def confirm(browser: Browser) -> None:
-    browser.click("dialog [type=submit]")
-    browser.until("!document.querySelector('dialog')")
 
 
 def test_a_thread_reads_as_a_live_conversation(browser: Browser, site: Site) -> None:

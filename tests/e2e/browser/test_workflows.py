@@ -1,6 +1,5 @@
 """The console as the author of a workflow sees it: its tabs, its first page, and a run's own calls."""
 
-import json
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -22,10 +21,6 @@ def start(node: Node, workflow: str, **input: str) -> str:
     return node.api("POST", "/runs", {"workflow": workflow, "input": input})["run_id"]
 
 
-def each(browser: Browser, selector: str, member: str = "textContent") -> list[object]:
-    return browser.run(f"return [...document.querySelectorAll({json.dumps(selector)})].map((one) => one.{member})")
-
-
 def test_six_tabs_lead_to_the_pages_of_all_addresses(browser: Browser, agency: Node) -> None:
     tabs = {
         "Home": {"": "What needs a person", "waiting": "What needs a person"},
@@ -40,7 +35,7 @@ def test_six_tabs_lead_to_the_pages_of_all_addresses(browser: Browser, agency: N
             browser.open(f"{agency.url}/#/{address}")
             browser.see("h1", heading)
             browser.see("#top [aria-current]", tab)
-    assert each(browser, "#top nav a", "firstChild.data") == list(tabs)
+    assert browser.each("#top nav a", "firstChild.data") == list(tabs)
     browser.click("#top a", "Workflows")
     browser.see("[data-key=trip]")
     assert "plan" not in browser.text().lower()
@@ -63,10 +58,10 @@ def test_one_click_leads_to_the_cause_and_not_to_a_caught_error(
 ) -> None:
     run = start(agency, workflow, **input)
     agency.until(run, "failed")
-    browser.open(agency.url)
+    browser.open(f"{agency.url}/#/")
     browser.click(f".ended [data-key='{run}'] a")
     browser.see("#side .traceback", line)
-    assert each(browser, "#side h2") == [step]
+    assert browser.each("#side h2") == [step]
 
 
 @pytest.mark.parametrize(("ending", "done", "total"), [("returns", 2, 2), ("mails", 1, 3)])
@@ -83,7 +78,7 @@ def test_a_run_shows_and_counts_its_own_calls(
     browser.see("#graph .box")
     browser.see(".event")
     calls = ["trip.search.1", "trip.search.2", "trip.mail.1"][:total]
-    assert each(browser, ".step", "dataset.key") == each(browser, "#graph [data-key]", "dataset.key") == calls
+    assert browser.each(".step", "dataset.key") == browser.each("#graph [data-key]", "dataset.key") == calls
     assert ":code" not in browser.text()
     browser.click("#events a", "also internal")
     browser.see(".event", "trip:code")
@@ -96,7 +91,7 @@ def test_a_run_that_asks_is_waiting_and_its_parallel_calls_share_a_column(browse
     assert browser.has(f"{row} .badge", "waiting")
     browser.click(f"{row} a.name")
     browser.until("document.querySelectorAll('#graph .box').length === 3")
-    first, second, third = each(browser, "#graph .box", "transform.baseVal[0].matrix.e")
+    first, second, third = browser.each("#graph .box", "transform.baseVal[0].matrix.e")
     assert first != second == third
     browser.click("#top a", "Home")
     browser.see(".need", "Approvals1")
@@ -107,12 +102,12 @@ def test_a_run_that_asks_is_waiting_and_its_parallel_calls_share_a_column(browse
 def test_a_failed_undo_needs_a_person_until_it_is_checked(browser: Browser, agency: Node) -> None:
     run = start(agency, "stay")
     agency.until(run, "failed")
-    browser.open(agency.url)
+    browser.open(f"{agency.url}/#/")
     browser.see(".ended li", "1 step not undone")
     browser.audit("console-home")
     browser.click(".need", "Failed undos1")
     browser.see(".runs .badge", "failed undo")
-    assert each(browser, ".runs a.name") == ["stay"]
+    assert browser.each(".runs a.name") == ["stay"]
     browser.click(".runs a.name")
     browser.see(".callout", "the hotel takes no cancellations")
     browser.see("#side h2", "mail.1")
@@ -128,12 +123,12 @@ def test_a_failed_undo_needs_a_person_until_it_is_checked(browser: Browser, agen
 def shows_how_each_undo_has_ended(browser: Browser) -> None:
     browser.see("#graph .box")
     for selector in ("#graph .box", ".step:not([data-key$=':undo'])"):
-        assert each(browser, selector, "dataset.status") == ["completed", "undone", "undo_failed", "failed"]
+        assert browser.each(selector, "dataset.status") == ["completed", "undone", "undo_failed", "failed"]
     for step, ending in [("book.1", "undone"), ("book.2", "undo failed")]:
         browser.see(f"#graph [data-key='stay.{step}'] text", ending)
         browser.click("#timeline .chip", f"{ending}1")
         browser.until("document.querySelectorAll('.step').length === 1")
         browser.click(f".step[data-key='stay.{step}']", ending)
         browser.see("#side h2", step)
-        assert each(browser, "#side h2 ~ .badge", "lastChild.data") == [ending]
+        assert browser.each("#side h2 ~ .badge", "lastChild.data") == [ending]
     browser.see("#side .callout", "the hotel takes no cancellations")
