@@ -31,6 +31,8 @@ pub(crate) mod sweeper;
 mod text;
 mod thread;
 pub(crate) mod trial;
+#[doc(hidden)]
+pub mod validated;
 
 pub use crate::tools::tasks::{declaration, messages, relay, workflow};
 

@@ -232,6 +232,16 @@ fn details(listed: &ListedWait) -> String {
             .iter()
             .map(|call| calls::arguments(&call.arguments)),
     );
+    if listed
+        .call
+        .as_ref()
+        .is_some_and(|call| !call.cut.is_empty())
+    {
+        text += &format!(
+            "\nLong arguments are cut; to see them whole: crane runs show {}",
+            listed.wait.run_id
+        );
+    }
     text.extend(listed.outcome.iter().map(calls::outcome));
     if let Some(warning) = listed.json["warning"].as_str() {
         text += &format!("\n{}", one_line(warning, usize::MAX));

@@ -49,16 +49,46 @@ impl Runtime {
         let Some((id, place)) = self.services.links.open(store, token).await? else {
             return Ok(None);
         };
-        Ok(self.folded(id).await?.and_then(|run| {
-            let calls = link_view(&run, &place)?
-                .open
-                .into_iter()
-                .filter_map(|wait| {
-                    let call = run.call_to_approve(run.find(wait.step.as_str())?)?;
-                    Some((wait.step, call))
-                });
-            Some(calls.collect())
-        }))
+        let Some(mut run) = self.folded(id).await? else {
+            return Ok(None);
+        };
+        let Some(view) = link_view(&run, &place) else {
+            return Ok(None);
+        };
+        let mut calls = Vec::new();
+        for wait in view.open {
+            if let Some(step) = run.find(wait.step.as_str())
+                && let Some(call) = self.whole_call(&mut run, step).await?
+            {
+                calls.push((wait.step, call));
+            }
+        }
+        Ok(Some(calls))
+    }
+
+    /// The call of a step that waits for its approval, with whole arguments. If a payload is damaged, they stay cut.
+    ///
+    /// # Errors
+    /// When the store fails.
+    #[doc(hidden)]
+    pub async fn whole_call(
+        &self,
+        run: &mut crane_core::Run,
+        step: crane_core::StepIndex,
+    ) -> Result<Option<CallToApprove>, ReadError> {
+        let call = loop {
+            let missing = match run.whole_call(step) {
+                Ok(call) => break call,
+                Err(missing) => missing,
+            };
+            match self.payloads().load(&missing).await {
+                Ok(payloads) => run.lend(payloads),
+                Err(error) if error.is_damage() => return Ok(run.call_to_approve(step)),
+                Err(error) => return Err(error),
+            }
+        };
+        run.drop_large_payloads();
+        Ok(call)
     }
 
     /// Sends an answer through the link with this token; it is durable when this returns. What the link leads

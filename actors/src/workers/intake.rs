@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crane_core::plan::Delivery;
 use crane_core::run::{Input, Outcome, Phase, StartStep};
-use crane_core::tool::ToolError;
+use crane_core::tool::{ToolCatalog as _, ToolError};
 use crane_core::trace::SpanKey;
 use crane_core::{Json, Run, StepIndex, StepStatus, limits};
 use serde_json::Value;
@@ -346,11 +346,23 @@ pub(super) fn content_of(services: &Services, run: &Run, start: &StartStep) -> T
         (key, step) = (own.to_string(), function.clone());
         labels.remove(crane_core::replay::EVALUATION_LABEL);
     }
+    let when_reads = (!run.executor(start.step).sends_entries()).then(|| {
+        // A look-up describes its call, so it has the tool of that.
+        let (tools, tool) = (services.tools.current(), run.tool(start.step));
+        run.condition_reads(
+            start.step,
+            tool.and_then(|tool| tools.approval(tool.as_str())),
+        )
+    });
     TaskContent {
         key,
         step,
         attempt: start.attempt,
-        call: call::terms(run.reference(start.step), run.approval(start.step)),
+        call: call::terms(
+            run.reference(start.step),
+            run.approval(start.step),
+            when_reads,
+        ),
         trace: run.accepted.as_ref().and_then(|accepted| {
             accepted.span(run.id, SpanKey::Attempt(start.step, start.attempt))
         }),

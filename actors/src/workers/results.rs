@@ -202,7 +202,7 @@ impl Sweeper {
     }
 
     /// The same for a large output, which is not parsed.
-    fn masked_text(&self, id: TaskId, sent: Json) -> Result<Json, ToolError> {
+    pub(super) fn masked_text(&self, id: TaskId, sent: Json) -> Result<Json, ToolError> {
         let mut text = String::new();
         crane_core::json::write_exact(sent.as_str(), &mut text)
             .map_err(ToolError::invalid_output)?;

@@ -139,7 +139,7 @@ impl Sweeper {
     }
 
     /// Sends a run the input that `make` returns, and waits until its events are durable.
-    async fn deliver(
+    pub(super) async fn deliver(
         &self,
         id: TaskId,
         mut make: impl FnMut(&mut TaskQueues) -> Option<Input>,

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use crane_core::event::WaitKind;
 use crane_core::run::{Input, Outcome};
-use crane_core::tool::{ErrorKind, ToolCatalog as _, ToolError};
-use crane_core::{Address, Attempt, Event, Json, RunId, StepIndex, limits};
+use crane_core::tool::{ApprovalRule, ErrorKind, ToolCatalog as _, ToolError};
+use crane_core::{Address, Attempt, Event, Json, RunId, StepIndex, ToolName, limits};
 use serde_json::Value;
 use tokio::sync::oneshot;
 
@@ -41,11 +41,9 @@ pub(crate) async fn try_out(
     }
     let (name, now) = (&tool.record.name, services.clock.now());
     let tools = services.tools.current();
-    if (tools.approval(name.as_str())).is_some_and(|rule| rule.applies(&Json::from_value(&input))) {
-        let problem = format!(
-            "this call of {name} needs an approval, so it was not made; call the tool from a plan or a workflow"
-        );
-        return refused(ToolError::new(ErrorKind::Rejected, problem));
+    let rule = tools.approval(name.as_str());
+    if rule.is_some_and(|rule| rule.applies(&Json::from_value(&input))) {
+        return refused(unapproved(name));
     }
     let reason = services.tasks.lock().reason(name, now);
     if matches!(reason, WaitKind::NoWorker | WaitKind::Breaker) {
@@ -63,7 +61,11 @@ pub(crate) async fn try_out(
         step: Address::new("test"),
         key: format!("{run}/test/1"),
         attempt: Attempt(1),
-        call: call::terms(Some(run.to_string().replace('-', "")), None),
+        call: call::terms(
+            Some(run.to_string().replace('-', "")),
+            None,
+            Some(rule.map_or_else(Vec::new, ApprovalRule::reads)),
+        ),
         trace: None,
         input: Json::from_value(&input),
         links: Vec::new(),
@@ -91,6 +93,14 @@ pub(crate) async fn try_out(
         true => (result, duration),
         false => (result.map_err(with_warning), duration),
     }
+}
+
+/// The error of a call that needs an approval.
+pub(super) fn unapproved(tool: &ToolName) -> ToolError {
+    let problem = format!(
+        "this call of {tool} needs an approval, so it was not made; call the tool from a plan or a workflow"
+    );
+    ToolError::new(ErrorKind::Rejected, problem)
 }
 
 /// The error of a call that must not be repeated. No run records that it is in doubt, so the message has to say it.

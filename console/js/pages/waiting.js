@@ -11,7 +11,7 @@ import { h, patch } from "../dom.js";
 import { cut } from "../format.js";
 import { shortAddress } from "../model.js";
 import { poll } from "../pace.js";
-import { controls, deadline, listWaits, question, waitKey } from "../parts/question.js";
+import { controls, deadline, listWaits, question, waitKey, withWholeCall } from "../parts/question.js";
 import { badge, button, chip, empty, labels, moment, note, soft } from "../parts/widgets.js";
 import { endingOf } from "./waiting/ending.js";
 import { history } from "./waiting/history.js";
@@ -115,6 +115,14 @@ function inbox(root, signal, restart) {
       for (const wait of ofRun) Object.assign(wait, { goal, workflow });
     });
     await Promise.all(named);
+    // Arguments do not change while a call waits, so a card reads the long ones only once.
+    const completed = page.items.map(async (wait) => {
+      const known = waits.get(waitKey(wait))?.call;
+      const isRead = wait.call?.cut && known && !known.cut;
+      if (isRead) wait.call = { ...known, warning: wait.call.warning };
+      else Object.assign(wait, await withWholeCall(wait, signal));
+    });
+    await Promise.all(completed);
     for (const wait of page.items) waits.set(waitKey(wait), Object.assign(waits.get(waitKey(wait)) ?? {}, wait));
     draw();
     // A wait that is not listed anymore has ended, or is now on another page. A few are checked each time.

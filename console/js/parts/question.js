@@ -1,7 +1,7 @@
 // An approval, question, signal or decision that a run waits for, with the means to answer it.
 
 import { may, onlyApproves, session } from "../access.js";
-import { list, path, post, query } from "../api.js";
+import { get, list, path, post, query } from "../api.js";
 import { h } from "../dom.js";
 import { withFileNames } from "../format.js";
 import { approvers, whyNotDecide } from "./approvers.js";
@@ -20,6 +20,15 @@ export function listWaits({ kind, ...filter }, signal) {
   return list(`${url}&outcomes=true`, signal).catch((error) =>
     error.details?.parameter === "outcomes" ? list(url, signal) : Promise.reject(error),
   );
+}
+
+/** Returns a wait with the whole arguments of its call, which lists cut. If they cannot be read, it stays as it is. */
+export async function withWholeCall(wait, signal) {
+  if (!wait.call?.cut) return wait;
+  const url = path`/runs/${wait.run_id}/approvals` + query({ step: wait.step });
+  const approvals = await get(url, signal).catch(() => []);
+  const whole = approvals.find((one) => waitKey(one) === waitKey(wait));
+  return whole ? { ...wait, call: whole.call } : wait;
 }
 
 /** Identifies a wait. A step that asks again has a new one, but another look-up does not make one. */
@@ -48,6 +57,7 @@ function subject(wait, edited) {
   return [
     h("p.asked", {}, call && (edited || !text) ? sentenceFor(call, edited) : text),
     call && namedArguments(edited ?? call.arguments),
+    call?.cut && !edited && h("p.error", {}, `Only the beginning of ${call.cut.join(", ")} could be read.`),
     gallery(filesIn([values, edited ?? call?.files]).map((file) => ({ ...file, run }))),
     wait.approvers && approvers(wait),
   ];
@@ -107,7 +117,7 @@ function buildControls(wait, done) {
 
 function decision(wait, answer) {
   const { call } = wait;
-  const mayEdit = call?.editable && may("submit");
+  const mayEdit = call?.editable && !call.cut && may("submit");
   const isBudget = !call && !wait.approvers && wait.text.startsWith("budget exhausted");
   const name = onlyApproves() ? "this request" : wait.step;
   const decide = (title, verb, fields) => {

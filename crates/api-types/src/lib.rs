@@ -119,6 +119,7 @@ pub use wait::OpenWait;
 pub use waiting::{DecisionComment, Waiting};
 pub use warning::{NewWarning, RunWarning};
 pub use work::late::{LateRequest, LateResponse, LateResult};
+pub use work::validated::{ValidatedRequest, ValidatedResponse};
 pub use work::{
     CodeVersion, ProgressReport, Task, TaskError, TaskErrorKind, TaskNotice, TaskResult, TextPiece,
     TextRequest, VersionedTool, WorkRequest, WorkResponse, WorkTool, WorkerSession,

@@ -1,6 +1,7 @@
 //! What workers send and receive.
 
 pub(crate) mod late;
+pub(crate) mod validated;
 
 use std::collections::BTreeMap;
 

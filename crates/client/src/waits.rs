@@ -85,6 +85,24 @@ impl Client {
         )
     }
 
+    /// The call that a step asks to approve, with its whole arguments; `None` if it does not ask the caller.
+    ///
+    /// # Errors
+    /// As [`Client::run`].
+    pub async fn call_to_approve(
+        &self,
+        id: RunId,
+        step: &str,
+    ) -> Result<Option<CallToApprove>, Error> {
+        let mut url = self.route(&["runs", &id.to_string(), "approvals"]);
+        url.query_pairs_mut().append_pair("step", step);
+        // A node of an earlier release ignores the parameter.
+        let mut listed = self.listed(self.get(url).await?)?.into_iter();
+        Ok(listed
+            .find(|one| one.json["step"] == step)
+            .and_then(|one| one.call))
+    }
+
     fn listed(&self, waits: Vec<Value>) -> Result<Vec<ListedWait>, Error> {
         let read = |json: Value| {
             let mut wait = json.clone();

@@ -23,6 +23,7 @@ mod members;
 mod mentions;
 mod missing;
 mod names;
+mod numeric;
 mod order;
 mod outline;
 mod path;

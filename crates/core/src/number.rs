@@ -5,6 +5,7 @@
 //! usually means an id, so it is refused, or stays a string, and is never changed.
 
 use std::borrow::Cow;
+use std::cmp::Ordering;
 use std::ops::Range;
 
 use serde::de::IgnoredAny;
@@ -60,6 +61,47 @@ impl Digits {
             power: power.checked_add(exponent)?,
             digits: digits.trim_end_matches('0').to_owned(),
         })
+    }
+}
+
+/// A finite number with all its digits, so that long ones are compared exactly.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Decimal {
+    /// How it stands to zero.
+    sign: Ordering,
+    /// The power of ten of its first digit, and its digits. Their order is that of the magnitudes.
+    magnitude: (i64, String),
+}
+
+impl Decimal {
+    /// The number that a text spells, such as `-12`, `0.50` or `1E+3`.
+    pub(crate) fn read(text: &str) -> Option<Self> {
+        let text = text.trim();
+        let is_part = |byte| matches!(byte, b'0'..=b'9' | b'+' | b'-' | b'.' | b'e' | b'E');
+        (text.bytes().all(is_part) && text.parse::<f64>().is_ok()).then_some(())?;
+        let Digits { digits, power } = Digits::of(text.trim_start_matches(['+', '-']))?;
+        let (sign, power) = match (digits.is_empty(), text.starts_with('-')) {
+            (true, _) => (Ordering::Equal, 0),
+            (false, true) => (Ordering::Less, power),
+            (false, false) => (Ordering::Greater, power),
+        };
+        let magnitude = (power, digits);
+        Some(Self { sign, magnitude })
+    }
+}
+
+impl Ord for Decimal {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.sign.cmp(&other.sign).then_with(|| match self.sign {
+            Ordering::Less => other.magnitude.cmp(&self.magnitude),
+            Ordering::Equal | Ordering::Greater => self.magnitude.cmp(&other.magnitude),
+        })
+    }
+}
+
+impl PartialOrd for Decimal {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 

@@ -70,6 +70,8 @@ pub use machine::sequence_check as order;
 #[doc(hidden)]
 pub use machine::uncertain::{Precondition, Uncertainty};
 pub use machine::unknown::OutcomeCheck;
+#[doc(hidden)]
+pub use machine::validated::ValidatedInput;
 pub use state::doubts::{Doubt, RunningBodies};
 pub use state::kind::{RunKind, SlotRule, Traits, Unlisted};
 pub use state::late::LateResult;

@@ -2,6 +2,7 @@
 //! the actors crate; here is only the data.
 
 mod approval;
+mod arguments;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -21,6 +22,7 @@ use crate::names::named;
 use crate::workflow::WorkflowSpec;
 pub(crate) use approval::file_values;
 pub use approval::{ApprovalRule, ApprovalTerms, CallToApprove};
+pub(crate) use arguments::{cut_each, cut_names, listed};
 
 /// What a tool declares about itself.
 #[derive(Clone, Debug)]

@@ -113,6 +113,8 @@ export interface components {
             files: {
                 [key: string]: unknown;
             }[];
+            /** @description The names of the arguments that are cut short. `GET /runs/{id}/approvals` has them whole. */
+            cut?: string[];
             /** @description Whether the approval may have another `input`. */
             editable: boolean;
         };

@@ -104,7 +104,9 @@ pub(super) async fn show(Show { one, step, all }: Show) -> Result<u8, Failure> {
                     true => Box::pin(show::status(client, &summary, is_held)).await,
                     false => output::COLORS.run(run.status()),
                 };
-                let text = show::run(&run, &status, &summary.scores, all) + &decisions.text(all);
+                let text = show::run(&run, &status, &summary.scores, all)
+                    + &Box::pin(waiting::whole_arguments(&run, client)).await?
+                    + &decisions.text(all);
                 Ok((run, text, fork, hints))
             });
             let (run, text, fork, hints) = read.await?;

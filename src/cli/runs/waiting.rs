@@ -148,13 +148,30 @@ pub(super) fn questions(run: &Run, steps: impl Iterator<Item = StepIndex>) -> Ve
         let (address, state) = (run.address(step)?, run.step(step)?);
         let mut question = one_line(&run.warned_question(step)?, usize::MAX);
         question.extend(
-            run.call_to_approve(step)
+            (run.call_to_approve(step).filter(|call| call.cut.is_empty()))
                 .map(|call| calls::arguments(&call.arguments)),
         );
         (state.status == StepStatus::Waiting && !run.executor(step).sends_entries())
             .then(|| format!("\n{address} asks: {question}"))
     });
     questions.collect()
+}
+
+/// The arguments of the calls that wait for their approval and that the events do not have whole.
+pub(super) async fn whole_arguments(run: &Run, client: &Client) -> Result<String, Error> {
+    let mut text = String::new();
+    for (step, _) in run.open_waits() {
+        let cut = run
+            .call_to_approve(step)
+            .filter(|call| !call.cut.is_empty());
+        let Some((cut, address)) = cut.zip(run.address(step)) else {
+            continue;
+        };
+        let call = client.call_to_approve(run.id, address.as_str()).await?;
+        let arguments = calls::arguments(&call.unwrap_or(cut).arguments);
+        text += &format!("\n\n{address} has these arguments:{arguments}");
+    }
+    Ok(text)
 }
 
 /// The first calls in doubt, each with its question or with the state of its look-ups.

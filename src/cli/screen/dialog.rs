@@ -72,7 +72,8 @@ impl<'a> Dialog<'a> {
     /// Asks each question of the screen in turn.
     pub(super) async fn ask_all(mut self) -> Infallible {
         loop {
-            let question = self.screen.questions.next().await;
+            let mut question = self.screen.questions.next().await;
+            Box::pin(question.complete(&self.connection.client)).await;
             // Somebody else may answer it.
             self.connection.local.and_then(LocalNode::listen);
             self.ask(&question).await;

@@ -29,6 +29,8 @@ pub(super) struct Question {
     kind: WaitKind,
     /// The question, or the name of the signal.
     text: String,
+    /// Whether the text has arguments of a call that are cut short.
+    is_cut: bool,
     /// What the data has to be.
     schema: Option<Value>,
     /// What JSON behind a yes means, where there may be any.
@@ -51,6 +53,7 @@ impl Question {
                 index,
                 kind: WaitKind::Diverged,
                 text: divergence::describe(held),
+                is_cut: false,
                 schema: None,
                 editable: None,
                 choices: divergence::choices(held),
@@ -64,6 +67,7 @@ impl Question {
                 index,
                 kind: OpenWaits::OUTCOME,
                 text: String::new(),
+                is_cut: false,
                 schema: None,
                 editable: None,
                 choices: Vec::new(),
@@ -102,10 +106,20 @@ impl Question {
                 Some(call) => calls::approval(call),
                 None => harmless(&run.warned_question(index).unwrap_or_default()),
             },
+            is_cut: call.as_ref().is_some_and(|call| !call.cut.is_empty()),
             schema: wait.schema.clone(),
             editable,
             choices: Vec::new(),
         })
+    }
+
+    /// Fetches the arguments that the events do not have whole. If that fails, the text says that they are cut.
+    pub(super) async fn complete(&mut self, client: &crane_client::Client) {
+        if self.is_cut
+            && let Ok(Some(call)) = client.call_to_approve(self.run, self.step.as_str()).await
+        {
+            self.text = calls::approval(&call);
+        }
     }
 
     fn key(&self) -> Key {

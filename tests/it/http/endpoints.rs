@@ -297,6 +297,13 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
         "",
         204,
     ),
+    (
+        "POST",
+        "/work/{task}/validated",
+        "/work/TASK/validated",
+        r#"{"input":1}"#,
+        200,
+    ),
     ("POST", "/work/{task}/late", "/work/TASK/late", "{}", 200),
     (
         "POST",

@@ -13,10 +13,24 @@ use super::messages::GivenTask;
 /// No label can have this name.
 const LABEL: &str = ":call";
 
-/// The JSON text that a worker gets as `call`.
-pub(crate) fn terms(reference: Option<String>, approval: Option<Value>) -> Option<String> {
-    let approval = approval.map_or_else(String::new, |given| format!(r#","approval":{given}"#));
-    Some(format!(r#"{{"reference":"{}"{approval}}}"#, reference?))
+/// The JSON text that a worker gets as `call`. A tool has `when_reads` even if that is empty, which tells its worker that
+/// the node takes validated inputs.
+pub(crate) fn terms(
+    reference: Option<String>,
+    approval: Option<Value>,
+    when_reads: Option<Vec<Vec<String>>>,
+) -> Option<String> {
+    let member = |name: &str, value: Option<Value>| {
+        value.map_or_else(String::new, |value| format!(r#","{name}":{value}"#))
+    };
+    let (approval, reads) = (
+        member("approval", approval),
+        member("when_reads", when_reads.map(Value::from)),
+    );
+    Some(format!(
+        r#"{{"reference":"{}"{approval}{reads}}}"#,
+        reference?
+    ))
 }
 
 /// The labels of a task together with that text.

@@ -5,7 +5,7 @@ import { get, path } from "../../api.js";
 import { h, patch } from "../../dom.js";
 import { paced } from "../../pace.js";
 import { readCall } from "../../parts/effects.js";
-import { controls, deadline, question, waitKey } from "../../parts/question.js";
+import { controls, deadline, question, waitKey, withWholeCall } from "../../parts/question.js";
 import { note } from "../../parts/widgets.js";
 
 const MOST_SHOWN = 3;
@@ -26,12 +26,12 @@ export function questionsPanel({ run, url, signal, chosen, reload, link = here }
       return { ...place, kind, outcome: { ...(await readCall(place)), ...doubt }, isLooking: !doubt.asked_at };
     }
     const known = waits.find((wait) => wait.step === id && wait.since === since && wait.warning === warning);
-    if (known) return known;
+    if (known && !known.call?.cut) return known;
     const { waiting_for: wait, options, divergence } = await get(url + path`/steps/${id}`, signal);
     if (!isAnswerable(wait)) return null;
     // Only this list names the excluded people. A node of an earlier version does not have it.
     const approvals = wait.approvers?.not_submitter ? await get(`${url}/approvals`, signal).catch(() => []) : [];
-    return {
+    const shown = {
       ...approvals.find(({ step }) => step === id),
       ...wait,
       kind: wait.kind === "budget" ? "approval" : wait.kind,
@@ -39,6 +39,7 @@ export function questionsPanel({ run, url, signal, chosen, reload, link = here }
       divergence,
       schema: options?.wait?.schema,
     };
+    return withWholeCall(shown, signal);
   }
 
   const drawWait = (wait) =>

@@ -29,6 +29,7 @@ const ADDED: &str = ":note.";
 #[non_exhaustive]
 pub enum Addition {
     /// The call that has just asked for approval has these terms; with `declared`, its tool demands them.
+    /// With `validated_from`, the arguments are those that a worker's validation has made of the input.
     ApprovalAsked(Arc<ApprovalTerms>),
     /// The call has the option `reconcile`, and keeps it whatever its code says later.
     ReconcileSet {

@@ -39,7 +39,10 @@ pub(super) static ENGINE: LazyLock<Environment<'static>> = LazyLock::new(|| {
 });
 
 /// An expression as instructions of the engine.
-pub(super) struct Program(Instructions<'static>);
+pub(super) struct Program {
+    instructions: Instructions<'static>,
+    engine: &'static LazyLock<Environment<'static>>,
+}
 
 impl fmt::Debug for Program {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -48,11 +51,17 @@ impl fmt::Debug for Program {
 }
 
 impl Program {
-    /// Compiles a syntax tree.
-    pub(super) fn compile(tree: &Expr<'static>) -> Self {
+    /// Compiles a syntax tree for an engine.
+    pub(super) fn compile(
+        tree: &Expr<'static>,
+        engine: &'static LazyLock<Environment<'static>>,
+    ) -> Self {
         let mut generator = CodeGenerator::new("expression", "");
         generator.compile_expr(tree);
-        Self(generator.finish().0)
+        Self {
+            instructions: generator.finish().0,
+            engine,
+        }
     }
 
     /// Runs it with these variables, which were parsed from so many bytes. Also returns whether it has done
@@ -63,11 +72,18 @@ impl Program {
         let mut output = machinery::make_string_output(&mut nothing);
         let escape = AutoEscape::None;
         let fuel = (bytes as u64 / 2).min(limits::LARGE_EXPRESSION_FUEL);
-        let mut engine = Cow::Borrowed(&*ENGINE);
+        let mut engine = Cow::Borrowed(&**self.engine);
         if fuel > limits::EXPRESSION_FUEL {
             engine.to_mut().set_fuel(Some(fuel));
         }
-        let ended = machinery::eval(&engine, &self.0, variables, &BLOCKS, &mut output, escape);
+        let ended = machinery::eval(
+            &engine,
+            &self.instructions,
+            variables,
+            &BLOCKS,
+            &mut output,
+            escape,
+        );
         ended.map(|(value, state)| {
             (
                 value.unwrap_or(Value::UNDEFINED),

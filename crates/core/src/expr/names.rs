@@ -149,6 +149,11 @@ pub(crate) trait Known {
         false
     }
 
+    /// Whether expressions compare here as [the condition of an approval](super::numeric) does.
+    fn is_numeric(&self) -> bool {
+        false
+    }
+
     /// Why no expression may begin with this name here, not even with one that all steps know.
     fn refusal(&self, _: &str) -> Option<String> {
         None

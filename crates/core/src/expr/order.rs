@@ -60,7 +60,7 @@ fn charged(state: &State<'_, '_>, a: &Value, b: &Value) -> Result<Ordering, Erro
 }
 
 /// The order of two values, which must be alike.
-fn compare(a: &Value, b: &Value) -> Result<Ordering, Error> {
+pub(super) fn compare(a: &Value, b: &Value) -> Result<Ordering, Error> {
     use ValueKind::{Bool, Iterable, Number, Seq, String, Undefined};
     match (a.kind(), b.kind()) {
         (Number, Number) | (String, String) | (Bool, Bool) => Ok(a.cmp(b)),

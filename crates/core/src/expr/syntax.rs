@@ -11,7 +11,8 @@
 //! * a static path such as `steps.a.output.items[0].id` is one variable, so that only this part of
 //!   the run is read, and `default` helps wherever the path ends;
 //! * members of computed values, slices and comparisons by order are filters and tests of this
-//!   crate ([`super::members`], [`super::order`]);
+//!   crate ([`super::members`], [`super::order`]), and in the condition of an approval so are all comparisons
+//!   ([`super::numeric`]);
 //! * values that may hold far more than was paid for are weighed ([`super::guard`]).
 
 mod references;
@@ -23,11 +24,11 @@ use minijinja::machinery::ast::{self, BinOpKind, CallArg, CompareOpKind, Expr, U
 use minijinja::machinery::parse_expr;
 use minijinja::value::Value;
 
-use super::engine::Program;
+use super::engine::{self, Program};
 use super::names::{self, FUNCTIONS, Known, Reference};
 use super::path::Root;
 use super::tree::{call, constant, filter, is_operation, negative, node, weighed};
-use super::{arithmetic, guard, members, order, tree};
+use super::{arithmetic, guard, members, numeric, order, tree};
 use crate::limits;
 use references::base;
 
@@ -74,10 +75,14 @@ pub(super) fn read(source: &str, known: &dyn Known) -> Result<Syntax, Refused> {
             .references
             .first()
             .is_some_and(|reference| !matches!(reference.path.root, Root::Run | Root::Step(_)));
+    let engine = match known.is_numeric() {
+        true => &numeric::ENGINE,
+        false => &engine::ENGINE,
+    };
     Ok(Syntax {
         references: reader.references,
         dynamic: reader.dynamic,
-        program: (!plain).then(|| Program::compile(&rebuilt)),
+        program: (!plain).then(|| Program::compile(&rebuilt, engine)),
     })
 }
 
@@ -164,6 +169,9 @@ impl Reader<'_> {
             Expr::UnaryOp(unary) => {
                 let expr = self.value(&unary.expr);
                 let op = match unary.op {
+                    UnaryOpKind::Neg if self.here.is_numeric() => {
+                        return negative(numeric::with_numbers(weighed(expr)));
+                    }
                     UnaryOpKind::Neg => return negative(expr),
                     UnaryOpKind::Not => UnaryOpKind::Not,
                 };
@@ -225,12 +233,20 @@ impl Reader<'_> {
             Mul if is_operation(&left, Mul) => (left, weighed(right)),
             _ => (weighed(left), weighed(right)),
         };
-        let (left, right) = arithmetic::watched(op, left, right);
+        let is_numeric = self.here.is_numeric();
+        let (left, right) = match is_numeric && numeric::is_arithmetic(op) {
+            true => (
+                numeric::with_numbers(weighed(left)),
+                numeric::with_numbers(right),
+            ),
+            false => arithmetic::watched(op, left, right),
+        };
         let test = match op {
             Lt => order::LESS,
             Lte => order::LESS_OR_EQUAL,
             Gt => order::GREATER,
             Gte => order::GREATER_OR_EQUAL,
+            _ if is_numeric && let Some(test) = numeric::test_for(op) => test,
             _ => return Expr::BinOp(node(ast::BinOp { op, left, right })),
         };
         Expr::Test(node(ast::Test {
@@ -264,6 +280,10 @@ impl Reader<'_> {
         let value = match &written.expr {
             Some(value) => self.operand(value),
             None => constant(Value::UNDEFINED),
+        };
+        let value = match self.here.is_numeric() && numeric::calculates(written.name) {
+            true => numeric::with_numbers(value),
+            false => value,
         };
         self.problems
             .extend(names::naming_problem(written.name, &written.args));

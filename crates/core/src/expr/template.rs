@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::error::ExprError;
 use super::expression::Expression;
-use super::path::{Root, StepName};
+use super::path::{Root, Segment, StepName};
 use super::scope::Scope;
 use super::write::{WriteError, Writer};
 use crate::json::Json;
@@ -212,6 +212,20 @@ impl Condition {
             Test::Always(value) => Ok(*value),
             Test::Expression(expression) => expression.test(scope, &self.visible),
         }
+    }
+
+    /// The paths into `input` that it reads, each as far as it consists of names.
+    pub(crate) fn input_paths(&self) -> Vec<Vec<String>> {
+        let Test::Expression(expression) = &self.test else {
+            return Vec::new();
+        };
+        let name = |segment: &Segment| match segment {
+            Segment::Key(name) => Some(name.to_string()),
+            Segment::Index(_) => None,
+        };
+        let paths = expression.references().iter().map(|it| &it.path);
+        let of_input = paths.filter(|path| path.root == Root::Input);
+        Vec::from_iter(of_input.map(|path| path.segments.iter().map_while(name).collect()))
     }
 
     /// The expression as written, without `${` and `}`.

@@ -18,8 +18,14 @@ pub const WORKFLOW_LEVELS: usize = 8;
 pub const UNDO_BYTES: usize = 1 << 20;
 /// Recorded calls that a divergence shows.
 pub const DIVERGED_CALLS: usize = 20;
-/// Bytes of an input that a divergence or the approval of a call shows.
+/// Bytes of an input that a divergence shows, and of each argument of an approval in a list or a notification.
 pub const SHOWN_INPUT_BYTES: usize = 4 << 10;
+/// Bytes of all arguments of an approval in a list or a notification.
+pub const LISTED_ARGUMENTS_BYTES: usize = 20 << 10;
+/// Most arguments that are shown there if they are larger than that.
+pub const LISTED_ARGUMENTS: usize = 100;
+/// Bytes in the list of a run's approvals after which further ones have their arguments cut.
+pub const WHOLE_APPROVALS_BYTES: usize = 32 << 20;
 /// Calls that a workflow lists as unmatched.
 pub const UNMATCHED_CALLS: usize = 1_000;
 /// Limit: the traceback and the log lines of one failed attempt.

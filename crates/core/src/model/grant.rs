@@ -96,6 +96,14 @@ impl Grant {
         })
     }
 
+    /// The entry's own rule, if it has one.
+    pub(crate) fn rule(&self) -> Option<ApprovalRule> {
+        let Some(Approve::Rule(written)) = &self.approve else {
+            return None;
+        };
+        ApprovalRule::read(written).ok()
+    }
+
     /// Checks a rule. Its approvers and its timeout become those of the entry, which other entries can take over.
     fn read_rule(&mut self) -> Result<(), String> {
         let Some(Approve::Rule(written)) = &self.approve else {

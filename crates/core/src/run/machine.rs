@@ -40,5 +40,6 @@ mod thread;
 mod turn;
 pub(super) mod uncertain;
 pub(super) mod unknown;
+pub(super) mod validated;
 mod waiting;
 mod warn;

@@ -3,6 +3,7 @@
 //! Everything here borrows and serializes in one pass. Payloads are JSON text already and go out as
 //! they are; times become RFC 3339 and durations milliseconds on the way.
 
+mod call;
 pub mod chat;
 mod detail;
 mod digest;

@@ -28,6 +28,9 @@ pub struct ApprovalTerms {
     pub arguments: Map<String, Value>,
     /// The size of the call's input.
     pub input_bytes: usize,
+    /// Set if `arguments` are what a worker's validation has made of the input: the hash of that input.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub validated_from: Option<Arc<str>>,
     /// The values of the files that are shown with the question.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<Value>,
@@ -162,10 +165,27 @@ pub struct CallToApprove {
     pub warning: Option<Arc<str>>,
     /// The arguments by name, without credentials.
     pub arguments: Map<String, Value>,
+    /// The names of the arguments that are cut short. `GET /runs/{id}/approvals` has them whole.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cut: Vec<String>,
     /// The values of the files of the question and of the arguments.
     pub files: Vec<Value>,
     /// Whether the approval may have another input.
     pub editable: bool,
+}
+
+impl CallToApprove {
+    /// The call as lists show it, with each long argument cut by itself.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_lists(self) -> Self {
+        let (arguments, cut) = super::listed(&self.arguments, &self.cut);
+        Self {
+            arguments,
+            cut,
+            ..self
+        }
+    }
 }
 
 /// The values of the files in a value, at any depth.
@@ -199,13 +219,16 @@ impl ApprovalRule {
         }
         let fixed = ApprovalTerms::read_common(written, "when")?;
         let (mut uses, mut findings) = (Uses::default(), Findings::default());
-        let mut compiler = Compiler::new(&OnlyInput);
+        let mut compiler = Compiler::new(&OnlyInput { is_condition: true });
         let when = match &written["when"] {
             Value::Null => None,
             when @ Value::String(_) => compiler.condition(when, &Place::ROOT.key("when"), &mut uses, &mut findings),
             // A plan would have computed it once, from the input of its run.
             _ => return Err("\"when\" must be an expression such as \"input.cents > 500\"; in a plan, write it without ${}".to_owned()),
         };
+        let mut compiler = Compiler::new(&OnlyInput {
+            is_condition: false,
+        });
         let [text, files] = ["text", "files"].map(|field| {
             compiler.template(
                 &written[field],
@@ -229,6 +252,14 @@ impl ApprovalRule {
     pub fn applies(&self, input: &Json) -> bool {
         let test = |when: &Condition| when.test(&Scope::new(&OnlyRequest(input, None)));
         !matches!(self.when.as_ref().map(test), Some(Ok(false)))
+    }
+
+    /// The paths into the input that its condition reads. An empty path stands for all of the input.
+    #[doc(hidden)]
+    pub fn reads(&self) -> Vec<Vec<String>> {
+        self.when
+            .as_ref()
+            .map_or_else(Vec::new, Condition::input_paths)
     }
 
     /// The terms for a call with this input, if it needs an approval. A text that fails gives way to the usual question.
@@ -265,7 +296,9 @@ impl ApprovalRule {
 }
 
 /// What the expressions of a rule know.
-struct OnlyInput;
+struct OnlyInput {
+    is_condition: bool,
+}
 
 impl Known for OnlyInput {
     fn find(&self, _: &str) -> Option<StepRef> {
@@ -274,6 +307,10 @@ impl Known for OnlyInput {
 
     fn nearest(&self, _: &str) -> String {
         String::new()
+    }
+
+    fn is_numeric(&self) -> bool {
+        self.is_condition
     }
 
     fn refusal(&self, name: &str) -> Option<String> {

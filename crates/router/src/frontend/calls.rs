@@ -9,7 +9,7 @@ use crane_actors::workers::messages::{
 };
 use crane_actors::workers::relay::{RelayBatch, RelayedClaim};
 use crane_cluster::gateway::envelope::{self, Reply, WAITS};
-use crane_core::{Epoch, NodeName, ToolName, limits};
+use crane_core::{Epoch, Json, NodeName, ToolName, limits};
 use futures_util::future::join_all;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
@@ -44,7 +44,12 @@ pub(super) enum WorkCall {
     Take(Box<RelayedClaim>),
     /// A request that is no poll, for the node that its session polls.
     Forward(Box<WorkerUpdate>),
+    /// The validated input of a task. Earlier releases do not understand it.
+    Validated(TaskToken, Json),
 }
+
+/// The other node does not know the call.
+pub(super) struct NotUnderstood;
 
 /// Whether a request of another node comes from its frontend.
 pub(crate) fn is_work(message: &envelope::Request) -> bool {
@@ -67,6 +72,19 @@ impl WorkerFrontend {
         call: &WorkCall,
         deadline: Duration,
     ) -> Option<T> {
+        self.call_if_known(node, call, deadline).await.ok()?
+    }
+
+    /// The same for a call that the node may be too old for.
+    pub(super) async fn call_if_known<T: DeserializeOwned>(
+        &self,
+        node: &NodeName,
+        call: &WorkCall,
+        deadline: Duration,
+    ) -> Result<Option<T>, NotUnderstood> {
+        let Ok(body) = serde_json::to_vec(call) else {
+            return Ok(None);
+        };
         let message = envelope::Request {
             kind: if matches!(call, WorkCall::Watch(..) | WorkCall::Relay(_)) {
                 WAITS | WORK
@@ -78,13 +96,16 @@ impl WorkerFrontend {
             trace: None,
             deadline,
             hops: 0,
-            body: serde_json::to_vec(call).ok()?,
+            body,
         };
         match relay::call_in_turn(self.routing.cluster().as_ref(), node, &message).await {
-            Ok(Reply::Done(bytes)) => serde_json::from_slice(&bytes).ok(),
+            Ok(Reply::Done(bytes)) => Ok(serde_json::from_slice(&bytes).ok()),
             failed => {
                 tracing::debug!(%node, ?failed, "a call for a worker has failed");
-                None
+                match failed {
+                    Ok(Reply::NotUnderstood(_)) => Err(NotUnderstood),
+                    _ => Ok(None),
+                }
             }
         }
     }
@@ -139,6 +160,9 @@ impl WorkerFrontend {
             }
             Ok(WorkCall::Report(ends)) => reply(service.report(ends).await),
             Ok(WorkCall::Input(token)) => reply(Ok(service.input(&token).await)),
+            Ok(WorkCall::Validated(token, input)) => {
+                reply(Ok(service.judge_validated(&token, input).await))
+            }
             Ok(WorkCall::Progress(owner, progress)) => {
                 if owner != *self.me() {
                     service.publish(&progress);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crane_actors::workers::messages::{Acknowledgment, TaskEnd, TaskToken, parts_of};
+use crane_actors::workers::validated::Clearance;
 use crane_core::{Json, NodeName, ShardId, limits};
 use futures_util::future::join_all;
 
@@ -124,6 +125,43 @@ impl WorkerFrontend {
                 "the input cannot be read at the moment; try again",
             )
         })
+    }
+
+    /// Whether a task may run with this validated input. If not, its attempt has ended.
+    ///
+    /// # Errors
+    /// When no node can tell at the moment, or the owner of the run is of an earlier release.
+    #[doc(hidden)]
+    pub async fn may_run(&self, task: &str, input: Json) -> Result<bool, RouteError> {
+        let call = WorkCall::Validated(task.into(), input.clone());
+        let too_old = |_| {
+            let problem =
+                "the node of this run is of an earlier release, and takes no validated input";
+            RouteError::new(ErrorKind::NotFound, problem)
+        };
+        let asked = async {
+            loop {
+                let answer = match self.owner_of(task) {
+                    Some(node) if node == *self.me() => {
+                        Some(self.service.judge_validated(task, input.clone()).await)
+                    }
+                    Some(node) => {
+                        let called = self.call_if_known(&node, &call, limits::CALL_WAIT);
+                        called.await.map_err(too_old)?
+                    }
+                    None => None,
+                };
+                match answer {
+                    Some(Clearance::Run) => return Ok(true),
+                    Some(Clearance::Ended) => break,
+                    Some(_) | None => self.pause().await,
+                }
+            }
+            Ok::<_, RouteError>(false)
+        };
+        let message = "the input cannot be judged at the moment; try again";
+        let asked = tokio::time::timeout(limits::CALL_WAIT, asked).await;
+        asked.map_err(|_| RouteError::new(ErrorKind::Unavailable, message))?
     }
 
     pub(super) async fn pause(&self) {

@@ -55,6 +55,7 @@ const CHANGES: &[(&str, &str, Role)] = &[
     ("delete", "/workers/{session}", Role::Work),
     ("put", "/work/{task}/output", Role::Work),
     ("post", "/work/{task}/timeout", Role::Work),
+    ("post", "/work/{task}/validated", Role::Work),
     ("post", "/work/{task}/late", Role::Work),
     ("put", "/admin/log-level", Role::Admin),
     ("post", "/admin/drain", Role::Admin),

@@ -51,6 +51,8 @@ export interface Request {
   members: string
   /** Returns `members` with what the functions of its `Approve` say. A call that has ended is not judged again. */
   judge?: (isNew: boolean) => string
+  /** Returns the names of its positional arguments, for an approval whose short form has no terms to put them in. */
+  parameters?: () => string[] | undefined
   /** Whether it takes the place of a recorded call with another input. */
   keeps: boolean
   isGuarded: boolean

@@ -84,6 +84,8 @@ export class Calls {
     if (scope.isOver) return call.promise
     if (!item && this.#rules) this.attempt.remember('rules', this.#rules)
     if (!item && origin) noteOrigin(this.attempt, id, origin)
+    const parameters = item ? undefined : request.parameters?.()
+    if (parameters) this.attempt.remember(`parameters:${id}`, parameters)
     if (request.mustBeAwaited) scope.waits.push(call)
     else if (request.kind !== 'wait' && scope.waits.length) this.#passed = this.#passed.concat(scope.waits.splice(0))
     equals.open++

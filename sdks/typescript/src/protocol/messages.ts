@@ -29,7 +29,7 @@ export interface Task {
   key: string
   timeout_ms: number
   /** Missing from a node of an earlier release. */
-  call?: { reference: string; approval?: Approval }
+  call?: { reference: string; approval?: Approval; when_reads?: string[][] }
   trace_id?: string
   traceparent?: string
   /** Set if the task is the function of a workflow. */
@@ -113,6 +113,8 @@ export interface Outcome {
   ifLate?: string
   /** The step and the run, if the call is not idempotent. */
   once?: string
+  /** Whether the node has ended the attempt before its body, so that the task needs no result. */
+  isReturned?: boolean
 }
 
 /** An encoded output or the message of an error, which the run has not taken. */

@@ -15,6 +15,7 @@ import { isVerdict, verdict } from '../protocol/verdicts.js'
 import { encode } from '../serialization/encode.js'
 import { encodeOutput, InvalidOutput } from '../serialization/outputs.js'
 import { LONGEST_TIMER_MS } from '../support/wakeup.js'
+import { Returned } from './validated.js'
 
 const PROGRESS_BYTES = 64 * 1024
 
@@ -30,10 +31,13 @@ interface Job {
   logged?: string[]
 }
 
+/** Stops the time of a call during a request, so that an outage does not time out a call that has not begun. */
+type Untimed = (request: () => Promise<void>) => Promise<void>
+
 /** What a runner needs from its worker. */
 export interface Tools {
   slots: number
-  call(task: Task, context: ToolContext, nodes: Nodes, isOver: () => boolean): Promise<unknown>
+  call(task: Task, context: ToolContext, nodes: Nodes, isOver: () => boolean, untimed: Untimed): Promise<unknown>
   isIdempotent(tool: string): boolean
   errors: ErrorClass[]
   logger: Logger
@@ -104,12 +108,15 @@ export class Runner {
     const once = this.tools.isIdempotent(tool) ? undefined : `step ${step} of run ${run_id}`
     const isOver = () => job.isCancelled || !this.#jobs.has(task)
     try {
-      const value = await this.tools.call(job.task, this.#context(job), this.tools.texts.nodes, isOver)
+      const context = this.#context(job)
+      const untimed: Untimed = (request) => this.#untimed(job, context, request)
+      const value = await this.tools.call(job.task, context, this.tools.texts.nodes, isOver, untimed)
       this.#checkTime(job)
       const outcome = { output: encodeOutput(value), ifLate: this.#ifLate(job.task, 'succeeded'), once }
       // A cancelled tool may return half of its work, which must not count.
       return job.isCancelled ? this.#keepLate(job, outcome) : outcome
     } catch (error) {
+      if (error instanceof Returned) return { isReturned: !job.isCancelled }
       this.#checkTime(job)
       const ifLate = this.#ifLate(job.task, 'failed')
       if (!job.isCancelled) return { failure: this.#failure(job, error), ifLate, once }
@@ -118,6 +125,19 @@ export class Runner {
       return this.#keepLate(job, { ifLate, once }, sendable(describe(error)))
     } finally {
       clearTimeout(job.timer)
+    }
+  }
+
+  async #untimed(job: Job, context: ToolContext, request: () => Promise<void>): Promise<void> {
+    const began = performance.now()
+    clearTimeout(job.timer)
+    try {
+      await request()
+    } finally {
+      const waited = performance.now() - began
+      job.deadline += waited
+      Object.assign(context, { deadline: context.deadline + Math.floor(waited) })
+      this.#watch(job)
     }
   }
 

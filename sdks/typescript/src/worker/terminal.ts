@@ -220,6 +220,7 @@ function describe({ run_id, step, kind, text, divergence, call, outcome, warning
     const given = Object.entries(fields).filter(([, value]) => value !== undefined)
     lines.push(...given.map(([name, value]) => `  ${name.replaceAll('\n', ' ')}: ${encode(value, name)}`))
   }
+  if (call?.cut) lines.push(`  long arguments are cut; to see them whole: crane runs show ${run_id}`)
   if (warning) lines.push(`  ${warning}`)
   return lines.join('\n')
 }

@@ -9,6 +9,7 @@ import { hasLookUps, look, lookUpOfStep } from '../workflow/look-ups.js'
 import { servedTools } from '../workflow/tool.js'
 import type { WorkerCore } from './core.js'
 import type { Tools } from './runner.js'
+import { changed, clear } from './validated.js'
 
 /** The tools and workflows whose calls a worker can look up. Any workflow may call any step. */
 export function lookUpNames({ tools, steps, workflows }: WorkerCore): string[] {
@@ -20,14 +21,18 @@ export function lookUpNames({ tools, steps, workflows }: WorkerCore): string[] {
 
 /** Returns the function that runs a worker's tasks. Each begins in `inContext`, whatever has run before it. */
 export function toolCaller(core: WorkerCore, inContext: AsyncContext): Tools['call'] {
-  return (task, context, nodes, isOver) => {
+  return (task, context, nodes, isOver, untimed) => {
     const way = { runId: task.run_id, nodes, task: task.task, calling: task, context, isOver }
     if (task.tool.startsWith(LOOK_UP)) return inContext(() => inTool(way, () => lookUp(core, task, context)))
     const [{ runId, step, attempt }, wrapper] = [context, core.options.aroundStep]
     const tool = core.definitions.tool(task.tool)!
     // A program may have put a function of its own into `worker.tools`.
     const served = servedTools.get(tool)
-    const body = () => (served?.run ?? tool)(task.input as never, context)
+    const ask = (validated: unknown) => {
+      const message = changed(task, tool.declaration, validated)
+      return message && untimed(() => clear(nodes, task, message, isOver))
+    }
+    const body = () => (served ? served.run(task.input as never, context, ask) : tool(task.input as never, context))
     const call = wrapper ? () => wrapped(wrapper, { name: task.tool, runId, step, attempt }, body, core.log) : body
     return inContext(() => inTool(way, call))
   }

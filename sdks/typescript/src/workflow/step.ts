@@ -198,6 +198,7 @@ export function define(
       members:
         undo || callIdIn ? members('step', name, json, { ...options, callIdIn }, undone) : `${fixed},"input":${json}`,
       judge,
+      parameters: needsApproval && !judge ? () => namesOf(named(positional(sorted, ignore), fn, {})) : undefined,
       needsApproval,
       keeps: settings.ifChanged === 'keep',
       isGuarded: !settings.pure,
@@ -262,6 +263,10 @@ export function define(
 function named(args: unknown[], fn: AnyFunction, { text, when }: Approve): object | undefined {
   const given = args.filter((value) => value !== undefined)
   return given.length < 2 && given.every(isLiteral) ? undefined : byName(args, [fn, text, when])
+}
+
+function namesOf(byNames: object | undefined): string[] | undefined {
+  return byNames && Object.keys(byNames)
 }
 
 function isStable(callId: string): boolean {

@@ -80,9 +80,12 @@ export interface WorkerTool<I, O> extends Tool<I, O> {
   options(options: CallOptions<I>): (input: I) => Promise<O>
 }
 
+type Clear = (validated: unknown) => Promise<void> | undefined
+
 /** What a worker runs of a tool, once the node has let a call pass. */
 interface Served {
-  run(input: never, context: ToolContext): Promise<unknown>
+  /** `clear` gets the validated input, and may keep the function from running. */
+  run(input: never, context: ToolContext, clear?: Clear): Promise<unknown>
   lookUp(context: ToolContext): LookUp | undefined
 }
 
@@ -121,11 +124,14 @@ export function defineTool<S extends z.ZodType, O>(
   const approve = options.approve && ruleOf(options.approve === true ? {} : options.approve, place)
   const [schema, leaveOut] = allowingNoOutput(z.toJSONSchema(input, { io: 'input', unrepresentable: 'any' }))
   const parse = (value: unknown) => checkInput(input, leaveOut(value))
-  const plain = async (value: z.input<S>, given?: Context) => {
+  const plain = async (value: z.input<S>, given?: Context, clear?: Clear) => {
     refuseUnrecorded(place)
     if (options.idempotent === false) refuseInServedStep(place)
     const context = given && 'text' in given ? (given as ToolContext) : { ...testContext(), ...given }
-    const result = await stubbed('tool', name, run)(await parse(value), context)
+    const validated = await parse(value)
+    const clearing = clear?.(validated)
+    if (clearing) await clearing
+    const result = await stubbed('tool', name, run)(validated, context)
     return output ? checkOutput(output, result) : result
   }
   const needsRecord = () => !!reconcile && !!(serving.count || currentScope() || currentTool())

@@ -364,6 +364,10 @@ impl AttemptEnd {
             Event::CodeDiverged { .. } => (TaskOutcome::Diverged, None),
             Event::StepAttemptLost { .. } => (TaskOutcome::Lost, None),
             Event::StepCancelled { .. } => (TaskOutcome::Cancelled, None),
+            // Its worker has asked before the body, and gets the end as its answer.
+            Event::StepAttemptFailed { error, .. } if error.kind == ErrorKind::Rejected => {
+                (TaskOutcome::Released, None)
+            }
             Event::StepAttemptFailed { error, .. } | Event::StepFailed { error, .. } => {
                 let outcome = match (error.kind, error.cause()) {
                     (ErrorKind::Interrupted, _) | (ErrorKind::OutcomeUnknown, Cause::Released) => {

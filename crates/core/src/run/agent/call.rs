@@ -54,9 +54,7 @@ impl Run {
     ) -> Result<Option<Json>, ToolError> {
         let agent = self.agent_of(step).unwrap_or(step);
         let task = self.task(agent)?;
-        if let Some(Some(edited)) = self.facts.calls.approved.get(&step) {
-            let edited = self.payload(edited).map(Json::to_value).unwrap_or_default();
-            let input = Json::from_value(&self.fixed(step).apply(edited));
+        if let Some(input) = self.edited_input(step) {
             let is_held = self.hold_for_approval(step, &input, None, now, limits, decision);
             return Ok((!is_held).then_some(input));
         }
@@ -95,8 +93,18 @@ impl Run {
         ) {
             shown.extend(fixed);
         }
+        if terms.validated_from.is_some() {
+            input = crate::tool::cut_each(&terms.arguments).into();
+        }
         self.ask_approval(step, terms, &input, now, limits, decision)?;
         Ok(None)
+    }
+
+    /// The input of an agent's call that a person has edited, with the fixed arguments.
+    pub(in crate::run) fn edited_input(&self, step: StepIndex) -> Option<Json> {
+        let edited = self.facts.calls.approved.get(&step)?.as_ref()?;
+        let edited = self.payload(edited).map(Json::to_value).unwrap_or_default();
+        Some(Json::from_value(&self.fixed(step).apply(edited)))
     }
 
     /// The call of a tool as the agent's model wrote it.

@@ -18,12 +18,13 @@ use crate::event::{Addition, Event, WaitKind};
 use crate::ids::{StepIndex, ToolName};
 use crate::json::Json;
 use crate::limits::{self, Limits};
+use crate::payload::PayloadHash;
 use crate::plan::{Delivery, Step, parse_duration};
 use crate::run::state::approval::{Consent, Granted};
 use crate::run::values::hide;
 use crate::run::{Hold, Run};
 use crate::time::Timestamp;
-use crate::tool::{ApprovalRule, ApprovalTerms, ErrorKind, ToolError};
+use crate::tool::{ApprovalRule, ApprovalTerms, ErrorKind, ToolError, cut_each};
 
 impl Run {
     /// The decision that has let a call start: `approved`, `by`, `comment` and `at`.
@@ -89,23 +90,65 @@ impl Run {
         input: &Json,
         own: Option<ApprovalTerms>,
     ) -> Option<ApprovalTerms> {
-        let (rule, last) = (self.declared_rule(step), self.approval_terms(step));
-        let granted = self
-            .facts
-            .calls
-            .approvals
-            .get(&step)
-            .map(|it| it.granted)
-            .unwrap_or_default();
+        let (rule, granted) = (self.declared_rule(step), self.granted_so_far(step));
         // A replay makes no call that could need it.
         if granted == Granted::All || self.is_replay() {
             return None;
         }
-        let declared = rule.and_then(|rule| rule.terms(input));
+        // A call that asks again shows what its worker has made of the same input before.
+        let validated = self.validated_arguments(step, input);
+        let validated = validated.map(|arguments| Json::from_value(&arguments.into()));
+        let declared = rule.and_then(|rule| {
+            validated
+                .iter()
+                .chain([input])
+                .find_map(|it| rule.terms(it))
+        });
+        let last = self.approval_terms(step);
         // No edit releases a call that has asked. Only the step of a plan can get other arguments.
         let before = last.filter(|last| {
-            last.declared && (self.driver_around(step).is_some() || last.arguments == named(input))
+            last.declared
+                && (self.driver_around(step).is_some()
+                    || validated.is_some()
+                    || last.arguments == named(input))
         });
+        let mut terms = self.unmet_terms(step, own, declared, before, granted)?;
+        if let Some(last) = last.filter(|_| validated.is_some()) {
+            terms.arguments.clone_from(&last.arguments);
+            terms.validated_from.clone_from(&last.validated_from);
+            terms.input_bytes = last.input_bytes;
+            return Some(terms);
+        }
+        if terms.validated_from.take().is_some() {
+            // Those arguments were made of another input.
+            terms.arguments.clear();
+        }
+        terms.input_bytes = input.size();
+        terms.arguments = match terms.arguments.is_empty() {
+            true => named(input),
+            false => named(&Json::from_value(&terms.arguments.into())),
+        };
+        Some(terms)
+    }
+
+    /// Whose terms a call has met.
+    pub(super) fn granted_so_far(&self, step: StepIndex) -> Granted {
+        let approval = self.facts.calls.approvals.get(&step);
+        approval.map(|it| it.granted).unwrap_or_default()
+    }
+
+    /// The terms of the next question, of those of the caller, of the tool, and of the tool's question `before`.
+    pub(super) fn unmet_terms(
+        &self,
+        step: StepIndex,
+        own: Option<ApprovalTerms>,
+        declared: Option<ApprovalTerms>,
+        before: Option<&ApprovalTerms>,
+        granted: Granted,
+    ) -> Option<ApprovalTerms> {
+        if granted == Granted::All {
+            return None;
+        }
         let declared = match (declared, before) {
             // Within a round, a call keeps the terms that it began with.
             (Some(now), Some(before)) if self.step(step)?.input.is_some() => Some(now.with(before)),
@@ -114,20 +157,15 @@ impl Run {
         let own = own.filter(|own| !(own.is_short && self.is_call_approved(step)));
         let own = own.or_else(|| self.own_terms(step).cloned());
         let own = own.filter(|_| granted == Granted::Nothing);
-        let (mut terms, declared) = match (own, declared) {
+        let (terms, declared) = match (own, declared) {
             (None, declared) => (declared?, true),
             (Some(own), Some(declared)) if declared.covers(&own) => (declared.with(&own), true),
             (Some(mut own), declared) => {
-                own.is_short &= declared.is_none() && last.is_none();
+                own.is_short &= declared.is_none() && self.approval_terms(step).is_none();
                 (own, false)
             }
         };
-        (terms.declared, terms.input_bytes) = (declared, input.size());
-        terms.arguments = match terms.arguments.is_empty() {
-            true => named(input),
-            false => named(&Json::from_value(&terms.arguments.into())),
-        };
-        Some(terms)
+        Some(ApprovalTerms { declared, ..terms })
     }
 
     /// Whether a call has started with this input before the node knew that its tool demands an approval.
@@ -207,9 +245,12 @@ impl Run {
             return false;
         };
         // A caller whose input has no names gives them in its terms.
-        let renamed = (terms.arguments != named(input))
-            .then(|| Json::from_value(&Value::Object(terms.arguments.clone())));
-        let shown = hide::excerpt(renamed.as_ref().unwrap_or(input)).to_value();
+        let is_as_sent =
+            input.size() <= limits::SHOWN_INPUT_BYTES && terms.arguments == named(input);
+        let shown = match is_as_sent {
+            true => hide::json(input).to_value(),
+            false => cut_each(&terms.arguments).into(),
+        };
         if let Err(error) = self.ask_approval(step, terms, &shown, now, limits, decision) {
             decision.note(self.failure(step, error));
         }
@@ -220,6 +261,10 @@ impl Run {
     pub(in crate::run) fn note_terms(&mut self, step: StepIndex, terms: &Arc<ApprovalTerms>) {
         let approval = self.facts.calls.approvals.entry(step).or_default();
         (approval.last, approval.consent) = (Some(terms.clone()), None);
+        if terms.validated_from.is_some() {
+            // An earlier yes was for other values.
+            approval.granted = Granted::Nothing;
+        }
         if !terms.declared {
             approval.own = Some(terms.clone());
         }
@@ -264,13 +309,25 @@ pub(in crate::run) fn opening(target: &str) -> String {
     format!("Call {target} with ")
 }
 
-/// The arguments in an input by name, without credentials. If they are too large for a question, long ones are cut.
-pub(in crate::run) fn named(input: &Json) -> Map<String, Value> {
-    let mut arguments = match hide::json(input).to_value() {
+/// What tells an input from others in [`ApprovalTerms::validated_from`].
+pub(super) fn hash_of(input: &Json) -> Arc<str> {
+    PayloadHash::of(input.as_str().as_bytes())
+        .to_string()
+        .into()
+}
+
+/// The arguments in an input by name, without credentials.
+pub(in crate::run) fn by_name(input: &Json) -> Map<String, Value> {
+    match hide::json(input).to_value() {
         Value::Object(members) => members,
         Value::Array(items) => (1..).map(|n| format!("argument {n}")).zip(items).collect(),
         other => Map::from_iter([("input".to_owned(), other)]),
-    };
+    }
+}
+
+/// The same as terms record them. If they are too large for a question, long ones are cut.
+pub(in crate::run) fn named(input: &Json) -> Map<String, Value> {
+    let mut arguments = by_name(input);
     if input.size() > limits::QUESTION_BYTES {
         for value in arguments.values_mut() {
             *value = hide::excerpt(&Json::from_value(value)).to_value();

@@ -35,6 +35,7 @@ impl Run {
                 // A retry has forgotten which delivery its tool had.
                 _ if state.started_at.is_none() => is_once() || self.lacks_delivery(step),
                 _ if state.is_unanswered => is_once(),
+                _ if state.attempt == Attempt(1) && self.was_returned(step) => false,
                 // It waited for an approval, or for its tool.
                 StepStatus::Cancelled if state.lease.is_none() => false,
                 _ => state.input.is_some() && is_once(),

@@ -8,6 +8,7 @@
 use std::sync::Arc;
 
 use super::messages::{Control, Decision, Effect, Input, Rejected, RetryOptions, Submission};
+use super::validated::ValidatedInput;
 use crate::cause::Cause;
 use crate::event::{Event, FailureReason};
 use crate::limits::Limits;
@@ -102,6 +103,9 @@ impl Run {
             // The turn has decided it, since it also moves a timer that no event has.
             (_, Input::Gathered(..)) => {}
             (_, Input::Warn(code, warnings)) => self.warn(code, &warnings, decision),
+            (_, Input::Signal(signal)) if let Some(sent) = ValidatedInput::of(&signal) => {
+                self.judge_validated(&sent, now, limits, decision)?
+            }
             (_, Input::Signal(signal)) if signal.clears_rewind() => {
                 decision.events.extend(self.clearing(signal.by))
             }

@@ -185,7 +185,8 @@ impl StepState {
                 self.attempt = Attempt(self.attempt.0.saturating_sub(1));
                 self.refused_since = self.refused_since.or(Some(at));
             }
-            ErrorKind::Interrupted => self.refused_since = None,
+            // An attempt is `Rejected` if its validated input needs an approval. Its body has not begun.
+            ErrorKind::Interrupted | ErrorKind::Rejected => self.refused_since = None,
             _ => {
                 self.failed_attempts += 1;
                 self.lost_attempts = 0;

@@ -23,6 +23,7 @@ mod sent;
 mod signals;
 mod threads;
 mod traces;
+mod validated;
 mod views;
 mod warnings;
 

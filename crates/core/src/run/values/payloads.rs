@@ -21,7 +21,7 @@ use crate::limits::{
 };
 use crate::payload::{Payload, PayloadHash};
 use crate::run::machine::fold::EVENT_BYTES;
-use crate::run::{Input, Run};
+use crate::run::{Input, Run, ValidatedInput};
 use crate::tool::{ErrorKind, ToolError};
 
 /// About what a reference takes in an event, in bytes.
@@ -263,7 +263,8 @@ impl Run {
     }
 
     /// Whether this input may be refused as [`NotLoaded`](crate::run::Rejected::NotLoaded), so that the caller must keep a
-    /// copy: the report of a poll is decided by an expression, and that of a model by its task.
+    /// copy: the report of a poll is decided by an expression, that of a model by its task, and a validated input
+    /// beside the one that was sent.
     pub fn may_need_payload(&self, input: &Input) -> bool {
         let reads = |step| {
             self.definition(step)
@@ -271,6 +272,7 @@ impl Run {
         };
         match input {
             Input::StepReported { step, .. } => reads(*step),
+            Input::Signal(signal) if ValidatedInput::is_in(signal) => true,
             Input::Signal(signal) if self.facts.calls.doubts.is_used() => {
                 self.doubted_by(signal).is_some_and(reads)
             }

@@ -220,7 +220,12 @@ impl Notice<'_> {
                 let warning = run
                     .question_warning(step)
                     .filter(|_| self.topic == Topic::WaitOpened);
-                data.text = asked.text.as_deref().map(|text| match warning {
+                let call = (self.topic == Topic::WaitOpened).then(|| run.listed_call(step));
+                let listed = call
+                    .flatten()
+                    .and_then(|call| run.listed_question(step, Some(&call)));
+                let text = listed.as_deref().or(asked.text.as_deref());
+                data.text = text.map(|text| match warning {
                     Some(warning) => shortened(&format!("{warning}\n{text}")),
                     None => shortened(text),
                 });

@@ -323,18 +323,19 @@ pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
         return None;
     }
     let cause = run.cap_text(step).or(run.unserved_text(step));
+    let call = run.listed_call(step).map(Box::new);
     Some(Waiting {
         kind: state.wait_kind()?,
         since: state.attempted_at,
         until: state.until.or(state.retry_at()),
         gives_up_at: run.gives_up_at(step),
-        text: cause.or(state.question.as_deref()).map(Cow::from),
+        text: (cause.map(Cow::from)).or_else(|| run.listed_question(step, call.as_deref())),
         tool: run.tool(step),
         model: run.model_use(step).map(ModelUse::entry),
         origin: http_origin(run, step),
         next_call_at: run.next_call_at(step),
         approvers: run.approvers(step),
-        call: run.call_to_approve(step).map(Box::new),
+        call,
         warning: state.question.as_ref().and(run.question_warning(step)),
         turn: None,
         turn_waits_for: None,

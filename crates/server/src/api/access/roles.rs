@@ -133,6 +133,7 @@ const TABLE: &[(&str, &str, Need, Reach)] = &[
     ("GET", "/work/{task}/input", WORK, Closed),
     ("PUT", "/work/{task}/output", WORK, Closed),
     ("POST", "/work/{task}/timeout", WORK, Closed),
+    ("POST", "/work/{task}/validated", WORK, Closed),
     ("POST", "/work/{task}/late", WORK, Closed),
     ("PUT", "/tools/{name}", WORK, Closed),
     ("POST", "/runs/{id}/erase", ADMIN, Closed),

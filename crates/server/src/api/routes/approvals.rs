@@ -5,12 +5,13 @@ pub(super) mod inbox;
 
 use std::collections::BTreeMap;
 
-use axum::extract::State;
+use axum::extract::{RawQuery, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use crane_api_types::OpenWait;
 use crane_core::event::WaitKind;
 use crane_core::run::view::wait_view;
+use crane_core::tool::CallToApprove;
 use crane_core::{Run, RunId, StepIndex, limits};
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
@@ -19,6 +20,7 @@ use super::plans::failed;
 use crate::api::access::decider::Decider;
 use crate::api::http::answer::{self, Named};
 use crate::api::http::error::ApiError;
+use crate::api::http::query;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::state::Api;
 use crate::token::approver::Grant;
@@ -41,29 +43,84 @@ pub(super) fn routes() -> Routes {
     Routes::default().under_base(handlers!(get_approvals))
 }
 
-/// Lists the open approvals of a run, in the order of its steps.
+/// Lists the open approvals of a run, in the order of its steps, with the whole arguments of their calls.
 ///
-/// The role `approve` gets only those of its groups, and an empty list for a run that does not exist.
+/// Once the response has 32 MiB, further calls have theirs `cut`; ask for those with `step`. The role `approve` gets only
+/// the approvals of its groups, and an empty list for a run that does not exist.
 #[utoipa::path(
     get, path = "/runs/{id}/approvals", tag = "runs", operation_id = "list_approvals",
-    params(("id" = String, Path, format = "uuid", description = "The run")),
+    params(
+        ("id" = String, Path, format = "uuid", description = "The run"),
+        ("step" = Option<String>, Query, description = "Only the approval of the step with this address"),
+    ),
     responses((status = OK, body = Vec<OpenWait>, description = "The first 1,000 approvals")),
 )]
 async fn get_approvals(
     State(api): State<Api>,
     decider: Decider,
     Named(id): Named,
+    RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
+    let mut address = None;
+    for (name, value) in query::pairs(query.as_deref().unwrap_or_default())? {
+        if name == "step" {
+            query::once(&mut address, "step", value)?;
+        }
+    }
     let mut waits = match read(&api, &decider, id).await? {
-        Some(run) => open(&run, &decider)
-            .take(limits::LISTED_APPROVALS)
-            .map(|step| entry(&run, step, &decider))
-            .collect::<Result<_, _>>()?,
+        Some(run) => Box::pin(whole_entries(&api, &decider, run, address.as_deref())).await?,
         None if decider.only_approves() => Vec::new(),
         None => return Err(ApiError::run_not_found(id)),
     };
     name_excluded(&api, &decider, &mut waits).await?;
     answer::json(StatusCode::OK, &waits)
+}
+
+/// The open approvals of a run, or the one at `address`, with whole arguments as far as a response has room for them.
+async fn whole_entries(
+    api: &Api,
+    decider: &Decider,
+    mut run: Run,
+    address: Option<&str>,
+) -> Result<Vec<Box<RawValue>>, ApiError> {
+    let wanted = address.map(|address| run.find(address));
+    let steps = open(&run, decider).filter(|step| wanted.is_none_or(|it| it == Some(*step)));
+    let steps = Vec::from_iter(steps.take(limits::LISTED_APPROVALS));
+    let (mut entries, mut bytes) = (Vec::new(), 0);
+    for step in steps {
+        let call = match bytes < limits::WHOLE_APPROVALS_BYTES {
+            true => (api.node.runtime().whole_call(&mut run, step).await).map_err(failed)?,
+            false => None,
+        };
+        let entry = entry(&run, step, decider, call)?;
+        bytes += entry.get().len();
+        entries.push(entry);
+    }
+    Ok(entries)
+}
+
+/// Gives listed approvals the names of their arguments if an earlier release has recorded only the beginning of the input.
+/// No other entry of a list costs a payload.
+pub(super) async fn name_arguments(api: &Api, waits: &mut [Box<RawValue>]) -> Result<(), ApiError> {
+    for text in waits {
+        if !text.get().contains(r#""arguments":{"input":"{"#) {
+            continue;
+        }
+        let mut wait: Value = serde_json::from_str(text.get()).map_err(ApiError::internal)?;
+        let id = wait["run_id"].as_str().and_then(|id| id.parse().ok());
+        let Some(id) = id.filter(|_| wait["call"]["cut"] == json!(["input"])) else {
+            continue;
+        };
+        // A run that cannot be read keeps its entry as it is.
+        if let Ok(Some(mut run)) = Box::pin(api.node.runtime().folded(id)).await
+            && let Some(step) = wait["step"].as_str().and_then(|step| run.find(step))
+            && let Ok(Some(call)) = Box::pin(api.node.runtime().whole_call(&mut run, step)).await
+        {
+            wait["call"] = json!(call.for_lists());
+            *text = to_raw_value(&wait).map_err(ApiError::internal)?;
+        }
+    }
+    Ok(())
 }
 
 /// A run, unless it is not of the caller's tenant. For the role `approve`, a damaged one does not exist.
@@ -96,9 +153,17 @@ fn open(run: &Run, decider: &Decider) -> impl Iterator<Item = StepIndex> {
     })
 }
 
-/// Such an approval as lists show it.
-fn entry(run: &Run, step: StepIndex, decider: &Decider) -> Result<Box<RawValue>, ApiError> {
+/// Such an approval as lists show it, or with its `whole` call.
+fn entry(
+    run: &Run,
+    step: StepIndex,
+    decider: &Decider,
+    whole: Option<CallToApprove>,
+) -> Result<Box<RawValue>, ApiError> {
     let mut wait = json!(wait_view(run, step, WaitKind::Approval));
+    if let Some(call) = whole {
+        wait["call"] = json!(call);
+    }
     if let Some(members) = wait.as_object_mut().filter(|_| decider.only_approves()) {
         members.retain(|name, _| FOR_APPROVERS.contains(&name.as_str()));
         members.insert("labels".to_owned(), json!({}));

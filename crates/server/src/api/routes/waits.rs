@@ -52,6 +52,7 @@ async fn get_waits(
     }
     let label = decider.scope.as_ref().map(Scope::label);
     let mut page = api.node.router().waits_within(query, label).await?;
+    approvals::name_arguments(&api, &mut page.waits).await?;
     approvals::name_excluded(&api, &decider, &mut page.waits).await?;
     let mut response = answer::json(StatusCode::OK, &page.waits)?;
     let next = page.next.map(|next| next.to_string());

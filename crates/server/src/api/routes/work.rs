@@ -5,6 +5,7 @@ mod declare;
 mod late;
 mod request;
 mod text;
+mod validated;
 mod versions;
 
 use std::sync::Arc;
@@ -43,6 +44,7 @@ pub(in crate::api) fn routes() -> Routes {
         .merge(calls::routes())
         .merge(late::routes())
         .merge(text::routes())
+        .merge(validated::routes())
         .merge(versions::routes())
         .under_base(handlers!(post_work))
         .under_base(handlers!(get_input))

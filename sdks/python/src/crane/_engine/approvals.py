@@ -12,6 +12,7 @@ from .._serialization.frameworks import Supplied
 from .._serialization.values import Duration, duration, present, seconds
 from .._support.callables import ByName, OfArguments
 from .identity import Parameters
+from .non_finite import has_nan
 from .scope import Scope, current
 from .warnings import misused, warn
 
@@ -27,7 +28,7 @@ class Approve:
     """
 
     when: OfArguments[bool] | str | bool | None = None
-    """Which calls ask. Only `False` skips the question."""
+    """Which calls ask. Only `False` skips the question, and not if the condition has got NaN."""
     text: OfArguments[str] | str | None = None
     """The question. The person sees the arguments beside it."""
     files: OfArguments[object] | Sequence[object] | str | None = None
@@ -119,7 +120,8 @@ class Question:
         when, text, files = map(self._functions.get, _COMPUTED)
         if when:
             try:
-                if when.call(arguments) is False:
+                # Every comparison with NaN is false, so such a `False` says nothing.
+                if when.call(arguments) is False and not has_nan(when.among(arguments)):
                     return None
             except Exception as error:
                 warn(scope, "misuse", f"{when.what} has raised {describe(error)}, so the call asks; return a bool")

@@ -7,15 +7,19 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, cast
 
+from pydantic_core import from_json
+
 from .._errors import NoEffect, upgrade_advice
 from .._protocol.ledger import NO_EFFECT
 from .._serialization import numbers
 from .._serialization.frameworks import context_member, renew_interrupt
 from .._serialization.shapes import dotted
+from .._serialization.values import encode_plain
 from .._support import frames
 from . import around, bodies, interrupts, recorded_errors, unawaited
 from .call import Call, Hidden
 from .identity import Parameters, digest
+from .non_finite import with_words
 from .options import Form
 from .recorded_outputs import Returns
 from .scope import Abandoned, Scope, running_loop
@@ -42,6 +46,8 @@ def prepare(
         input, _ = parameters.encode({name: one for name, one in arguments.items() if not context_member(one)}, advice)
     if check:
         check(given, input)
+    if form.needs_approval and form.is_local and b"null" in input:
+        input = encode_plain(with_words(arguments, from_json(input)))
     if form.undo:
         form.serve_undo(scope)
     identity = digest(scope.id, form.stem, hashed)

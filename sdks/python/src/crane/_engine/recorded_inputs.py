@@ -18,7 +18,7 @@ from pydantic_core import from_json
 from .._errors import Permanent
 from .._serialization import numbers
 from .._serialization.values import encode, encode_plain
-from . import lenient_outputs
+from . import lenient_outputs, non_finite
 from .call import Call
 from .identity import Parameters, fields_of, sources_of
 from .recorded_outputs import typed
@@ -129,6 +129,9 @@ def _read(default: Any, data: Any, recorded: Any, hint: Any) -> Any:
 def _is_same(value: Any, data: Any, recorded: Any) -> bool:
     """Compares JSON data beside the value that it was written from, which tells sets from lists."""
     if data == recorded or (isinstance(recorded, str) and _MASK in recorded):
+        return True
+    # Defaults and the records of earlier releases have `null` for a number that is not finite.
+    if None in (data, recorded) and (word := non_finite.word_for(value)) and word in (data, recorded):
         return True
     if type(data) is not type(recorded) or type(data) not in (list, dict):
         return False

@@ -36,6 +36,7 @@ from .._serialization.outputs import Unwritable
 from .._support import frames
 from .._support.thread_pool import ThreadPool
 from .._workflow.tool import Tool
+from . import validated
 from .look_up_runner import LookUpRunner
 
 log = logging.getLogger("crane")
@@ -58,6 +59,8 @@ class _Job:
     # Both are on the monotonic clock. What follows the function's end, such as an outage, does not count.
     deadline: float = math.inf
     ended_at: float = math.inf
+    # Whether the node is judging the validated input. The time of the call stands still meanwhile.
+    is_asking: bool = False
 
 
 @dataclass(slots=True)
@@ -248,6 +251,9 @@ class Runner:
                 result = await self._execute(job)
         except (KeyboardInterrupt, GeneratorExit):
             raise
+        except validated.Returned:
+            if not job.context.cancelled:
+                self._session.forget(job.id)
         except BaseException as error:
             if not job.context.cancelled:
                 result = _failure(job, error, self._tools.get(job.task["tool"]))
@@ -322,15 +328,41 @@ class Runner:
             job.has_succeeded = True
             return cast(object, value)
 
-        invoke = functools.partial(tool.invoke, input, job.context)
+        def invoke() -> object:
+            if not reads:
+                return tool.invoke(input, job.context)
+            arguments = tool.arguments(input, job.context)
+            if (changed := validated.changed(input, arguments, reads)) is not None:
+                self._clear(job, changed)
+            return tool.invoke_with(arguments, job.context)
+
+        async def invoke_async() -> object:
+            if not reads:
+                return await await_end(invoke)
+            arguments = tool.arguments(input, job.context)
+            if (changed := validated.changed(input, arguments, reads)) is not None:
+                await self._threads.run(functools.partial(self._clear, job, changed))
+            return await await_end(functools.partial(tool.invoke_with, arguments, job.context))
+
+        reads = validated.reads(job.task, tool.declaration)
         if tool.is_async:
-            value = await around.call_async(self._around(), lambda: await_end(invoke))
+            value = await around.call_async(self._around(), invoke_async)
         else:
             returned = await self._threads.run(call_in_thread)
             value = await await_end(lambda: returned)
         if isinstance(value, Iterator):
             return await self._threads.run(functools.partial(finish, cast(object, value)))
         return value
+
+    def _clear(self, job: _Job, changed: object) -> None:
+        """Blocks until the node lets the tool run with its validated input. An outage must not time out a call that has not begun."""
+        began, job.is_asking = time.monotonic(), True
+        try:
+            validated.clear(self._nodes, job.task, changed, lambda: job.context.cancelled)
+        finally:
+            waited = time.monotonic() - began
+            job.deadline, job.context.deadline = job.deadline + waited, job.context.deadline + waited
+            job.is_asking = False
 
     def _add_text(self, task: str, piece: str) -> None:
         """Any thread may call it."""
@@ -369,7 +401,7 @@ class Runner:
         """Times a call out if that is due, and otherwise looks again at its deadline."""
         if job.context.cancelled or job.ended_at <= job.deadline:
             return
-        if (left := job.deadline - time.monotonic()) > 0:
+        if (left := _SETTLING_SECONDS if job.is_asking else job.deadline - time.monotonic()) > 0:
             job.timer = self._loop.call_later(left, self._watch, job)
             return
         _cancel(job, "timeout")

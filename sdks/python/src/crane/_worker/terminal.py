@@ -96,7 +96,7 @@ class Questions:
         for wait in waits:
             if _key(wait) not in self._shown:
                 self._shown.add(_key(wait))
-                say(f"{_describe(wait)}\n  {self._command(wait)}\n")
+                say(f"{_describe(await self._whole(wait))}\n  {self._command(wait)}\n")
         if self._question:
             await self._read(self._question)
         elif self._service.is_implicit and not Questions._asking and _has_terminal():
@@ -155,6 +155,18 @@ class Questions:
                 break
             before = [("before", headers["x-next"])]
         return waits
+
+    async def _whole(self, wait: _Wait) -> _Wait:
+        """The wait with the arguments that the list has cut. If they cannot be read, the cut ones say that they are."""
+        if (wait.get("call") or {}).get("cut"):
+            target = f"{path('runs', wait['run_id'], 'approvals')}?{urlencode({'step': wait['step']})}"
+            with suppress(Error):
+                for whole in from_json((await self._transport.request("GET", target))[0]):
+                    if _key(whole) == _key(wait):
+                        call = whole["call"]
+                        sentence = " ".join(filter(None, [call.get("warning"), f"Call {call['target']}?"]))
+                        return whole if call.get("text") else whole | {"text": sentence + _listed(call["arguments"])}
+        return wait
 
     async def _is_family(self, run_id: str) -> bool:
         if run_id not in self._family and self._has_children:

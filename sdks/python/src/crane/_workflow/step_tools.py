@@ -101,11 +101,11 @@ class _StepTool(Tool[..., Any]):
             self.output = Output(Any)
             self.declaration.pop("output_schema", None)
 
-    def invoke(self, input: object, context: Context) -> Any:
+    def invoke_with(self, arguments: Mapping[str, Any], context: Context) -> Any:
         step = self._step.latest()
         if step.form.transaction:
             due_undo.set(TransactionUndo(step.form, context))
-        return stubbed(step.source)(**self.arguments(input, context))
+        return stubbed(step.source)(**arguments)
 
 
 def agent_entry(step: "LocalStep", given: Mapping[str, Any], scope: Scope) -> dict[str, Any]:

@@ -186,7 +186,11 @@ class Tool(Generic[P, R]):
 
     def invoke(self, input: object, context: Context) -> R:
         """Calls the function with a step's input, converted to its types. Raises `Permanent` for invalid input."""
-        return stubbed(self)(**self.arguments(input, context))
+        return self.invoke_with(self.arguments(input, context), context)
+
+    def invoke_with(self, arguments: Mapping[str, Any], context: Context) -> R:
+        """Calls the function with what `arguments` has returned."""
+        return stubbed(self)(**arguments)
 
     def arguments(self, input: object, context: Context) -> dict[str, Any]:
         """What `invoke` passes to the function."""

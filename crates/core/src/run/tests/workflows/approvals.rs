@@ -14,7 +14,7 @@ fn pay(approve: Value) -> Value {
     option(once("a", "pay"), "approve", approve)
 }
 
-fn payout(id: u32) -> Value {
+pub(super) fn payout(id: u32) -> Value {
     json!({"id": "a", "tool": "payout", "input": {"id": id}})
 }
 
@@ -22,12 +22,12 @@ fn yes(step: &str) -> Input {
     answer(step, json!({"approved": true, "comment": "fine"}))
 }
 
-fn planned(steps: Value) -> Flow {
+pub(super) fn planned(steps: Value) -> Flow {
     Flow::of(&json!({ "steps": steps }), Limits::default())
 }
 
 /// An agent with this tool, whose model has called it with this id.
-fn agent_calling(entry: Value, id: u32) -> Flow {
+pub(super) fn agent_calling(entry: Value, id: u32) -> Flow {
     let mut flow = Flow::of(&agent(json!({ "tools": [entry] })), Limits::default());
     let (name, input) = (
         entry["name"].as_str().unwrap(),
@@ -38,19 +38,19 @@ fn agent_calling(entry: Value, id: u32) -> Flow {
 }
 
 impl Flow {
-    fn sending(call: &Value) -> Self {
+    pub(super) fn sending(call: &Value) -> Self {
         let mut flow = Self::new();
         flow.say(json!({ "calls": [call] }));
         flow
     }
 
     #[track_caller]
-    fn awaits_approval(&self, step: &str) -> bool {
+    pub(super) fn awaits_approval(&self, step: &str) -> bool {
         self.bench.run.hold(self.bench.index(step)) == Some(Hold::Approval)
     }
 
     #[track_caller]
-    fn shown_wait(&self, step: &str) -> Value {
+    pub(super) fn shown_wait(&self, step: &str) -> Value {
         assert!(self.awaits_approval(step), "{}", self.story());
         json!(wait_view(
             &self.bench.run,
@@ -351,7 +351,8 @@ fn large_arguments_are_shown_whole() {
     call["input"]["note"] = json!("x".repeat(300_000));
     let mut flow = Flow::sending(&call);
     flow.crash();
-    assert!(flow.shown_wait(PAYOUT)["call"]["arguments"] == call["input"]);
+    let shown = flow.bench.run.call_to_approve(flow.bench.index(PAYOUT));
+    assert!(json!(shown.unwrap().arguments) == call["input"]);
 }
 
 #[test]

@@ -64,13 +64,12 @@ impl ShownCall {
             self.input = input.transpose()?.map(|input| shown_input(sight, input));
             self.source = source.cloned();
         }
-        // The step of a plan has no input before it starts.
-        if let Some(terms) = run.approval_terms(step).filter(|_| source.is_none()) {
-            let fits = terms.input_bytes <= CHAT_VALUE_BYTES;
-            self.input = Some(shown_input(
-                sight,
-                fits.then(|| terms.arguments.clone().into()),
-            ));
+        // The step of a plan has no input before it starts, and no input has what a worker has validated.
+        let terms = run.approval_terms(step);
+        if let Some(terms) = terms.filter(|it| source.is_none() || it.validated_from.is_some()) {
+            let arguments = (terms.input_bytes <= CHAT_VALUE_BYTES)
+                .then(|| without_fixed(run, step, terms.arguments.clone().into(), values));
+            self.input = Some(shown_input(sight, arguments.transpose()?));
         }
         self.output = match run.output(step) {
             Some(output) if output.size() > CHAT_VALUE_BYTES => Some(Json::from_trusted(TOO_LARGE)),
@@ -116,12 +115,15 @@ impl ShownCall {
         // A call that has begun fails with the same kind if something inside of it is rejected.
         let is_refused = || {
             let kind = state.error.as_ref().map(|error| error.kind);
-            state.error.as_ref().is_some_and(ToolError::is_refusal) && state.input.is_none()
+            state.error.as_ref().is_some_and(ToolError::is_refusal)
+                && (state.input.is_none() || run.was_returned(step))
                 || kind == Some(ErrorKind::Timeout) && run.is_wait(step)
         };
         // The steps inside of a call that was stopped may have had their effects.
         let is_cut_off = state.status == StepStatus::Running
-            || state.status == StepStatus::Cancelled && run.last_attempt(step).0 > 0;
+            || state.status == StepStatus::Cancelled
+                && run.last_attempt(step).0 > 0
+                && !run.was_returned(step);
         let no_result = match (state.is_unanswered || is_cut_off) && !run.is_wait(step) {
             true => CallState::Unanswered,
             false => CallState::Failed,
@@ -171,8 +173,7 @@ fn input(
     values: &mut Values,
     proxied: ProxiedReply<'_>,
 ) -> Result<Option<Value>, Wanted> {
-    let Some(((turn, position), agent)) = asked_in(run, step).zip(conversation_of(run, step))
-    else {
+    let Some(((turn, position), _)) = asked_in(run, step).zip(conversation_of(run, step)) else {
         if source.size() > CHAT_VALUE_BYTES {
             return Ok(None);
         }
@@ -199,13 +200,26 @@ fn input(
             written.unwrap_or_else(|| json!({}))
         }
     };
+    let input = without_fixed(run, step, written, values)?;
+    Ok((Json::from_value(&input).size() <= CHAT_VALUE_BYTES).then_some(input))
+}
+
+/// Arguments without those that the agent of a call has fixed, if it has an agent.
+fn without_fixed(
+    run: &Run,
+    step: StepIndex,
+    arguments: Value,
+    values: &mut Values,
+) -> Result<Value, Wanted> {
+    let Some(agent) = asked_in(run, step).and(conversation_of(run, step)) else {
+        return Ok(arguments);
+    };
     let tool = run.facts.graph.call(step).map(|call| call.name.as_str());
     let terms = values.terms(run, agent)?;
-    let input = match terms.and_then(|terms| terms.fixed.get(tool?)) {
-        Some(fixed) => fixed.strip(written),
-        None => written,
-    };
-    Ok((Json::from_value(&input).size() <= CHAT_VALUE_BYTES).then_some(input))
+    Ok(match terms.and_then(|terms| terms.fixed.get(tool?)) {
+        Some(fixed) => fixed.strip(arguments),
+        None => arguments,
+    })
 }
 
 /// The latest proxied call that had its answer when a function made this call.

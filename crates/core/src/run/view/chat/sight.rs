@@ -116,7 +116,12 @@ impl Sight {
         let is_allowed = |name: &str| allowed.iter().any(|known| **known == *name);
         // The question for an agent's call has its arguments, so no payload is needed to know their size.
         let bytes = || match run.recorded_call(step).filter(|_| !run.is_wait(step)) {
-            Some(call) => call.input.size(),
+            Some(call) => {
+                let validated = run
+                    .approval_terms(step)
+                    .filter(|it| it.validated_from.is_some());
+                validated.map_or(call.input.size(), |terms| terms.input_bytes)
+            }
             None => match run.approval_terms(step) {
                 Some(terms) => terms.input_bytes,
                 None => {

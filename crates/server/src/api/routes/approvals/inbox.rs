@@ -17,7 +17,7 @@ use crane_store::{Filter, Position, pages};
 use futures_util::TryStreamExt as _;
 use serde_json::json;
 
-use super::{asks, entry, name_excluded, open, read};
+use super::{asks, entry, name_arguments, name_excluded, open, read};
 use crate::api::access::bound::Scope;
 use crate::api::access::decider::Decider;
 use crate::api::http::answer;
@@ -47,7 +47,7 @@ pub(in crate::api) async fn list(
             if waits.len() == query.limit {
                 return Break(());
             }
-            waits.push(entry(run, step, decider));
+            waits.push(entry(run, step, decider, None));
             last = run
                 .address(step)
                 .map(|step| WaitPosition::new((run.created_at, run.id), step).to_string());
@@ -70,6 +70,7 @@ pub(in crate::api) async fn list(
             .is_some();
     }
     let mut waits = waits.into_iter().collect::<Result<Vec<_>, _>>()?;
+    name_arguments(api, &mut waits).await?;
     name_excluded(api, decider, &mut waits).await?;
     let mut response = answer::json(StatusCode::OK, &waits)?;
     if let Some(Ok(next)) = last.filter(|_| has_more).map(HeaderValue::try_from) {
@@ -127,7 +128,11 @@ pub(in crate::api) async fn file(
     let found = match run {
         Some(id) => {
             let run = read(api, decider, answer::run_id(id)?).await?;
-            run.filter(|run| look(run).is_break()).map(|run| run.id)
+            match run {
+                Some(run) if look(&run).is_break() => Some(run.id),
+                Some(run) => Box::pin(among_cut_arguments(api, decider, run, file)).await?,
+                None => None,
+            }
         }
         None => search(api, decider, None, look).await?,
     };
@@ -140,6 +145,27 @@ pub(in crate::api) async fn file(
         .await;
     let tenant = tenant.map_err(failed)?.ok_or_else(missing)?;
     files::respond(api, file, Some(&tenant), headers).await
+}
+
+/// The id of a run if one of its open approvals has a file in an argument that only a payload has whole.
+async fn among_cut_arguments(
+    api: &Api,
+    decider: &Decider,
+    mut run: Run,
+    file: FileId,
+) -> Result<Option<RunId>, ApiError> {
+    let steps = Vec::from_iter(open(&run, decider));
+    for step in steps {
+        let call = api.node.runtime().whole_call(&mut run, step).await;
+        let mut files = call
+            .map_err(failed)?
+            .into_iter()
+            .flat_map(|call| call.files);
+        if files.any(|value| files_in(&value.to_string()).contains(&file)) {
+            return Ok(Some(run.id));
+        }
+    }
+    Ok(None)
 }
 
 /// Whether the text or the arguments of an approval have a file.

@@ -87,6 +87,11 @@ fn add_approvals(schemas: &mut Value) {
             "text": { "description": "The question, if its author has written one.", "type": "string" },
             "warning": { "description": "What to know about an earlier call.", "type": "string" },
             "arguments": { "description": "The arguments by name, without credentials.", "type": "object" },
+            "cut": {
+                "description": "The names of the arguments that are cut short. `GET /runs/{id}/approvals` has them whole.",
+                "type": "array",
+                "items": { "type": "string" },
+            },
             "files": { "description": "The files of the question and of the arguments.", "type": "array", "items": { "type": "object" } },
             "editable": { "description": "Whether the approval may have another `input`.", "type": "boolean" },
         },

@@ -1,0 +1,87 @@
+//! The question of a worker whether a call may run with its input as validation has changed it. The run decides.
+
+use crane_core::run::{Outcome, ValidatedInput};
+use crane_core::tool::ToolCatalog as _;
+use crane_core::{Json, ToolName};
+use serde::{Deserialize, Serialize};
+
+use super::service::TaskService;
+use super::sweeper::Sweeper;
+use super::trial;
+use crate::support::error::ChangeError;
+use crate::tools::tasks::token::TaskId;
+
+/// What a worker is to do with a task whose validated input it has sent.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Clearance {
+    /// The body may run.
+    Run,
+    /// The attempt has ended, and needs no result.
+    Ended,
+    /// The node does not have the run, or cannot write at the moment.
+    #[serde(other)]
+    NotNow,
+}
+
+impl TaskService {
+    /// Judges the validated input of a task. If its attempt ends, that is durable when this returns.
+    #[doc(hidden)]
+    pub async fn judge_validated(&self, token: &str, input: Json) -> Clearance {
+        let Ok(seal) = self.seal().await else {
+            return Clearance::NotNow;
+        };
+        match self.open(&seal, token).await {
+            Ok(Some(id)) => Box::pin(self.0.judge_validated(id, input)).await,
+            Ok(None) => Clearance::Ended,
+            Err(_) => Clearance::NotNow,
+        }
+    }
+}
+
+impl Sweeper {
+    async fn judge_validated(&self, id: TaskId, input: Json) -> Clearance {
+        let found = self.services.tasks.lock().task(id).map(|task| {
+            let is_call = !task.is_function && !id.attempt.is_look_up();
+            (is_call, task.trial.is_some().then(|| task.tool.clone()))
+        });
+        let input = match found {
+            Some((true, None)) => self.masked_text(id, input),
+            Some((true, Some(tool))) => return self.judge_trial(id, &tool, &input),
+            // No condition applies to a function or a look-up.
+            Some((false, _)) => return Clearance::Run,
+            None if matches!(self.stored_end(id).await, Ok(Some(_))) => return Clearance::Ended,
+            None => return Clearance::NotNow,
+        };
+        let Ok(input) = input else {
+            return Clearance::NotNow;
+        };
+        let sent = ValidatedInput::new(id.step, id.attempt, input).to_input();
+        let delivered = self.deliver(id, |_| Some(sent.clone())).await;
+        // The queues follow the events of a turn before its inputs are answered.
+        let queues = self.services.tasks.lock();
+        match (delivered, queues.task(id)) {
+            (Ok(()), Some(task)) if !task.is_ending => Clearance::Run,
+            (Ok(()), None) | (Err(ChangeError::Rejected(_)), _) => Clearance::Ended,
+            (Ok(()), Some(_)) | (Err(_), _) => Clearance::NotNow,
+        }
+    }
+
+    /// A dry run has no run that could wait, so it fails instead.
+    fn judge_trial(&self, id: TaskId, tool: &ToolName, input: &Json) -> Clearance {
+        let tools = self.services.tools.current();
+        if !(tools.approval(tool.as_str())).is_some_and(|rule| rule.applies(input)) {
+            return Clearance::Run;
+        }
+        let refusal = crane_core::run::Input::StepReported {
+            step: id.step,
+            attempt: id.attempt,
+            outcome: Outcome::Failed(trial::unapproved(tool)),
+            duration_us: 0,
+        };
+        trial::decide(&mut self.services.tasks.lock(), id, refusal);
+        Clearance::Ended
+    }
+}

@@ -1,0 +1,303 @@
+//! A worker's validation has changed a value that the `when` of an approval reads, so the run judges the call again.
+//!
+//! ```text
+//!   step_started ──> the validated input ─┬─ needs no approval, or has it ──> the attempt goes on, without an event
+//!        ^                                └─ step_attempt_failed ──> step_waiting, approval_asked ──┐
+//!        └───────────────────────────────────────── step_released <─────────────────────────────────┘
+//! ```
+//!
+//! The body has not begun, so the attempt is no failure and leaves no doubt. The next one has a number of its own, since
+//! a worker that has missed the answer must not act on it. It gets the input as it was sent, so the worker applies each
+//! transform once, and the call keeps its reference.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+use super::approval::{by_name, hash_of};
+use super::messages::{Decision, Rejected, Signal, SignalKind, SignalTo};
+use super::report::cancelled;
+use crate::event::Event;
+use crate::ids::{Attempt, StepIndex};
+use crate::json::Json;
+use crate::limits::{Limits, QUESTION_BYTES};
+use crate::model::grant::Grant;
+use crate::number::Decimal;
+use crate::run::state::approval::Granted;
+use crate::run::values::hide;
+use crate::run::{Phase, Run};
+use crate::time::Timestamp;
+use crate::tool::{ApprovalRule, ApprovalTerms, ErrorKind, ToolError};
+
+/// Marks the signal that carries a [`ValidatedInput`]. The keys of other signals are hashes.
+const KEY: Option<u128> = Some(u128::from_be_bytes(*b":validated input"));
+
+/// The input of a running attempt as its worker has validated it.
+#[doc(hidden)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ValidatedInput {
+    step: u32,
+    attempt: Attempt,
+    input: Json,
+}
+
+impl ValidatedInput {
+    /// The message about this attempt.
+    pub fn new(step: StepIndex, attempt: Attempt, input: Json) -> Self {
+        let step = step.0;
+        Self {
+            step,
+            attempt,
+            input,
+        }
+    }
+
+    /// The input that brings it to the run. [`Input`](crate::run::Input) is released, and cannot get a variant.
+    pub fn to_input(&self) -> crate::run::Input {
+        crate::run::Input::Signal(Box::new(Signal {
+            to: SignalTo::Name(":validated".into()),
+            data: serde_json::to_string(self).map_or_else(|_| Json::null(), Json::from_string),
+            by: None,
+            key: KEY,
+            kind: SignalKind::Data,
+            sender: Default::default(),
+        }))
+    }
+
+    /// Whether a signal carries such a message.
+    pub(in crate::run) fn is_in(signal: &Signal) -> bool {
+        signal.key == KEY
+    }
+
+    /// The message in a signal, if it carries one.
+    pub(super) fn of(signal: &Signal) -> Option<Self> {
+        Self::is_in(signal).then(|| serde_json::from_str(signal.data.as_str()).ok())?
+    }
+}
+
+impl Run {
+    /// The paths into the input of a call that the conditions of its approvals read. `declared` is the rule of its tool.
+    #[doc(hidden)]
+    pub fn condition_reads(
+        &self,
+        step: StepIndex,
+        declared: Option<&ApprovalRule>,
+    ) -> Vec<Vec<String>> {
+        let reads = self.paths_read(step, declared);
+        // No decision is in progress, so none has to wait for a payload that was missing.
+        self.live.payloads.forget_reads();
+        reads
+    }
+
+    fn paths_read(&self, step: StepIndex, declared: Option<&ApprovalRule>) -> Vec<Vec<String>> {
+        let mut reads = declared.map_or_else(Vec::new, ApprovalRule::reads);
+        if self.facts.graph.call(step).is_some() {
+            let of_agent = |grant: &Grant| Some(grant.rule().map(|rule| rule.reads()));
+            // The terms of the agent may be a payload that is not in memory, and could read anything.
+            let of_agent = self.granted(step, of_agent);
+            reads.extend(of_agent.map_or_else(|| vec![Vec::new()], Option::unwrap_or_default));
+        }
+        reads.sort();
+        reads.dedup();
+        reads
+    }
+
+    /// Lets the attempt go on, or ends it and asks for the approval that its validated input needs.
+    pub(super) fn judge_validated(
+        &self,
+        sent: &ValidatedInput,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<(), Rejected> {
+        let (step, attempt) = (StepIndex(sent.step), sent.attempt);
+        self.check_current(step, attempt)?;
+        if self.phase == Phase::Cancelling {
+            decision.note(cancelled(step, attempt));
+            return Ok(());
+        }
+        let stored = self.step(step).and_then(|state| state.input.as_ref());
+        let Some(input) = stored.and_then(|input| self.payload(input)) else {
+            return Ok(());
+        };
+        let mut validated = sent.input.to_value();
+        if !self.secrets(step, input).is_empty() {
+            keep_secrets(&input.to_value(), &mut validated);
+        }
+        let Some(terms) = self.terms_for_validated(step, input, &validated) else {
+            return Ok(());
+        };
+        let not_made = |kind, reason: &str| {
+            let message = format!("the validated input needs an approval, {reason}");
+            ToolError::new(kind, message)
+        };
+        if self.phase != Phase::Running || self.part_of(step).is_stopped {
+            let reason = "and the call was not made because its run has given it up";
+            decision.note(self.failure(step, not_made(ErrorKind::Rejected, reason)));
+            return Ok(());
+        }
+        let mut question = Decision::default();
+        match self.ask_validated(step, terms, input, now, limits, &mut question) {
+            Ok(()) => {
+                let event = Event::StepAttemptFailed {
+                    error: not_made(ErrorKind::Rejected, "so the call has not begun"),
+                    retry_at: now,
+                    duration_us: 0,
+                };
+                decision.note(event.of(step, attempt));
+                decision.events.append(&mut question.events);
+            }
+            Err(error) => {
+                // The kind `Limit` would say that the call was made.
+                let reason = format!("which cannot be asked for: {}", error.message);
+                decision.note(self.failure(step, not_made(ErrorKind::Expression, &reason)));
+            }
+        }
+        Ok(())
+    }
+
+    /// The terms of the question that a call must ask before it runs with `validated` in place of `input`.
+    fn terms_for_validated(
+        &self,
+        step: StepIndex,
+        input: &Json,
+        validated: &Value,
+    ) -> Option<ApprovalTerms> {
+        let (rule, whole) = (self.declared_rule(step), Json::from_value(validated));
+        let (own, has_own_condition) = self
+            .granted(step, |grant| {
+                Some((grant.terms(validated, false, rule), grant.rule().is_some()))
+            })
+            .unwrap_or_default();
+        let declared = rule.and_then(|rule| rule.terms(&whole));
+        if declared.is_none() && !(has_own_condition && own.is_some()) {
+            return None;
+        }
+        // A yes holds for the values that the person has seen.
+        let seen = self.validated_arguments(step, input);
+        let seen = Value::Object(seen.unwrap_or_else(|| by_name(input)));
+        let arguments = Value::Object(by_name(&whole));
+        let is_seen = (self.paths_read(step, rule).iter())
+            .all(|path| is_same(at(&seen, path), at(&arguments, path)));
+        let granted = match is_seen {
+            true => self.granted_so_far(step),
+            false => Granted::Nothing,
+        };
+        let mut terms = self.unmet_terms(step, own, declared, None, granted)?;
+        let earlier = self.approval_terms(step).filter(|it| it.declared);
+        if let Some(earlier) = earlier.filter(|_| terms.declared) {
+            terms = terms.with(earlier);
+        }
+        if !is_seen && self.is_call_approved(step) {
+            let warning = "Warning: the tool's validation has changed the approved arguments.";
+            terms.warning = Some(warning.into());
+        }
+        terms.arguments = by_name(&whole);
+        (terms.input_bytes, terms.is_short) = (whole.size(), false);
+        terms.validated_from = Some(hash_of(input));
+        Some(terms)
+    }
+
+    fn ask_validated(
+        &self,
+        step: StepIndex,
+        mut terms: ApprovalTerms,
+        input: &Json,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<(), ToolError> {
+        if terms.input_bytes > QUESTION_BYTES {
+            cut_unchanged(&mut terms.arguments, input);
+            let size = Json::from_value(&terms.arguments.clone().into()).size();
+            if size > QUESTION_BYTES {
+                let problem = format!(
+                    "validation has changed arguments of {size} bytes, and a question has room for \
+                     {QUESTION_BYTES}; send them as the tool validates them, or as a file"
+                );
+                return Err(ToolError::new(ErrorKind::Limit, problem));
+            }
+        }
+        let shown = crate::tool::cut_each(&terms.arguments).into();
+        self.ask_approval(step, terms, &shown, now, limits, decision)
+    }
+
+    /// The whole arguments of the last question of a call, if they were validated from this input.
+    pub(in crate::run) fn validated_arguments(
+        &self,
+        step: StepIndex,
+        input: &Json,
+    ) -> Option<Map<String, Value>> {
+        let terms = self.approval_terms(step)?;
+        (*terms.validated_from.as_ref()? == hash_of(input)).then_some(())?;
+        let mut arguments = terms.arguments.clone();
+        if terms.input_bytes > QUESTION_BYTES {
+            for (name, sent) in by_name(input) {
+                let is_cut = |shown: &&mut Value| **shown == excerpt(&sent);
+                if let Some(shown) = arguments.get_mut(&name).filter(is_cut) {
+                    *shown = sent;
+                }
+            }
+        }
+        Some(arguments)
+    }
+
+    /// Whether the last attempt of a call has ended before its body, and nobody has approved the call since.
+    pub(in crate::run) fn was_returned(&self, step: StepIndex) -> bool {
+        let terms = self.approval_terms(step);
+        terms.is_some_and(|terms| terms.validated_from.is_some()) && !self.is_call_approved(step)
+    }
+}
+
+/// Cuts the long arguments that the input has too, so that they are not stored twice.
+fn cut_unchanged(arguments: &mut Map<String, Value>, input: &Json) {
+    for (name, sent) in by_name(input) {
+        if let Some(shown) = arguments.get_mut(&name).filter(|shown| **shown == sent) {
+            *shown = excerpt(&sent);
+        }
+    }
+}
+
+fn excerpt(value: &Value) -> Value {
+    hide::excerpt(&Json::from_value(value)).to_value()
+}
+
+/// Puts the references to secrets back. A secret that a validator has changed would not be recognized and masked.
+fn keep_secrets(sent: &Value, validated: &mut Value) {
+    match (sent, validated) {
+        (Value::String(text), validated) if text.contains("secret://") => *validated = sent.clone(),
+        (Value::Array(sent), Value::Array(items)) => {
+            std::iter::zip(sent, items).for_each(|(sent, item)| keep_secrets(sent, item));
+        }
+        (Value::Object(sent), Value::Object(members)) => {
+            for (name, member) in members {
+                keep_secrets(sent.get(name).unwrap_or(&Value::Null), member);
+            }
+        }
+        _ => {}
+    }
+}
+
+fn at<'a>(value: &'a Value, path: &[String]) -> Option<&'a Value> {
+    path.iter().try_fold(value, |value, name| value.get(name))
+}
+
+/// Whether two values are the same but for the form of their numbers, such as 6 and the decimal "6.00".
+fn is_same(a: Option<&Value>, b: Option<&Value>) -> bool {
+    match (a, b) {
+        (Some(Value::Array(a)), Some(Value::Array(b))) => {
+            a.len() == b.len() && std::iter::zip(a, b).all(|(a, b)| is_same(Some(a), Some(b)))
+        }
+        (Some(Value::Object(a)), Some(Value::Object(b))) => {
+            a.len() == b.len() && a.iter().all(|(name, a)| is_same(Some(a), b.get(name)))
+        }
+        _ => a == b || decimal(a).is_some_and(|a| Some(a) == decimal(b)),
+    }
+}
+
+fn decimal(value: Option<&Value>) -> Option<Decimal> {
+    match value? {
+        Value::Number(number) => Decimal::read(&number.to_string()),
+        other => Decimal::read(other.as_str()?),
+    }
+}

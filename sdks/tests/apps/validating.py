@@ -1,0 +1,35 @@
+"""A worker whose tools change their input by validation. It prints each call. validating.mjs is the same in TypeScript."""
+
+import json
+from decimal import Decimal
+from typing import Annotated
+
+from pydantic import AfterValidator
+
+import crane
+
+worker = crane.Worker()
+
+
+@worker.tool(idempotent=False, approve=crane.Approve(when="${input.cents > 500}"))
+def pay(cents: Annotated[int, AfterValidator(lambda euros: euros * 100)]) -> int:
+    print(json.dumps({"event": "paid", "cents": cents}), flush=True)
+    return cents
+
+
+@worker.tool(idempotent=False, approve=crane.Approve(when="${input.amount == 1000}"))
+async def book(amount: Decimal) -> str:
+    return str(amount)
+
+
+@crane.step(approve=True)
+def mail(text: str, to: str) -> None:
+    pass
+
+
+@worker.workflow
+def reply(text: str, to: str) -> None:
+    mail(text, to)
+
+
+worker.run()
