@@ -7,7 +7,6 @@
 
 mod agents;
 mod connections;
-mod console;
 mod damaged;
 mod evaluations;
 mod format1;
