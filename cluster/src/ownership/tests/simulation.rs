@@ -42,61 +42,6 @@ fn grown(seed: u64, nodes: usize) -> World {
 
 #[test]
 #[ignore = "slow"]
-fn nodes_settle_and_survive_that_a_tenth_is_killed() {
-    let nodes = simulated_nodes();
-    let mut world = grown(11, nodes);
-    assert_balanced(&world);
-    let mut killed = 0;
-    while killed < nodes / 10 {
-        let victim = name(usize::try_from(world.random.below(nodes as u64)).unwrap_or(0));
-        if world.node(&victim).running {
-            world.kill(&victim);
-            killed += 1;
-        }
-    }
-    let took = world.run_until(Duration::from_secs(60), World::settled);
-    eprintln!(
-        "{killed} killed: settled after {took:?}, longest idle {:?}",
-        world.longest_idle
-    );
-    assert!(world.longest_idle <= BOUND, "{:?}", world.longest_idle);
-    assert_balanced(&world);
-}
-
-#[test]
-#[ignore = "slow"]
-fn no_shard_idles_for_a_second_when_nodes_join_and_drain() {
-    let nodes = simulated_nodes().min(40);
-    let mut world = grown(12, nodes);
-    for number in 0..5 {
-        world.start(&name(nodes + number));
-    }
-    world.run_until(Duration::from_secs(120), World::settled);
-    assert_balanced(&world);
-    for number in 0..5 {
-        world.send(Duration::ZERO, NodeName::new(name(number)), Event::Drain);
-    }
-    let left = |world: &World| {
-        (0..5).all(|number| {
-            let node = &world.nodes[&NodeName::new(name(number))];
-            node.machine.phase() == Phase::Left
-        })
-    };
-    world.run_until(Duration::from_secs(60), left);
-    for number in 0..5 {
-        world.kill(&name(number));
-    }
-    world.run_until(Duration::from_secs(120), World::settled);
-    assert_balanced(&world);
-    assert!(
-        world.longest_idle <= Duration::from_secs(1),
-        "{:?}",
-        world.longest_idle
-    );
-}
-
-#[test]
-#[ignore = "slow"]
 fn with_lost_messages_and_answers_twenty_nodes_settle_too() {
     let mut world = World::new(SHARD_COUNT, 13);
     world.lost_answers = 5;
@@ -106,4 +51,63 @@ fn with_lost_messages_and_answers_twenty_nodes_settle_too() {
     }
     world.run_until(TTL * 60, World::settled);
     assert_balanced(&world);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long: a large case"]
+    fn nodes_settle_and_survive_that_a_tenth_is_killed() {
+        let nodes = simulated_nodes();
+        let mut world = grown(11, nodes);
+        assert_balanced(&world);
+        let mut killed = 0;
+        while killed < nodes / 10 {
+            let victim = name(usize::try_from(world.random.below(nodes as u64)).unwrap_or(0));
+            if world.node(&victim).running {
+                world.kill(&victim);
+                killed += 1;
+            }
+        }
+        let took = world.run_until(Duration::from_secs(60), World::settled);
+        eprintln!(
+            "{killed} killed: settled after {took:?}, longest idle {:?}",
+            world.longest_idle
+        );
+        assert!(world.longest_idle <= BOUND, "{:?}", world.longest_idle);
+        assert_balanced(&world);
+    }
+
+    #[test]
+    #[ignore = "long: a large case"]
+    fn no_shard_idles_for_a_second_when_nodes_join_and_drain() {
+        let nodes = simulated_nodes().min(40);
+        let mut world = grown(12, nodes);
+        for number in 0..5 {
+            world.start(&name(nodes + number));
+        }
+        world.run_until(Duration::from_secs(120), World::settled);
+        assert_balanced(&world);
+        for number in 0..5 {
+            world.send(Duration::ZERO, NodeName::new(name(number)), Event::Drain);
+        }
+        let left = |world: &World| {
+            (0..5).all(|number| {
+                let node = &world.nodes[&NodeName::new(name(number))];
+                node.machine.phase() == Phase::Left
+            })
+        };
+        world.run_until(Duration::from_secs(60), left);
+        for number in 0..5 {
+            world.kill(&name(number));
+        }
+        world.run_until(Duration::from_secs(120), World::settled);
+        assert_balanced(&world);
+        assert!(
+            world.longest_idle <= Duration::from_secs(1),
+            "{:?}",
+            world.longest_idle
+        );
+    }
 }

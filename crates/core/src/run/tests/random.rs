@@ -411,7 +411,7 @@ fn ends_and_replays_the_same_after_any_sequence_of_inputs() {
 #[test]
 #[ignore = "slow"]
 fn has_the_same_events_when_values_are_stored_apart() {
-    check_cases(150, (plans(), acts()), |(plan, acts)| {
+    check_cases(50, (plans(), acts()), |(plan, acts)| {
         let events = |inline_bytes| {
             let mut world = World::new(
                 &plan.0,

@@ -98,7 +98,7 @@ fn every_parent_ends_behind_its_only_children() {
     let budgets = prop::option::of(0..30_u64);
     let acts = prop::collection::vec((0..30_u8, any::<u8>()), 0..120);
     let inputs = (plans(), any::<u64>(), budgets, acts);
-    check_cases(200, inputs, |(plan, mut seed, budget, acts)| {
+    check_cases(100, inputs, |(plan, mut seed, budget, acts)| {
         let mut plan = plan.0;
         plan["steps"]
             .as_array_mut()

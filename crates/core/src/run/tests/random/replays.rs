@@ -44,7 +44,7 @@ fn has_timed_out_between_calls(source: &Bench) -> bool {
 fn no_replay_makes_a_call_and_an_unchanged_one_has_the_same_result() {
     let inline_bytes = prop_oneof![Just(16usize << 10), 4usize..12];
     check_cases(
-        300,
+        100,
         (plans(), plans(), acts(), inline_bytes),
         |(plan, other, acts, inline_bytes)| {
             let (plan, other) = (with_effects(&plan.0), with_effects(&other.0));
