@@ -1,16 +1,9 @@
-//! Text that somebody else wrote, made fit to be shown to a person or repeated in a refusal.
+//! Text that somebody else wrote, made fit to be shown to a person.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
 use serde_json::Value;
-
-use crate::limits;
-
-/// What stays of each end of a word that is cut. Its last bytes are often the quote that closes a name.
-const WORD_END_BYTES: usize = 40;
-/// What stays of each end of a text that is cut. The first says what is wrong, and the last what to do.
-const TEXT_END_BYTES: usize = 512;
 
 /// Whether a character controls a terminal or the direction of text. Line ends and tabs do not count.
 pub fn controls_display(character: char) -> bool {
@@ -41,29 +34,6 @@ pub fn visible(text: &str) -> Cow<'_, str> {
         }
     }
     shown.into()
-}
-
-/// The text of a refusal, without the middle of the long names that it repeats.
-pub fn cut(text: &str) -> Cow<'_, str> {
-    if text.len() <= limits::REFUSAL_WORD_BYTES {
-        return text.into();
-    }
-    let words = text.split_inclusive(char::is_whitespace);
-    let words = words.map(|word| ends(word, limits::REFUSAL_WORD_BYTES, WORD_END_BYTES));
-    // A name may have spaces.
-    let text = String::from_iter(words);
-    let text = ends(&text, limits::REFUSAL_TEXT_BYTES, TEXT_END_BYTES);
-    text.into_owned().into()
-}
-
-/// A text of more than `most` bytes with only `kept` bytes of each end.
-fn ends(text: &str, most: usize, kept: usize) -> Cow<'_, str> {
-    if text.len() <= most {
-        return text.into();
-    }
-    let first = &text[..text.floor_char_boundary(kept)];
-    let last = &text[text.floor_char_boundary(text.len() - kept)..];
-    format!("{first}…{last}").into()
 }
 
 /// Passes each string of a value through `rewrite`, and each name of a member.

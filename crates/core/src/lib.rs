@@ -44,6 +44,8 @@ pub mod placement;
 pub mod plan;
 pub mod proxy;
 pub mod quarantine;
+#[doc(hidden)]
+pub mod refusal;
 pub mod replay;
 pub mod restart;
 pub mod retry;

@@ -11,7 +11,7 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{HeaderValue, header};
 use axum::response::Response;
-use crane_core::foreign;
+use crane_core::refusal;
 use futures_util::future::BoxFuture;
 use rmcp::model::{
     CallToolRequestParams, CallToolResponse, CallToolResult, CustomRequest, CustomResult,
@@ -79,7 +79,7 @@ impl CraneServer {
             None => match tools::target_of(api, name).await {
                 Ok(Some(target)) => runs::run_named(api, target, arguments).await,
                 Ok(None) => {
-                    let name = foreign::cut(name);
+                    let name = refusal::cut(name);
                     return Err(ErrorData::invalid_params(
                         format!("unknown tool {name:?}"),
                         None,
@@ -121,7 +121,7 @@ impl ServerHandler for CraneServer {
         request: CustomRequest,
         _: RequestContext<RoleServer>,
     ) -> Result<CustomResult, ErrorData> {
-        let method = foreign::cut(&request.method).into_owned();
+        let method = refusal::cut(&request.method).into_owned();
         Err(ErrorData::new(ErrorCode::METHOD_NOT_FOUND, method, None))
     }
 

@@ -1,7 +1,7 @@
 //! The HTTP API as the server uses it: inside of a node, or over the network.
 
 use axum::http::Method;
-use crane_core::{foreign, limits};
+use crane_core::{limits, refusal};
 use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 
@@ -106,5 +106,5 @@ pub(super) fn escape(text: &str) -> String {
 }
 
 pub(super) fn error(kind: &str, detail: &str) -> Value {
-    json!({ "error_type": kind, "detail": foreign::cut(detail) })
+    json!({ "error_type": kind, "detail": refusal::cut(detail) })
 }

@@ -10,3 +10,4 @@ pub(super) mod expiry;
 pub(super) mod issuers;
 pub(super) mod roles;
 pub(super) mod room;
+pub(super) mod streams;

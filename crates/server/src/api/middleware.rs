@@ -42,7 +42,8 @@ use super::access::auth::{self, Access, Checked};
 use super::access::bound::{self, Passed};
 use super::access::expiry;
 use super::access::issuers::Expiry;
-use super::access::{roles, room};
+use super::access::roles;
+use super::access::room::{self, Counted};
 use super::http::error::{ApiError, Failure};
 use super::http::measure::{self, RouteMetrics};
 use super::http::memory;
@@ -222,8 +223,8 @@ impl Rules {
             let mut response = self
                 .handle(&mut inner, Request::from_parts(parts, body))
                 .await;
-            if let Some(passed) = passed {
-                response = passed.show(response);
+            if let Some((passed, counted)) = passed {
+                response = room::hold(passed.show(response), counted);
             }
             self.until(expiry, response)
         };
@@ -238,7 +239,7 @@ impl Rules {
         &self,
         checked: Checked,
         parts: &mut Parts,
-    ) -> Result<(Option<Expiry>, Option<Passed>), ApiError> {
+    ) -> Result<(Option<Expiry>, Option<(Passed, Counted)>), ApiError> {
         let api = self.api.as_ref();
         let api = api.ok_or_else(|| ApiError::internal("the layer has no node"))?;
         let admitted = match checked {
@@ -257,7 +258,11 @@ impl Rules {
         let bound = admitted.bound.clone();
         let expiry = admitted.enter(&mut parts.extensions);
         match bound {
-            Some(bound) => Ok((expiry, Some(bound::gate(api, &bound, parts).await?))),
+            Some(bound) => {
+                let counted = room::admit_bound(api, &bound.tenant, parts)?;
+                let passed = bound::gate(api, &bound, parts).await?;
+                Ok((expiry, Some((passed, counted))))
+            }
             None => {
                 room::note_own(&parts.extensions);
                 Ok((expiry, None))

@@ -11,7 +11,7 @@ use crane_core::Limits;
 use crane_router::Wait;
 
 use super::access::issuers::Issuers;
-use super::access::room::OpenStreams;
+use super::access::streams::OpenStreams;
 use super::http::error::ApiError;
 use super::routes::approvals::asked::AskedGroups;
 use super::routes::backups::BackupList;

@@ -19,47 +19,38 @@ use axum::http::request::Parts;
 use axum::response::Response;
 
 use super::roles::{self, Reach};
-use super::room::{self, Slot};
 use crate::api::http::answer;
 use crate::api::http::error::ApiError;
 use crate::api::state::Api;
-use crate::server::places::Guest;
 use crate::token::Bound;
 use crate::token::approver::{Approver, Grant};
 pub(in crate::api) use scope::Scope;
 
 /// A request that the gate has let pass.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 #[must_use = "its response may show the load of other tenants"]
-pub(in crate::api) struct Passed {
-    reach: Reach,
-    /// Its part of the node's connections, and of the streams of its tenant.
-    counted: (Option<Guest>, Option<Slot>),
-}
+pub(in crate::api) struct Passed(Reach);
 
 impl Passed {
     /// The response of its handler, as the caller may see it.
     pub(in crate::api) fn show(self, response: Response) -> Response {
-        let shown = match self.reach {
+        match self.0 {
             Reach::OwnRun | Reach::ScopedRuns => load::hide(response),
             Reach::Closed | Reach::Open | Reach::OwnValue | Reach::Scoped => response,
-        };
-        room::hold(shown, self.counted)
+        }
     }
 }
 
 /// Lets a request of a bound caller pass to its handler.
 ///
 /// # Errors
-/// `forbidden` for a closed route, `run_not_found` for a run that is not the tenant's, and `too_many_requests` if there
-/// is no room for the request.
+/// `forbidden` for a closed route, and `run_not_found` for a run that is not the tenant's.
 pub(in crate::api) async fn gate(
     api: &Api,
     bound: &Bound,
     request: &mut Parts,
 ) -> Result<Passed, ApiError> {
     let scope = Scope::new(api, bound)?;
-    let counted = room::admit_bound(api, scope.tenant(), request)?;
     let route = request.extensions.get::<MatchedPath>();
     let reach = roles::reach(&request.method, route.map_or("", MatchedPath::as_str));
     let grant = request.extensions.get::<Approver>().map(|it| it.grant);
@@ -79,5 +70,5 @@ pub(in crate::api) async fn gate(
         }
         Reach::Open | Reach::Scoped | Reach::ScopedRuns => {}
     }
-    Ok(Passed { reach, counted })
+    Ok(Passed(reach))
 }

@@ -1,12 +1,11 @@
 //! No caller can take all connections: how many requests and streams those outside of the installation may have open.
 //!
 //! Two things are counted on each node. The listener counts the connections of all such [guests](crate::server::places)
-//! together, and keeps some for everybody else. This module counts the streams of each [`Owner`], so that no guest
+//! together, and keeps some for everybody else. The API counts the streams of each [`Owner`], so that no guest
 //! takes the room of the others either. A request that waits for a run counts as a stream.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use axum::body::{Body, HttpBody as _};
 use axum::extract::{FromRequestParts, MatchedPath};
@@ -15,11 +14,11 @@ use axum::http::request::Parts;
 use axum::response::Response;
 use crane_api_types::{BASE, ErrorType};
 use crane_core::event::Labels;
-use crane_core::{RunId, limits, tenant};
+use crane_core::tenant;
 use http_body_util::BodyExt as _;
-use serde_json::json;
 
 use super::auth::OnBehalfOf;
+use super::streams::{OpenStreams, Owner, Slot};
 use crate::api::http::error::ApiError;
 use crate::api::http::query;
 use crate::api::routes::mcp;
@@ -27,81 +26,8 @@ use crate::api::state::Api;
 use crate::server::ClientWatch;
 use crate::server::places::{Guest, Places};
 
-/// Whose streams are counted together. A stream may have several owners.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::api) enum Owner {
-    /// The chat pass with this id.
-    Pass(Arc<str>),
-    /// All passes of the thread with this line.
-    Thread(RunId),
-    /// All follow links of this run.
-    Links(RunId),
-    /// The callers that are bound to this tenant, with the passes that they make and the links to their runs.
-    Tenant(String),
-}
-
-impl Owner {
-    /// The tenant of a pass or a run with these labels, if a bound caller has made it. Such a caller could otherwise get
-    /// any number of streams from new passes and links.
-    pub(in crate::api) fn of_labels(api: &Api, labels: &Labels) -> Option<Self> {
-        let name = labels.get(api.node.runtime().tenant_label()?)?;
-        tenant::is_bound(labels).then(|| Self::Tenant(name.clone()))
-    }
-
-    /// How many streams it may have on a node with room for so many.
-    fn limit(&self, room: usize) -> usize {
-        // A page needs two.
-        let share = (room / limits::STREAM_SHARES).max(2);
-        match self {
-            Self::Pass(_) => share.min(limits::PASS_STREAMS),
-            Self::Thread(_) => share.min(limits::THREAD_STREAMS),
-            Self::Links(_) | Self::Tenant(_) => share,
-        }
-    }
-
-    fn refusal(&self, limit: usize) -> ApiError {
-        let (subject, advice) = match self {
-            Self::Pass(_) => ("this pass has", "close other pages of the chat"),
-            Self::Thread(_) => ("this chat has", "close other pages of the chat"),
-            Self::Links(_) => ("the links of this run have", "close other pages"),
-            Self::Tenant(_) => ("this tenant has", "close some"),
-        };
-        let detail = format!(
-            "{subject} {limit} open streams, which is the limit; {advice}, or try again later"
-        );
-        ApiError::new(ErrorType::TooManyRequests, detail).with(json!({ "limit": limit }))
-    }
-}
-
-/// How many streams each owner has open. Clones share it.
-#[derive(Clone, Debug, Default)]
-pub(in crate::api) struct OpenStreams(Arc<Mutex<BTreeMap<Owner, usize>>>);
-
-impl OpenStreams {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Owner, usize>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// One stream in the counts of its owners, until it is dropped.
-#[derive(Debug)]
-#[must_use = "the stream counts only as long as this lives"]
-pub(in crate::api) struct Slot {
-    open: OpenStreams,
-    owners: Vec<Owner>,
-}
-
-impl Drop for Slot {
-    fn drop(&mut self) {
-        let mut open = self.open.lock();
-        for owner in &self.owners {
-            match open.get_mut(owner) {
-                Some(count) if *count > 1 => *count -= 1,
-                Some(_) | None => _ = open.remove(owner),
-            }
-        }
-    }
-}
+/// A bound caller's part of the node's connections, and of the streams of its tenant.
+pub(in crate::api) type Counted = (Option<Guest>, Option<Slot>);
 
 /// The room for streams, as a request finds it.
 #[derive(Debug)]
@@ -134,22 +60,17 @@ impl Room {
     /// # Errors
     /// `too_many_requests` if one of them has its limit, or all guests together have theirs.
     pub(in crate::api) fn take(&self, owners: Vec<Owner>) -> Result<Slot, ApiError> {
-        let mut open = self.open.lock();
-        for owner in &owners {
-            let limit = owner.limit(self.places.for_streams());
-            if open.get(owner).is_some_and(|count| *count >= limit) {
-                return Err(owner.refusal(limit));
-            }
-        }
-        if !self.places.have_room_for_stream() {
-            return Err(crowded());
-        }
-        for owner in &owners {
-            *open.entry(owner.clone()).or_default() += 1;
-        }
-        let open = self.open.clone();
-        Ok(Slot { open, owners })
+        let slot = self.open.take(owners, self.places.for_streams())?;
+        let has_room = self.places.have_room_for_stream();
+        has_room.then_some(slot).ok_or_else(crowded)
     }
+}
+
+/// The tenant of a pass or a run with these labels, if a bound caller has made it. Such a caller could otherwise get any
+/// number of streams from new passes and links.
+pub(in crate::api) fn bound_tenant(api: &Api, labels: &Labels) -> Option<Owner> {
+    let name = labels.get(api.node.runtime().tenant_label()?)?;
+    tenant::is_bound(labels).then(|| Owner::Tenant(name.clone()))
 }
 
 /// Notes that a request is one of the installation itself, so that its connection is not closed to make room.
@@ -177,7 +98,7 @@ pub(in crate::api) fn admit_bound(
     api: &Api,
     tenant: &str,
     request: &Parts,
-) -> Result<(Option<Guest>, Option<Slot>), ApiError> {
+) -> Result<Counted, ApiError> {
     let guest = admit_guest(&request.extensions)?;
     let take = || Room::of(&request.extensions, api).take(vec![Owner::Tenant(tenant.to_owned())]);
     Ok((guest, is_lasting(request).then(take).transpose()?))

@@ -8,8 +8,8 @@ use std::ops::Deref;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use crane_api_types::ErrorType;
-use crane_core::foreign;
 use crane_core::plan::Finding;
+use crane_core::{foreign, refusal};
 use crane_router::{ErrorKind, RouteError};
 use serde_json::{Map, Value, json};
 
@@ -50,7 +50,7 @@ impl ApiError {
         );
         let body = crane_api_types::ApiError {
             error_type,
-            detail: foreign::cut(&detail.into()).into_owned(),
+            detail: refusal::cut(&detail.into()).into_owned(),
             details: Map::new(),
         };
         Self {
@@ -79,7 +79,7 @@ impl ApiError {
     /// The error with what programs need to know, a JSON object.
     #[must_use]
     pub fn with(mut self, mut details: Value) -> Self {
-        foreign::rewrite_texts(&mut details, &foreign::cut);
+        foreign::rewrite_texts(&mut details, &refusal::cut);
         if let Value::Object(details) = details {
             self.body.details = details;
         }

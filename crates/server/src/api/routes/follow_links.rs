@@ -20,7 +20,8 @@ use crane_core::{Seq, limits};
 use super::events;
 use super::links::question_link::{check_expiry, unknown};
 use super::plans::{self, failed};
-use crate::api::access::room::{self, Owner, Room};
+use crate::api::access::room::{self, Room};
+use crate::api::access::streams::Owner;
 use crate::api::http::error::ApiError;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::http::{answer, body};
@@ -160,7 +161,7 @@ async fn open(api: &Api, room: &Room, token: &str, seen: Seq) -> Result<Response
     }
     let labels = run.accepted.as_ref().map(|accepted| &accepted.labels);
     let mut owners = vec![Owner::Links(run.id)];
-    owners.extend(labels.and_then(|labels| Owner::of_labels(api, labels)));
+    owners.extend(labels.and_then(|labels| room::bound_tenant(api, labels)));
     let slot = room.take(owners)?;
     let tail = api.node.router().tail(run.id, run.seq, false).await?;
     let (tail, until) = (tail.ok_or_else(unknown)?, grant.until);

@@ -13,7 +13,8 @@ use crane_core::{Run, RunId, Timestamp};
 
 use super::{files, refusal};
 use crate::api::access::auth;
-use crate::api::access::room::{Owner, Room, Slot};
+use crate::api::access::room::{self, Room};
+use crate::api::access::streams::{Owner, Slot};
 use crate::api::http::error::ApiError;
 use crate::api::state::Api;
 
@@ -45,7 +46,7 @@ impl FromRequestParts<Api> for Listener {
             Owner::Pass(pass.id.clone()),
             Owner::Thread(pass.thread.line()),
         ];
-        owners.extend(Owner::of_labels(api, &pass.labels));
+        owners.extend(room::bound_tenant(api, &pass.labels));
         let slot = Room::of(&parts.extensions, api).take(owners)?;
         Ok(Self(pass, slot))
     }

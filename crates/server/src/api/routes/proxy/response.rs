@@ -6,7 +6,7 @@ use axum::body::{Body, Bytes};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::Response;
 use crane_actors::proxy::{AnsweredBy, Chunk, Refusal, RefusalKind};
-use crane_core::foreign;
+use crane_core::refusal;
 use crane_models::proxy as wires;
 use crane_router::ProxyReader;
 use futures_util::{Stream, StreamExt as _, stream};
@@ -41,7 +41,7 @@ impl Refused {
     /// The error in the form of the provider of this route.
     pub(super) fn response(self, route: &str) -> Response {
         let Self(status, Refusal { kind, message }) = self;
-        let message = foreign::cut(&message).into_owned();
+        let message = refusal::cut(&message).into_owned();
         let body = wires::error_body(route, status.as_u16(), &message);
         let mut response = answer::respond(status, body);
         let (name, advice) = match kind {

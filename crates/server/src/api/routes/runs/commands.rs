@@ -20,7 +20,6 @@ use utoipa::openapi::Paths;
 
 use super::guard;
 use crate::api::access::bound::Scope;
-use crate::api::access::decider::Decider;
 use crate::api::http::answer::{self, Named, NamedInRun};
 use crate::api::http::body;
 use crate::api::http::error::ApiError;
@@ -61,8 +60,11 @@ impl FromRequestParts<Api> for Sender {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, ApiError> {
-        let Decider { caller, scope, .. } = Decider::from_request_parts(parts, api).await?;
-        Ok(Self { caller, scope })
+        let caller = parts.extensions.get::<Caller>().cloned();
+        Ok(Self {
+            caller: caller.ok_or_else(|| ApiError::internal("the request has no caller"))?,
+            scope: Scope::of(parts, api)?,
+        })
     }
 }
 
