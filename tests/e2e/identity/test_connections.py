@@ -56,7 +56,9 @@ def test_streams_slow_bodies_and_idle_sockets_leave_room_for_health_tokens_and_w
 
         head = f"POST /chat/stop HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer {first}\r\n"
         for _ in range(PLACES):
-            connect(pages, site).sendall(f"{head}content-type: application/json\r\ncontent-length: 9\r\n\r\n{{".encode())
+            connect(pages, site).sendall(
+                f"{head}content-type: application/json\r\ncontent-length: 9\r\n\r\n{{".encode()
+            )
         eventually(lambda: stop(site, first) == 429)
         for _ in range(PLACES):
             connect(pages, site)
