@@ -221,6 +221,7 @@ def serving(folder: Path, *arguments: str) -> Generator["subprocess.Popen[str]",
 
 
 @pytest.mark.parametrize("role", ROLES)
+@pytest.mark.short_with(role=["undo"])
 def test_new_code_in_a_new_process_makes_the_call_after_a_kill(office: Office, role: str, tmp_path: Path):
     with serving(tmp_path, f"old-{role}", role) as old:
         assert old.stdout

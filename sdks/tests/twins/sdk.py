@@ -146,6 +146,12 @@ class Sdk:
     def deploy(self, run: Any, *program: object) -> None:
         self.add(*program, number=run.program)
 
+    def let_model_say(self, text: str) -> None:
+        def answer(_: kit.Request) -> str:
+            return text
+
+        self.model.answer = answer
+
     def order(self, cents: int = 70_000) -> dict[str, int]:
         """The arguments of a payment."""
         return {"claim": self.claim, "cents": cents}

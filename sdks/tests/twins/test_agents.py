@@ -46,7 +46,7 @@ def test_client_returns_plan_that_can_be_submitted(sdk: Sdk):
 
 
 def test_person_and_model_get_a_file(sdk: Sdk):
-    sdk.model.answer = lambda _: "a scan"
+    sdk.let_model_say("a scan")
     content = native(r"b'\x89PNG\r\n\x1a\n'", r"Buffer.from('\x89PNG\r\n\x1a\n', 'latin1')")
     scan = sdk.client.upload(content, name="scan.png")
     read = ctx.llm("read", prompt="What is it?", files=[scan], temperature=0, reasoning="low")

@@ -16,7 +16,7 @@ makers = each("maker", ["workflow", "client"], python=["workflow without async",
 SHOWN = ["unstreamed", "sources", "reasoning"]
 
 
-def make(sdk: Sdk, maker: str, url: str = "", **options: object) -> Any:
+def make(sdk: Sdk, maker: str, url: str = "", /, **options: object) -> Any:
     """Makes a pass of `desk`. With a `url`, it goes through that."""
     if maker.endswith("client"):
         client = api.Client(url or sdk.url, proxy="") if maker == "async client" else app.client_of(url or sdk.url)

@@ -97,7 +97,7 @@ MISTAKES: dict[str, tuple[object, str]] = {
 @pytest.mark.parametrize("mistake", MISTAKES)
 def test_mistake_fails_the_turn_and_leaves_the_state(sdk: Sdk, thread: Thread, mistake: str):
     program, message = MISTAKES[mistake]
-    sdk.model.answer = lambda _: "hello"
+    sdk.let_model_say("hello")
     thread.handle.set_state([])
     with raises(match=message):
         thread.run(program)

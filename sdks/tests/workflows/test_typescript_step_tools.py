@@ -25,6 +25,7 @@ def folder(tmp_path: Path, provider: Provider) -> Iterator[Folder]:
 
 
 @pytest.mark.parametrize(("role", "result"), [("undo", "declined"), ("tool", "found")])
+@pytest.mark.short_with(role=["tool"])
 def test_next_version_looks_up_call_of_killed_process(folder: Folder, role: str, result: str):
     folder.run(role, CRANE_CODE_VERSION="v1").rest(-signal.SIGKILL)
     output = folder.run(role, CRANE_CODE_VERSION="v2").rest()
