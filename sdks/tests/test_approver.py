@@ -1,25 +1,25 @@
-"""An approver sees what runs: the values after validation, and long arguments whole. The workers are apps/validating.*."""
+"""An approver sees what runs: the validated values, and long arguments whole. The workers are apps/validating.*."""
 
 import json
 import os
 import shutil
 import subprocess
 import sys
+from contextlib import ExitStack
 from urllib.request import urlopen
 
-import pytest
 from kit import eventually
 
 import crane
 from harness import BUILD, SDKS, Harness, WorkerProcess
 
 
-def start_worker(system: Harness, url: str | None = None) -> WorkerProcess:
+def start_worker(system: Harness) -> WorkerProcess:
     command = [sys.executable, str(SDKS / "tests/apps/validating.py")]
     if system.language == "typescript":
         script = BUILD / f"installed/validating-{os.getpid()}.mjs"
         command = ["node", str(shutil.copy(SDKS / "tests/apps/validating.mjs", script))]
-    environment, pipe = {**os.environ, "CRANE_SERVER": url or system.server.url}, subprocess.PIPE
+    environment, pipe = {**os.environ, "CRANE_SERVER": system.server.url}, subprocess.PIPE
     worker = system.stack.enter_context(WorkerProcess(command, env=environment, stdout=pipe, stderr=pipe, text=True))
     system.stack.callback(worker.kill)
     worker.expect_log("serving")
@@ -58,19 +58,10 @@ def test_approver_sees_what_runs(system: Harness):
     worker.expect_nothing_more()
 
 
-@pytest.mark.only_in("python")
-def test_function_that_meets_nan_asks(system: Harness):
-    worker = crane.Worker(system.server.url)
-
-    @crane.step(approve=crane.Approve(when=lambda amount: amount > 500))
-    def pay(amount: float) -> None:
-        pass
-
-    @worker.workflow
-    def claim(word: str) -> None:
-        pay(float(word))
-
-    with worker.running():
+def test_function_that_meets_nan_asks():
+    with ExitStack() as stack:
+        system = Harness("python", stack)
+        start_worker(system)
         for word in ("NaN", "Infinity"):
             run = system.client.submit(workflow="claim", input={"word": word})
             wait = question(system, run)

@@ -17,6 +17,7 @@ mod release_40949179;
 mod reports;
 mod rewound;
 mod threads;
+mod validated;
 mod values;
 mod versions;
 mod warnings;

@@ -1,4 +1,4 @@
-"""A worker whose tools change their input by validation. It prints each call. validating.mjs is the same in TypeScript."""
+"""A worker whose tools change their input by validation. validating.mjs is the same in TypeScript."""
 
 import json
 from decimal import Decimal
@@ -30,6 +30,16 @@ def mail(text: str, to: str) -> None:
 @worker.workflow
 def reply(text: str, to: str) -> None:
     mail(text, to)
+
+
+@crane.step(approve=crane.Approve(when=lambda amount: amount > 500))
+def refund(amount: float) -> None:
+    pass
+
+
+@worker.workflow
+def claim(word: str) -> None:
+    refund(float(word))
 
 
 worker.run()

@@ -355,7 +355,7 @@ class Runner:
         return value
 
     def _clear(self, job: _Job, changed: object) -> None:
-        """Blocks until the node lets the tool run with its validated input. An outage must not time out a call that has not begun."""
+        """Blocks until the node lets the tool run. An outage must not time out a call that has not begun."""
         began, job.is_asking = time.monotonic(), True
         try:
             validated.clear(self._nodes, job.task, changed, lambda: job.context.cancelled)

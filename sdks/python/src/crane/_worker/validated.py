@@ -1,4 +1,4 @@
-"""Asks the node before a tool runs with values that its approval's `when` has not seen, since validation has made them."""
+"""Asks the node before a tool runs with values that its approval's `when` has not seen: the validated ones."""
 
 import dataclasses
 import re
@@ -27,7 +27,7 @@ class Returned(Exception):
 
 
 def reads(task: Mapping[str, Any], declaration: Mapping[str, Any]) -> list[list[str]]:
-    """The paths into the input that a condition reads. An earlier node names none, so the tool's own `when` is searched."""
+    """The paths into the input that a condition reads. For an earlier node, they come from the tool's own `when`."""
     if named := task.get("call", {}).get("when_reads"):
         return named
     rule = declaration.get("approve")
@@ -88,7 +88,9 @@ def _members(value: Any) -> dict[str, Any] | None:
     """The members of a record or a mapping, under the names that they have in an input."""
     if isinstance(value, BaseModel):
         fields = type(value).model_fields.items()
-        names = {name: info.validation_alias if isinstance(info.validation_alias, str) else name for name, info in fields}
+        names = {
+            name: info.validation_alias if isinstance(info.validation_alias, str) else name for name, info in fields
+        }
         return {written: getattr(value, name) for name, written in names.items()} | (value.model_extra or {})
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value) if field.init}
