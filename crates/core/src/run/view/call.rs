@@ -32,7 +32,7 @@ impl Run {
 
     /// The same as lists show it, with each long argument cut by itself.
     #[doc(hidden)]
-    pub fn listed_call(&self, step: StepIndex) -> Option<CallToApprove> {
+    pub fn call_for_lists(&self, step: StepIndex) -> Option<CallToApprove> {
         let (arguments, cut_before) = self.arguments_at_hand(step)?;
         let (shown, cut) = listed(&arguments, &cut_before);
         Some(self.call_with(step, shown, cut))
@@ -57,7 +57,7 @@ impl Run {
         self.unless_missing(call)
     }
 
-    /// The question of a step as lists and notifications show it. `call` is its [listed call](Self::listed_call).
+    /// The question of a step as lists and notifications show it. `call` is its [listed call](Self::call_for_lists).
     pub(in crate::run) fn listed_question(
         &self,
         step: StepIndex,

@@ -220,7 +220,7 @@ impl Notice<'_> {
                 let warning = run
                     .question_warning(step)
                     .filter(|_| self.topic == Topic::WaitOpened);
-                let call = (self.topic == Topic::WaitOpened).then(|| run.listed_call(step));
+                let call = (self.topic == Topic::WaitOpened).then(|| run.call_for_lists(step));
                 let listed = call
                     .flatten()
                     .and_then(|call| run.listed_question(step, Some(&call)));

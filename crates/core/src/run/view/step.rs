@@ -323,7 +323,7 @@ pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
         return None;
     }
     let cause = run.cap_text(step).or(run.unserved_text(step));
-    let call = run.listed_call(step).map(Box::new);
+    let call = run.call_for_lists(step).map(Box::new);
     Some(Waiting {
         kind: state.wait_kind()?,
         since: state.attempted_at,

@@ -38,7 +38,7 @@ pub struct WaitView<'a> {
 /// The wait of a step, whose kind [`Run::open_waits`] gives; `None` for a step that does not wait.
 pub fn wait_view(run: &Run, step: StepIndex, kind: WaitKind) -> Option<WaitView<'_>> {
     let (schema, state) = (run.wait(step)?.schema.as_ref(), run.step(step)?);
-    let call = run.listed_call(step).map(Box::new);
+    let call = run.call_for_lists(step).map(Box::new);
     Some(WaitView {
         run_id: run.id,
         step: run.address(step)?,
