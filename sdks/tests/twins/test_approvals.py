@@ -112,6 +112,7 @@ def test_only_false_skips_the_question(sdk: Sdk, when: str):
     assert (sdk.warnings(run), sdk.bank.approvers) == (["misuse"] * (when == "error"), ["eve"])
 
 
+@pytest.mark.parametrize("way", ["replayed"])
 @pytest.mark.parametrize("before", [5, 60_000])
 @pytest.mark.parametrize("was_paid", [False, True])
 @pytest.mark.only_in("python", was_paid=False)
