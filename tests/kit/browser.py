@@ -46,15 +46,15 @@ FRUGAL_ARGUMENTS = [
     "--disable-breakpad",
 ]
 VIEWS = [("dark", 375), ("light", 1280)]
-# A look within the page costs far less than a command of the driver. It gives up after a second, so that the test's
-# patience counts.
+# A look within the page costs far less than a command of the driver. The pauses grow as those of `eventually` do,
+# and the script ends after five seconds, so that the test's patience counts.
 WAIT = """
-    for (const end = performance.now() + 1000; performance.now() < end; ) {
+    for (const began = performance.now(); performance.now() - began < 5000; ) {
         try {
             const value = (%s);
             if (value) return value;
         } catch {}
-        await new Promise((next) => setTimeout(next, 25));
+        await new Promise((next) => setTimeout(next, Math.min(200, 20 + (performance.now() - began) / 4)));
     }"""
 AUDIT = """
     const { violations } = await axe.run({ resultTypes: ['violations'], preload: false });
