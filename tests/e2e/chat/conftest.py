@@ -12,21 +12,27 @@ from model import ScriptedModel  # noqa: E402
 from pages import CLIENTS, Clients  # noqa: E402
 from shop import AGENTS, Shop, tokens  # noqa: E402
 
+BOTH_PROTOCOLS = {"test_streams", "test_passes", "test_guardrails", "test_crashes"}
+"""The modules that test what a protocol sends, hides or replays."""
+
 
 def pytest_generate_tests(metafunc):
     """Gives `client` each client and `agent` each agent, unless the test does.
 
-    In the short form, a test gets AG-UI and one version of the AI SDK, and agents alternate.
+    In the short form, a test gets AG-UI or one version of the AI SDK, which its name decides, and agents alternate. The
+    tests of `BOTH_PROTOCOLS` get both.
     """
     given = {name.strip() for mark in metafunc.definition.iter_markers("parametrize") for name in names_of(mark)}
     wanted = {"client", "agent"} & set(metafunc.fixturenames) - given
     first = zlib.crc32(metafunc.function.__name__.encode())
     clients = CLIENTS if IS_FULL else [CLIENTS[first // 2 % 2], "ag-ui"]
+    pairs = [(client, AGENTS[number % 2]) for number, client in enumerate(clients, first)]
+    if not IS_FULL and metafunc.module.__name__ not in BOTH_PROTOCOLS:
+        pairs = [pairs[first // 4 % 2]]
     if IS_FULL or "agent" not in wanted:
         for name in sorted(wanted):
-            metafunc.parametrize(name, clients if name == "client" else AGENTS)
+            metafunc.parametrize(name, [client for client, _ in pairs] if name == "client" else AGENTS)
     elif "client" in wanted:
-        pairs = [(client, AGENTS[number % 2]) for number, client in enumerate(clients, first)]
         metafunc.parametrize(("client", "agent"), pairs)
     else:
         metafunc.parametrize("agent", [AGENTS[first % 2]])
