@@ -39,7 +39,7 @@ impl Runtime {
     /// As [`Runtime::mark_checked`], if the precondition holds of the round and the late results that the mark covers.
     ///
     /// # Errors
-    /// The same; the run refuses the mark if the precondition does not hold.
+    /// As for [`Runtime::mark_checked`], and the run refuses the mark if the precondition does not hold.
     #[doc(hidden)]
     pub async fn mark_checked_if(
         &self,

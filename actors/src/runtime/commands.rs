@@ -49,7 +49,7 @@ impl Runtime {
     /// As [`Runtime::command`], if the precondition holds at the moment in which the run takes the command.
     ///
     /// # Errors
-    /// The same; the run refuses the command if the precondition does not hold.
+    /// As for [`Runtime::command`], and the run refuses the command if the precondition does not hold.
     #[doc(hidden)]
     pub async fn command_if(
         &self,

@@ -188,7 +188,7 @@ pub const CHECKS_PER_ROUND: usize = 10;
 pub const REQUEST_KEY_BYTES: usize = 255;
 /// Limit: one text in a refusal. A longer one loses its middle.
 pub const REFUSAL_TEXT_BYTES: usize = 4 << 10;
-/// The same for a word of such a text, which is a name that the request has had. No valid name is that long.
+/// The longest word in a refusal. A longer one is a name from the request, and is cut. No valid name is that long.
 pub const REFUSAL_WORD_BYTES: usize = 1 << 10;
 /// Limit: connections that are kept for workers, health checks and tokens without a tenant. A node with fewer than four
 /// times as many keeps a quarter.

@@ -35,7 +35,7 @@ pub(crate) enum Request {
     Outcome,
     /// Apply a command to it.
     Command(RunCommand, By),
-    /// The same if this holds of it. An owner of an earlier version applies the command in any case.
+    /// Apply a command to it if the precondition holds. An owner of an earlier version applies the command in any case.
     CommandIf(Precondition, RunCommand, By),
     /// Hand it a message of its parent or of a child.
     Family(FamilyMessage),

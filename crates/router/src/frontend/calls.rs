@@ -75,7 +75,7 @@ impl WorkerFrontend {
         self.call_if_known(node, call, deadline).await.ok()?
     }
 
-    /// The same for a call that the node may be too old for.
+    /// Calls another node, which may be too old to know the call.
     pub(super) async fn call_if_known<T: DeserializeOwned>(
         &self,
         node: &NodeName,

@@ -41,7 +41,7 @@ pub(super) struct Activity {
     has_served: AtomicBool,
     /// Whether the last write found the client's window full.
     is_blocked: AtomicBool,
-    /// Those of the requests in progress that are guests.
+    /// How many of the requests in progress are guests.
     pub(super) guests: AtomicU32,
     /// Whether a worker or a token without a tenant has used the connection.
     is_own: AtomicBool,

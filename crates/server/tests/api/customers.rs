@@ -44,7 +44,7 @@ impl Customers {
         self.0.call(request_of("acme", method, path, body)).await
     }
 
-    /// The same for a command without options.
+    /// Sends a command without options as the customer.
     pub(super) async fn order(&self, run: &str, command: &str) -> Answer {
         let path = format!("/runs/{run}/{command}");
         self.ask("POST", &path, &json!({})).await

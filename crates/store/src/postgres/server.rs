@@ -23,7 +23,7 @@ const SETTINGS: &str = "SELECT current_setting('server_version_num')::int, \
 
 /// What a server has told a new connection.
 pub(crate) struct Met {
-    /// Those of its settings for durability that are off.
+    /// The settings for durability that are off.
     pub(crate) off: Vec<String>,
     /// When it has started.
     pub(crate) started: String,

@@ -325,7 +325,7 @@ pub(in crate::run) fn by_name(input: &Json) -> Map<String, Value> {
     }
 }
 
-/// The same as terms record them. If they are too large for a question, long ones are cut.
+/// The arguments of a call as its terms record them. If they are too large for a question, long ones are cut.
 pub(in crate::run) fn named(input: &Json) -> Map<String, Value> {
     let mut arguments = by_name(input);
     if input.size() > limits::QUESTION_BYTES {

@@ -30,7 +30,7 @@ impl Run {
         Some(self.call_with(step, arguments.into_owned(), cut))
     }
 
-    /// The same as lists show it, with each long argument cut by itself.
+    /// The call that waits for an approval as lists show it, with each long argument cut by itself.
     #[doc(hidden)]
     pub fn call_for_lists(&self, step: StepIndex) -> Option<CallToApprove> {
         let (arguments, cut_before) = self.arguments_at_hand(step)?;
@@ -38,7 +38,7 @@ impl Run {
         Some(self.call_with(step, shown, cut))
     }
 
-    /// The same with whole arguments. Only for a copy of the run that takes no turns.
+    /// The call that waits for an approval, with whole arguments. Only for a copy of the run that takes no turns.
     ///
     /// # Errors
     /// The references whose payloads it needs first: see [`Run::lend`].
