@@ -340,6 +340,7 @@ mod tests {
 
     fn question(kind: WaitKind, index: u32) -> Question {
         Question {
+            is_cut: false,
             run: RunId::from_time(1, [7; 10]),
             step: Address::new(format!("page.{index}.ask")),
             since: Timestamp(1),
