@@ -109,12 +109,12 @@ export interface components {
             arguments: {
                 [key: string]: unknown;
             };
+            /** @description The names of the arguments that are cut short. `GET /runs/{id}/approvals` has them whole. */
+            cut?: string[];
             /** @description The files of the question and of the arguments. */
             files: {
                 [key: string]: unknown;
             }[];
-            /** @description The names of the arguments that are cut short. `GET /runs/{id}/approvals` has them whole. */
-            cut?: string[];
             /** @description Whether the approval may have another `input`. */
             editable: boolean;
         };

@@ -78,6 +78,10 @@ class CallToApprove(BaseModel):
     text: Annotated[str | None, Field(description="The question, if its author has written one.")] = None
     warning: Annotated[str | None, Field(description="What to know about an earlier call.")] = None
     arguments: Annotated[dict[str, Any], Field(description="The arguments by name, without credentials.")]
+    cut: Annotated[
+        list[str] | None,
+        Field(description="The names of the arguments that are cut short. `GET /runs/{id}/approvals` has them whole."),
+    ] = None
     files: Annotated[list[dict[str, Any]], Field(description="The files of the question and of the arguments.")]
     editable: Annotated[bool, Field(description="Whether the approval may have another `input`.")]
 
