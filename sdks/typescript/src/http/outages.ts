@@ -12,6 +12,7 @@ const FETCHED_CHARACTERS = 64 * 1024
 const MEMBERS = Object.entries({
   heartbeat_ms: /^(POST \/work|PUT \/work\/.+\/output)$/,
   kept: /^POST \/work\/.+\/late$/,
+  run: /^POST \/work\/.+\/validated$/,
   name: /^(GET|PUT) \/tools\/[^/]+$/,
   providers: /^GET \/proxy$/,
   $file: /^POST \/files$/,

@@ -18,6 +18,7 @@ _FETCHED_BYTES = 64 * 1024
 _MEMBERS = {
     "heartbeat_ms": re.compile(r"POST /work|PUT /work/.+/output"),
     "kept": re.compile(r"POST /work/.+/late"),
+    "run": re.compile(r"POST /work/.+/validated"),
     "name": re.compile(r"(GET|PUT) /tools/[^/]+"),
     "providers": re.compile(r"GET /proxy"),
     "$file": re.compile(r"POST /files"),
