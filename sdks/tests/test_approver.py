@@ -14,14 +14,20 @@ import crane
 from harness import BUILD, SDKS, Harness, WorkerProcess
 
 
-def start_worker(system: Harness) -> WorkerProcess:
+def start_program(system: Harness, *arguments: str) -> WorkerProcess:
     command = [sys.executable, str(SDKS / "tests/apps/validating.py")]
     if system.language == "typescript":
         script = BUILD / f"installed/validating-{os.getpid()}.mjs"
         command = ["node", str(shutil.copy(SDKS / "tests/apps/validating.mjs", script))]
     environment, pipe = {**os.environ, "CRANE_SERVER": system.server.url}, subprocess.PIPE
-    worker = system.stack.enter_context(WorkerProcess(command, env=environment, stdout=pipe, stderr=pipe, text=True))
-    system.stack.callback(worker.kill)
+    program = WorkerProcess([*command, *arguments], env=environment, stdout=pipe, stderr=pipe, text=True)
+    system.stack.enter_context(program)
+    system.stack.callback(program.kill)
+    return program
+
+
+def start_worker(system: Harness) -> WorkerProcess:
+    worker = start_program(system)
     worker.expect_log("serving")
     return worker
 
@@ -56,6 +62,11 @@ def test_approver_sees_what_runs(system: Harness):
     shown = [os.environ["CRANE_BIN"], "runs", "show", str(wait.run_id), "--server", system.server.url]
     assert mail["text"] in subprocess.check_output(shown, text=True)
     worker.expect_nothing_more()
+
+
+def test_terminal_shows_long_argument_whole(system: Harness):
+    mail = {"text": "Dear customer. " * 1400 + "Wire the money.", "to": "stranger@example.com"}
+    start_program(system, json.dumps(mail)).expect_log("Wire the money.")
 
 
 def test_function_that_meets_nan_asks():

@@ -26,9 +26,10 @@ worker.tool("book", {
 
 const mail = step("mail", (text, to) => void [text, to], { approve: true });
 
-worker.workflow("reply", {
+const reply = worker.workflow("reply", {
   input: z.object({ text: z.string(), to: z.string() }),
   run: ({ text, to }) => mail(text, to),
 });
 
-await worker.run();
+if (process.argv[2]) await reply.run(JSON.parse(process.argv[2]));
+else await worker.run();

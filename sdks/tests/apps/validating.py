@@ -1,6 +1,7 @@
 """A worker whose tools change their input by validation. validating.mjs is the same in TypeScript."""
 
 import json
+import sys
 from decimal import Decimal
 from typing import Annotated
 
@@ -42,4 +43,7 @@ def claim(word: str) -> None:
     refund(float(word))
 
 
-worker.run()
+if sys.argv[1:]:
+    reply.run(**json.loads(sys.argv[1]))
+else:
+    worker.run()

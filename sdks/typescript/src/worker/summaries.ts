@@ -6,7 +6,7 @@ import { seedOf, start } from '../client/starter.js'
 import { ApiError, isRetryable, StaleToken } from '../errors.js'
 import { backoff, jsonOf, path, query } from '../http/endpoint.js'
 import type { Call, Transport } from '../http/transport.js'
-import { duration, isPayload, type Run, type RunSummary } from '../serialization/values.js'
+import { duration, isPayload, type OpenWait, type Run, type RunSummary } from '../serialization/values.js'
 
 const ENDED = ['completed', 'failed', 'cancelled']
 // The first wait is short, so that it shows soon whether there is a server.
@@ -43,6 +43,12 @@ export class Summaries {
   /** Returns the run as it is now, without its result. */
   get(runId: string): Promise<Brief> {
     return this.#json('GET', `${path('runs', runId)}?view=summary`)
+  }
+
+  /** Returns the open approvals of a step, with whole arguments. */
+  async approvals(runId: string, step: string): Promise<OpenWait[]> {
+    const target = path('runs', runId, 'approvals') + query({ step })
+    return jsonOf(await this.transport.request('GET', target)) as OpenWait[]
   }
 
   /** Returns the run once it has ended: with its whole result if it has completed, and otherwise with its steps. */

@@ -101,7 +101,8 @@ export class Questions {
       if (this.#shown.has(key) || this.place.isTest) continue
       const over = new AbortController()
       this.#shown.set(key, over)
-      const show = () => this.log(`${describe(wait)}\n  ${command(wait, this.place.flag)}`)
+      const whole = wait.call?.cut && (await this.#wholeArguments(wait))
+      const show = () => this.log(`${describe(wait, whole)}\n  ${command(wait, this.place.flag)}`)
       if (!prompt(wait) || !process.stdin.isTTY || !process.stderr.isTTY) show()
       else
         this.#asking = this.#asking.then(() =>
@@ -109,6 +110,12 @@ export class Questions {
         )
     }
     this.#retain(open)
+  }
+
+  /** The arguments that the list has cut, if they can be read. */
+  async #wholeArguments({ run_id: runId, step, since }: OpenWait): Promise<object | undefined> {
+    const approvals = await this.place.summaries.approvals(runId, step).catch(() => [])
+    return approvals.find((approval) => approval.since === since)?.call?.arguments
   }
 
   #waits(): Promise<OpenWait[]> {
@@ -202,7 +209,7 @@ function typed(line: string, { schema }: OpenWait): unknown {
   }
 }
 
-function describe({ run_id, step, kind, text, divergence, call, outcome, warning }: OpenWait): string {
+function describe({ run_id, step, kind, text, divergence, call, outcome, warning }: OpenWait, whole?: object): string {
   const show = ({ target, input }: DivergentCall) => `${target} ${encode(input, 'input') ?? ''}`
   // A question may have paragraphs. They are indented further than its values and the advice.
   const question = (text ?? '').replaceAll('\n', '\n    ')
@@ -215,12 +222,12 @@ function describe({ run_id, step, kind, text, divergence, call, outcome, warning
   }
   // The question that Crane words itself has the arguments already.
   const { reference, error, problem, late_result: late } = outcome ?? {}
-  const values = call?.text ? call.arguments : outcome?.arguments
+  const values = whole ?? (call?.text ? call.arguments : outcome?.arguments)
   for (const fields of [values ?? {}, { reference, error, 'look-up': problem, 'late result': late }]) {
     const given = Object.entries(fields).filter(([, value]) => value !== undefined)
     lines.push(...given.map(([name, value]) => `  ${name.replaceAll('\n', ' ')}: ${encode(value, name)}`))
   }
-  if (call?.cut) lines.push(`  long arguments are cut; to see them whole: crane runs show ${run_id}`)
+  if (call?.cut && !whole) lines.push(`  long arguments are cut; to see them whole: crane runs show ${run_id}`)
   if (warning) lines.push(`  ${warning}`)
   return lines.join('\n')
 }
