@@ -117,13 +117,6 @@ impl Node {
             .filter(|m| m["connected"] == true && m["phase"] == "up")
             .count()
     }
-
-    /// Whether it finds another node down.
-    fn finds_down(&self, name: &str) -> bool {
-        let cluster = self.cluster();
-        let mut members = cluster["members"].as_array().unwrap().iter();
-        members.any(|member| member["node"] == name && member["state"] == "down")
-    }
 }
 
 /// Waits until the nodes are connected, each owns at least half its share of the shards, and no shard moves any more.

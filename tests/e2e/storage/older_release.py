@@ -1,4 +1,4 @@
-"""Chunks and the program of the release 168b84c5, which CRANE_OLD_BIN names. The suite leaves this file out by default."""
+"""Chunks and the program of 168b84c5, which CRANE_OLD_BIN names. The suite leaves this file out by default."""
 
 import os
 

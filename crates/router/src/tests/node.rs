@@ -183,6 +183,7 @@ impl Responder for FakeNode {
                 Request::Events(after) => !after.wait.is_zero(),
                 Request::Submit(_)
                 | Request::Command(..)
+                | Request::CommandIf(..)
                 | Request::Family(_)
                 | Request::Signal(_)
                 | Request::Link(_)
@@ -208,7 +209,9 @@ impl Responder for FakeNode {
                 | Request::Payload(_) => Ok(self.rendered(run, node, false)),
                 Request::Command(RunCommand::Cancel, _) => Ok(self.change(run, false)),
                 Request::Signal(_) => Ok(self.signaled(run)),
-                Request::Command(..) | Request::Family(_) => Ok(self.change(run, true)),
+                Request::Command(..) | Request::CommandIf(..) | Request::Family(_) => {
+                    Ok(self.change(run, true))
+                }
                 Request::End { wait, .. } => {
                     self.until(run, *wait, |run| run.status.is_ended()).await?;
                     Ok(self.rendered(run, node, false))
