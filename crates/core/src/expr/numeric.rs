@@ -110,11 +110,7 @@ fn chain(state: &State<'_, '_>, values: Rest<Value>) -> Result<bool, Error> {
 fn is_equal(a: &Value, b: &Value) -> Result<bool, Error> {
     use ValueKind::{Iterable, Map, Number, Seq, String};
     match (a.kind(), b.kind()) {
-        // A name such as "prod" can well be told from a name such as "123".
-        (String, String) if !is_nan(a) && !is_nan(b) => Ok(match decimal(a).zip(decimal(b)) {
-            Some((a, b)) => a == b,
-            None => a == b,
-        }),
+        (String, String) if !is_nan(a) && !is_nan(b) => are_equal_texts(a, b),
         (Number | String, Number | String) => Ok(compare(a, b)?.is_eq()),
         (Seq | Iterable, Seq | Iterable) => {
             let (a, b) = (Vec::from_iter(a.try_iter()?), Vec::from_iter(b.try_iter()?));
@@ -129,6 +125,15 @@ fn is_equal(a: &Value, b: &Value) -> Result<bool, Error> {
         }
         _ => Ok(a == b),
     }
+}
+
+/// Two spellings of one number may be one amount, as "1.10" and "1.1" are, or two accounts, as "007" and "7" are.
+fn are_equal_texts(a: &Value, b: &Value) -> Result<bool, Error> {
+    let is_one_number = decimal(a).is_some_and(|number| Some(number) == decimal(b));
+    if a != b && is_one_number {
+        return Err(invalid("two different texts spell the same number"));
+    }
+    Ok(a == b)
 }
 
 fn are_equal(pairs: impl Iterator<Item = (Value, Value)>) -> Result<bool, Error> {
