@@ -6,9 +6,11 @@ from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from decimal import Decimal, InvalidOperation
+from itertools import chain, repeat
 from typing import Any, cast
 
-from pydantic import BaseModel, RootModel
+from pydantic import AliasChoices, BaseModel, RootModel
+from pydantic.fields import FieldInfo
 from pydantic_core import from_json
 
 from .._engine.non_finite import word_for
@@ -35,9 +37,15 @@ def reads(task: Mapping[str, Any], declaration: Mapping[str, Any]) -> list[list[
     return [found.split(".")[1:] for found in _READ.findall(when)]
 
 
-def changed(sent: object, arguments: Mapping[str, Any], paths: list[list[str]]) -> object | None:
+def changed(sent: object, arguments: dict[str, Any], paths: list[list[str]]) -> object | None:
     """The validated input as JSON data, if it differs from the one that was `sent` at any of the paths."""
-    validated = _data({name: one for name, one in arguments.items() if not isinstance(one, Context)}, sent)
+    values = {name: one for name, one in arguments.items() if not isinstance(one, Context)}
+    for name, value in values.items():
+        # pydantic validates the items of an `Iterable` only when they are read, and reading uses them up.
+        if isinstance(value, Iterator) and any(one[:1] in ([], [name]) for one in paths):
+            values[name] = list(cast("Iterator[object]", value))
+            arguments[name] = iter(values[name])
+    validated = _data(values, sent, {name for one in paths for name in one})
     return None if all(_is_same(_at(sent, one), _at(validated, one)) for one in paths) else validated
 
 
@@ -63,41 +71,58 @@ def clear(nodes: Nodes, task: Mapping[str, Any], validated: object, is_abandoned
         raise Permanent(f"the call was not made: validation has changed a value that `when` reads, and {problem}")
 
 
-def _data(value: Any, sent: Any) -> Any:
-    """A value as the function gets it. No serializer of a model takes part, since it may reverse the validator."""
+def _data(value: Any, sent: Any, read: set[str]) -> Any:
+    """A value as the function gets it. No serializer of a model takes part, since it may reverse the validator.
+
+    `read` has the names that the condition uses.
+    """
     if isinstance(value, RootModel):
-        return _data(cast("RootModel[Any]", value).root, sent)
-    if (members := _members(value)) is not None:
-        given = cast(dict[str, Any], sent) if isinstance(sent, dict) else {}
-        return {name: _data(item, given.get(name)) for name, item in members.items()}
+        return _data(cast("RootModel[Any]", value).root, sent, read)
+    given = cast(dict[str, Any], sent) if isinstance(sent, dict) else {}
+    if (members := _members(value, read | given.keys())) is not None:
+        return {name: _data(item, given.get(name), read) for name, item in members.items()}
     earlier = cast(list[Any], sent) if isinstance(sent, list) else []
     if isinstance(value, set | frozenset):
-        items = sorted((_data(item, None) for item in cast("set[Any]", value)), key=encode_plain)
+        items = sorted((_data(item, None, read) for item in cast("set[Any]", value)), key=encode_plain)
         return earlier if items == sorted(earlier, key=encode_plain) else items
     if isinstance(value, list | tuple | deque):
-        padded = [*earlier, *[None] * len(cast("list[Any]", value))]
-        return list(map(_data, cast("list[Any]", value), padded))
-    # Writing an iterator would use it up, and a secret would become its mask.
-    if not isinstance(value, Iterator) and not hasattr(value, "get_secret_value"):
+        pairs = zip(cast("list[Any]", value), chain(earlier, repeat(None)), strict=False)
+        return [_data(item, before, read) for item, before in pairs]
+    if hasattr(value, "get_secret_value"):
+        # A secret that no caller has sent, such as a default, stays in the worker.
+        return _data(value.get_secret_value(), sent, read) if isinstance(sent, str) else cast(object, sent)
+    # Writing an iterator would use it up.
+    if not isinstance(value, Iterator):
         with suppress(ValueError, RecursionError):
             return word_for(value) or from_json(encode(value))
-    return sent
+    return cast(object, sent)
 
 
-def _members(value: Any) -> dict[str, Any] | None:
-    """The members of a record or a mapping, under the names that they have in an input."""
-    if isinstance(value, BaseModel):
-        fields = type(value).model_fields.items()
-        names = {
-            name: info.validation_alias if isinstance(info.validation_alias, str) else name for name, info in fields
-        }
-        return {written: getattr(value, name) for name, written in names.items()} | (value.model_extra or {})
-    if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value) if field.init}
+def _members(value: Any, used: set[str]) -> dict[str, Any] | None:
+    """The members of a record or a mapping. A field has each of its names that is `used`, or else its first one."""
     if isinstance(value, Mapping):
         items = cast(Mapping[Any, Any], value).items()
-        return {name if type(name) is str else str(_data(name, name)): item for name, item in items}
-    return None
+        return {name if type(name) is str else str(_data(name, name, set())): item for name, item in items}
+    members: dict[str, Any] = {}
+    if isinstance(value, BaseModel):
+        fields = {name: _names(name, info) for name, info in type(value).model_fields.items()}
+        members.update(value.model_extra or {})
+    elif dataclasses.is_dataclass(value) and not isinstance(value, type):
+        infos: Mapping[str, FieldInfo] = getattr(value, "__pydantic_fields__", {})
+        fields = {one.name: _names(one.name, infos.get(one.name)) for one in dataclasses.fields(value) if one.init}
+    else:
+        return None
+    for field, names in fields.items():
+        for name in [name for name in names if name in used] or names[:1]:
+            members[name] = getattr(value, field)
+    return members
+
+
+def _names(field: str, info: FieldInfo | None) -> list[str]:
+    """The names that a field can have in an input: its aliases, and then its own."""
+    alias = info.validation_alias if info else None
+    choices = alias.choices if isinstance(alias, AliasChoices) else [alias]
+    return [*(choice for choice in choices if isinstance(choice, str)), field]
 
 
 def _at(data: Any, names: list[str]) -> object:
