@@ -152,6 +152,9 @@ fn forbidden(top: RunId, run: &Run, (call, why): (StepIndex, Uncertainty)) -> Ro
         Uncertainty::LateUndo => "is an undo that answered too late",
         Uncertainty::UnknownOutcome => "has an unknown outcome",
         Uncertainty::PossibleEffect => "may have had an effect",
+        Uncertainty::UndoneUnanswered => {
+            "got no answer, and may have had its effect after its undo"
+        }
     };
     let message = format!(
         "the call {name}{place} {state}, and a caller that is bound to a tenant cannot repeat, settle or hide an \

@@ -20,6 +20,8 @@ pub enum Uncertainty {
     UnknownOutcome,
     /// It is at most once, and failed with an error that does not rule an effect out.
     PossibleEffect,
+    /// It is at most once, got no answer, and was undone, possibly before it had its effect.
+    UndoneUnanswered,
 }
 
 /// What has to hold of a run at the moment in which it takes a command.
@@ -72,6 +74,10 @@ impl Run {
             (late.find(is_of_undo), Uncertainty::LateUndo),
             (self.unknown_calls().next(), Uncertainty::UnknownOutcome),
             (self.possible_effects().next(), Uncertainty::PossibleEffect),
+            (
+                self.undone_unanswered().next(),
+                Uncertainty::UndoneUnanswered,
+            ),
         ];
         first.into_iter().find_map(|(call, why)| Some((call?, why)))
     }

@@ -68,12 +68,17 @@ impl Run {
 
     /// False only if [`Self::unanswered_attempts`] has none for any step.
     pub fn may_have_late_results(&self) -> bool {
-        let mut undone = self.facts.undos.undone.iter();
         self.round.0 > 1
             || self.calls_in_doubt().next().is_some()
             || !self.facts.calls.doubts.denied.is_empty()
             || self.unknown_calls().next().is_some()
-            || undone.any(|step| self.was_undone_unanswered(*step))
+            || self.undone_unanswered().next().is_some()
+    }
+
+    /// The at-most-once calls that got no answer and were undone. Such a call may have had its effect after its undo.
+    pub(super) fn undone_unanswered(&self) -> impl Iterator<Item = StepIndex> {
+        let undone = self.facts.undos.undone.iter().copied();
+        undone.filter(|step| self.was_undone_unanswered(*step))
     }
 
     /// Whether an undo has settled the unknown outcome of this call. Only a call without an answer is undone
