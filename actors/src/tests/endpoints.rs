@@ -1,16 +1,20 @@
 //! Endpoints of one tool: one that is down, slow or busy stops no call to another, and nothing that
 //! only waits for it fails.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crane_core::breaker::{Mode, State};
 use crane_core::run::view::run_view;
 use crane_core::tool::ErrorKind;
-use crane_core::{RunId, RunStatus};
+use crane_core::{Limits, RunId, RunStatus};
+use crane_store::memory::MemoryStore;
 use serde_json::{Value, json};
 
-use super::{Node, START};
+use super::shared::SharedStore;
+use super::{Node, START, World};
+use crate::Owning;
 use crate::ports::tool::Followers;
 use crate::runtime::ToolView;
 use crate::tools::call::Call;
@@ -110,7 +114,11 @@ async fn makes_a_queued_call_when_its_node_has_crashed() {
 #[tokio::test(start_paused = true)]
 #[ignore = "slow"]
 async fn runs_outlast_an_endpoint_that_is_away() {
-    let node = Node::start().await;
+    let store = Arc::new(MemoryStore::new());
+    // It keeps the paused clock from jumping over writes.
+    let outer = Arc::new(SharedStore::new(store.clone()));
+    let world = Arc::new(World::new());
+    let node = Node::owning(store, outer, world, Limits::default(), Owning::All).await;
     node.world.failing.store(true, Ordering::SeqCst);
     let mut runs = Vec::new();
     for _ in 0..200 {

@@ -158,7 +158,8 @@ class Questions:
 
     async def _whole(self, wait: _Wait) -> _Wait:
         """The wait with the arguments that the list has cut. If they cannot be read, the cut ones say that they are."""
-        if (wait.get("call") or {}).get("cut"):
+        listed: dict[str, Any] = wait.get("call") or {}
+        if listed.get("cut"):
             target = f"{path('runs', wait['run_id'], 'approvals')}?{urlencode({'step': wait['step']})}"
             with suppress(Error):
                 for whole in from_json((await self._transport.request("GET", target))[0]):
