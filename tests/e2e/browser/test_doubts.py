@@ -137,7 +137,7 @@ def test_the_node_takes_no_answer_from_an_operator_of_one_tenant(office: Office)
         assert status("steps/settle.pay.1/answer", {**answer, "approved": True}) == 422
     office.api("DELETE", f"/runs/{run}")
     office.until(run, "cancelled")
-    assert (status("retry", {}), len(office.payments("rent"))) == (409, 1)
+    assert (status("retry", {}), len(office.payments("rent"))) == (403, 1)
 
     asking = {"plan": {"steps": [{"id": "a", "wait": {"ask": "How was it?"}}]}, "labels": {"customer": "acme"}}
     run = office.until(office.api("POST", "/runs", asking)["run_id"], "waiting")["run_id"]
