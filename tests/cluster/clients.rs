@@ -56,7 +56,7 @@ impl Shared {
         }
     }
 
-    pub(crate) fn wrong(&self, what: String) {
+    pub(crate) fn wrong(&self, what: impl std::fmt::Display) {
         let what = format!("{what} (at {})", time_of(Instant::now()));
         println!("unexpected: {what}");
         self.unexpected.lock().unwrap().push(what);
