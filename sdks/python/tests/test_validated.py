@@ -6,6 +6,7 @@ from typing import Annotated
 import pydantic
 import pytest
 from pydantic import AfterValidator, AliasChoices, BeforeValidator, Field, SecretStr, TypeAdapter
+from typing_extensions import TypedDict
 
 from crane._worker.validated import changed
 
@@ -21,12 +22,23 @@ class Aliased:
     env: Lower = Field(alias="Env")
 
 
+class Keyed(TypedDict):
+    env: Annotated[Lower, Field(validation_alias=AliasChoices("Env", "stage"))]
+
+
+class Rollout(pydantic.BaseModel, frozen=True):
+    stages: tuple[dict[str, Iterable[Lower]]]
+
+
 def report(hint, sent, *path):
-    arguments = {"x": TypeAdapter(hint).validate_python(sent)}
-    return changed({"x": sent}, arguments, [["x", *path]]), arguments["x"]
+    adapter = TypeAdapter(hint)
+    arguments = {"x": adapter.validate_python(sent)}
+    return changed({"x": sent}, arguments, [["x", *path]], adapter.core_schema), arguments["x"]
 
 
-@pytest.mark.parametrize(("hint", "name"), [(Choices, "environment"), (Choices, "stage"), (Aliased, "Env")])
+@pytest.mark.parametrize(
+    ("hint", "name"), [(Choices, "environment"), (Choices, "stage"), (Aliased, "Env"), (Keyed, "Env"), (Keyed, "stage")]
+)
 def test_field_keeps_the_name_that_was_sent(hint, name):
     assert report(hint, {name: "PROD"}, name)[0] == {"x": {name: "prod"}}
     assert report(hint, {name: "dev"}, name)[0] is None
@@ -39,6 +51,12 @@ def test_condition_sees_field_that_was_sent_under_another_name():
 def test_iterable_is_judged_and_still_reaches_the_function():
     reported, argument = report(Iterable[Lower], ["PROD"])
     assert (reported, list(argument)) == ({"x": ["prod"]}, ["prod"])
+
+
+def test_iterable_deep_in_a_value_is_judged_too():
+    reported, argument = report(Rollout, {"stages": [{"first": ["PROD"]}]}, "stages")
+    assert reported == {"x": {"stages": [{"first": ["prod"]}]}}
+    assert list(argument.stages[0]["first"]) == ["prod"]
 
 
 def test_secret_is_judged_only_if_it_was_sent():

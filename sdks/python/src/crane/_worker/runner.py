@@ -332,7 +332,7 @@ class Runner:
             if not reads:
                 return tool.invoke(input, job.context)
             arguments = tool.arguments(input, job.context)
-            if (changed := validated.changed(input, arguments, reads)) is not None:
+            if (changed := validated.changed(input, arguments, reads, tool.core_schema)) is not None:
                 self._clear(job, changed)
             return tool.invoke_with(arguments, job.context)
 
@@ -340,7 +340,7 @@ class Runner:
             if not reads:
                 return await await_end(invoke)
             arguments = tool.arguments(input, job.context)
-            if (changed := validated.changed(input, arguments, reads)) is not None:
+            if (changed := validated.changed(input, arguments, reads, tool.core_schema)) is not None:
                 await self._threads.run(functools.partial(self._clear, job, changed))
             return await await_end(functools.partial(tool.invoke_with, arguments, job.context))
 

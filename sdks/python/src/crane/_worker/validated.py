@@ -1,6 +1,7 @@
 """Asks the node before a tool runs with values that its approval's `when` has not seen: the validated ones."""
 
 import dataclasses
+import operator
 import re
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping
@@ -28,6 +29,24 @@ class Returned(Exception):
     """The node has ended the attempt before its body, because the validated input needs an approval."""
 
 
+@dataclasses.dataclass(frozen=True)
+class _Names:
+    read: set[str]
+    """The names that the condition uses."""
+    aliased_keys: frozenset[tuple[str, str]]
+    """Each key of a `TypedDict` with each of its aliases."""
+
+
+class _ReadIterator(Iterator[Any]):
+    """An iterator whose items can be looked at without using it up."""
+
+    def __init__(self, items: list[Any]) -> None:
+        self.items, self._rest = items, iter(items)
+
+    def __next__(self) -> Any:
+        return next(self._rest)
+
+
 def reads(task: Mapping[str, Any], declaration: Mapping[str, Any]) -> list[list[str]]:
     """The paths into the input that a condition reads. For an earlier node, they come from the tool's own `when`."""
     if named := task.get("call", {}).get("when_reads"):
@@ -37,15 +56,17 @@ def reads(task: Mapping[str, Any], declaration: Mapping[str, Any]) -> list[list[
     return [found.split(".")[1:] for found in _READ.findall(when)]
 
 
-def changed(sent: object, arguments: dict[str, Any], paths: list[list[str]]) -> object | None:
-    """The validated input as JSON data, if it differs from the one that was `sent` at any of the paths."""
+def changed(sent: object, arguments: dict[str, Any], paths: list[list[str]], schema: object = None) -> object | None:
+    """The validated input as JSON data, if it differs from the one that was `sent` at any of the paths.
+
+    `schema` is pydantic's core schema of the input. Only it knows the aliases of a `TypedDict`.
+    """
+    for name, value in arguments.items():
+        if not isinstance(value, Context) and any(one[:1] in ([], [name]) for one in paths):
+            arguments[name] = _with_read_iterators(value)
     values = {name: one for name, one in arguments.items() if not isinstance(one, Context)}
-    for name, value in values.items():
-        # pydantic validates the items of an `Iterable` only when they are read, and reading uses them up.
-        if isinstance(value, Iterator) and any(one[:1] in ([], [name]) for one in paths):
-            values[name] = list(cast("Iterator[object]", value))
-            arguments[name] = iter(values[name])
-    validated = _data(values, sent, {name for one in paths for name in one})
+    names = _Names({name for one in paths for name in one}, frozenset(_aliased_keys(schema)))
+    validated = _data(values, sent, names)
     return None if all(_is_same(_at(sent, one), _at(validated, one)) for one in paths) else validated
 
 
@@ -71,26 +92,64 @@ def clear(nodes: Nodes, task: Mapping[str, Any], validated: object, is_abandoned
         raise Permanent(f"the call was not made: validation has changed a value that `when` reads, and {problem}")
 
 
-def _data(value: Any, sent: Any, read: set[str]) -> Any:
-    """A value as the function gets it. No serializer of a model takes part, since it may reverse the validator.
+def _with_read_iterators(value: Any) -> Any:
+    """Reads each iterator in a value, since pydantic validates the items of an `Iterable` only then."""
+    if isinstance(value, Iterator):
+        return _ReadIterator([_with_read_iterators(item) for item in cast("Iterator[Any]", value)])
+    if isinstance(value, tuple):
+        kind: Any = type(cast(object, value))
+        before = list(cast("tuple[Any, ...]", value))
+        after = [_with_read_iterators(item) for item in before]
+        return cast(object, value) if all(map(operator.is_, before, after)) else getattr(kind, "_make", kind)(after)
+    if isinstance(value, dict):
+        items, replace = list(cast(dict[Any, Any], value).items()), operator.setitem
+    elif isinstance(value, list | deque):
+        items, replace = list(enumerate(cast(list[Any], value))), operator.setitem
+    else:
+        items, replace = [(field, getattr(value, field)) for field in _fields(value) or ()], object.__setattr__
+    for key, item in items:
+        if (read := _with_read_iterators(item)) is not item:
+            cast(Callable[..., None], replace)(value, key, read)
+    return cast(object, value)
 
-    `read` has the names that the condition uses.
-    """
+
+def _aliased_keys(schema: object) -> Iterator[tuple[str, str]]:
+    """The keys of all `TypedDict`s in a core schema, each with an alias."""
+    if isinstance(schema, list | tuple):
+        for part in cast(list[object], schema):
+            yield from _aliased_keys(part)
+    elif isinstance(schema, dict):
+        parts = cast(dict[str, Any], schema)
+        if parts.get("type") == "typed-dict" and "fields" in parts:
+            for key, field in parts["fields"].items():
+                alias = field.get("validation_alias", [])
+                # Choices are a list of paths.
+                choices: list[Any] = [[alias]] if isinstance(alias, str) else alias
+                yield from (
+                    (key, one[0]) for one in choices if isinstance(one, list) and len(cast(list[str], one)) == 1
+                )
+        yield from _aliased_keys(list(parts.values()))
+
+
+def _data(value: Any, sent: Any, names: _Names) -> Any:
+    """A value as the function gets it. No serializer of a model takes part, since it may reverse the validator."""
+    if isinstance(value, _ReadIterator):
+        return _data(value.items, sent, names)
     if isinstance(value, RootModel):
-        return _data(cast("RootModel[Any]", value).root, sent, read)
+        return _data(cast("RootModel[Any]", value).root, sent, names)
     given = cast(dict[str, Any], sent) if isinstance(sent, dict) else {}
-    if (members := _members(value, read | given.keys())) is not None:
-        return {name: _data(item, given.get(name), read) for name, item in members.items()}
+    if (members := _members(value, names.read | given.keys(), names)) is not None:
+        return {name: _data(item, given.get(name), names) for name, item in members.items()}
     earlier = cast(list[Any], sent) if isinstance(sent, list) else []
     if isinstance(value, set | frozenset):
-        items = sorted((_data(item, None, read) for item in cast("set[Any]", value)), key=encode_plain)
+        items = sorted((_data(item, None, names) for item in cast("set[Any]", value)), key=encode_plain)
         return earlier if items == sorted(earlier, key=encode_plain) else items
     if isinstance(value, list | tuple | deque):
         pairs = zip(cast("list[Any]", value), chain(earlier, repeat(None)), strict=False)
-        return [_data(item, before, read) for item, before in pairs]
+        return [_data(item, before, names) for item, before in pairs]
     if hasattr(value, "get_secret_value"):
         # A secret that no caller has sent, such as a default, stays in the worker.
-        return _data(value.get_secret_value(), sent, read) if isinstance(sent, str) else cast(object, sent)
+        return _data(value.get_secret_value(), sent, names) if isinstance(sent, str) else cast(object, sent)
     # Writing an iterator would use it up.
     if not isinstance(value, Iterator):
         with suppress(ValueError, RecursionError):
@@ -98,24 +157,34 @@ def _data(value: Any, sent: Any, read: set[str]) -> Any:
     return cast(object, sent)
 
 
-def _members(value: Any, used: set[str]) -> dict[str, Any] | None:
+def _members(value: Any, used: set[str], names: _Names) -> dict[str, Any] | None:
     """The members of a record or a mapping. A field has each of its names that is `used`, or else its first one."""
-    if isinstance(value, Mapping):
-        items = cast(Mapping[Any, Any], value).items()
-        return {name if type(name) is str else str(_data(name, name, set())): item for name, item in items}
     members: dict[str, Any] = {}
-    if isinstance(value, BaseModel):
-        fields = {name: _names(name, info) for name, info in type(value).model_fields.items()}
-        members.update(value.model_extra or {})
-    elif dataclasses.is_dataclass(value) and not isinstance(value, type):
-        infos: Mapping[str, FieldInfo] = getattr(value, "__pydantic_fields__", {})
-        fields = {one.name: _names(one.name, infos.get(one.name)) for one in dataclasses.fields(value) if one.init}
-    else:
+    if isinstance(value, Mapping):
+        mapping = cast(Mapping[Any, Any], value)
+        for key, item in mapping.items():
+            own = key if type(key) is str else str(_data(key, key, names))
+            aliases = [alias for aliased, alias in names.aliased_keys if aliased == own and alias not in mapping]
+            members |= dict.fromkeys([name for name in (*aliases, own) if name in used] or [own], item)
+        return members
+    if (fields := _fields(value)) is None:
         return None
-    for field, names in fields.items():
-        for name in [name for name in names if name in used] or names[:1]:
+    if isinstance(value, BaseModel):
+        members.update(value.model_extra or {})
+    for field, spellings in fields.items():
+        for name in [name for name in spellings if name in used] or spellings[:1]:
             members[name] = getattr(value, field)
     return members
+
+
+def _fields(value: object) -> dict[str, list[str]] | None:
+    """The fields of a model or a dataclass, each with the names that it can have in an input."""
+    if isinstance(value, BaseModel):
+        return {name: _names(name, info) for name, info in type(value).model_fields.items()}
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        infos: Mapping[str, FieldInfo] = getattr(value, "__pydantic_fields__", {})
+        return {one.name: _names(one.name, infos.get(one.name)) for one in dataclasses.fields(value) if one.init}
+    return None
 
 
 def _names(field: str, info: FieldInfo | None) -> list[str]:

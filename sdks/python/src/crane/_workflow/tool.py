@@ -192,6 +192,11 @@ class Tool(Generic[P, R]):
         """Calls the function with what `arguments` has returned."""
         return stubbed(self)(**arguments)
 
+    @property
+    def core_schema(self) -> object:
+        """How pydantic validates the input."""
+        return self._input.__pydantic_core_schema__
+
     def arguments(self, input: object, context: Context) -> dict[str, Any]:
         """What `invoke` passes to the function."""
         parsed = self._parse(input, context.run_id)
