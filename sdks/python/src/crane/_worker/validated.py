@@ -34,7 +34,10 @@ class _Names:
     read: set[str]
     """The names that the condition uses."""
     aliased_keys: frozenset[tuple[str, str]]
-    """Each key of a `TypedDict` with each of its aliases."""
+    """Each field of a `TypedDict` or a dataclass with each of its aliases."""
+
+    def aliases(self, field: str) -> list[str]:
+        return sorted(alias for aliased, alias in self.aliased_keys if aliased == field)
 
 
 class _ReadIterator(Iterator[Any]):
@@ -59,7 +62,7 @@ def reads(task: Mapping[str, Any], declaration: Mapping[str, Any]) -> list[list[
 def changed(sent: object, arguments: dict[str, Any], paths: list[list[str]], schema: object = None) -> object | None:
     """The validated input as JSON data, if it differs from the one that was `sent` at any of the paths.
 
-    `schema` is pydantic's core schema of the input. Only it knows the aliases of a `TypedDict`.
+    `schema` is pydantic's core schema of the input. Only it knows the aliases of a `TypedDict` or a plain dataclass.
     """
     for name, value in arguments.items():
         if not isinstance(value, Context) and any(one[:1] in ([], [name]) for one in paths):
@@ -114,20 +117,22 @@ def _with_read_iterators(value: Any) -> Any:
 
 
 def _aliased_keys(schema: object) -> Iterator[tuple[str, str]]:
-    """The keys of all `TypedDict`s in a core schema, each with an alias."""
+    """The fields of all `TypedDict`s and dataclasses in a core schema, each with an alias."""
     if isinstance(schema, list | tuple):
         for part in cast(list[object], schema):
             yield from _aliased_keys(part)
     elif isinstance(schema, dict):
         parts = cast(dict[str, Any], schema)
-        if parts.get("type") == "typed-dict" and "fields" in parts:
-            for key, field in parts["fields"].items():
-                alias = field.get("validation_alias", [])
-                # Choices are a list of paths.
-                choices: list[Any] = [[alias]] if isinstance(alias, str) else alias
-                yield from (
-                    (key, one[0]) for one in choices if isinstance(one, list) and len(cast(list[str], one)) == 1
-                )
+        fields: dict[str, Any] = {}
+        if parts.get("type") == "typed-dict":
+            fields = parts.get("fields", {})
+        elif parts.get("type") == "dataclass-args":
+            fields = {field["name"]: field for field in parts.get("fields", [])}
+        for key, field in fields.items():
+            alias = field.get("validation_alias", [])
+            # Choices are a list of paths.
+            choices: list[list[Any]] = [[alias]] if isinstance(alias, str) else alias
+            yield from ((key, one[0]) for one in choices if type(one) is list and len(one) == 1)
         yield from _aliased_keys(list(parts.values()))
 
 
@@ -149,7 +154,7 @@ def _data(value: Any, sent: Any, names: _Names) -> Any:
         return [_data(item, before, names) for item, before in pairs]
     if hasattr(value, "get_secret_value"):
         # A secret that no caller has sent, such as a default, stays in the worker.
-        return _data(value.get_secret_value(), sent, names) if isinstance(sent, str) else cast(object, sent)
+        return _data(value.get_secret_value(), sent, names) if sent is not None else None
     # Writing an iterator would use it up.
     if not isinstance(value, Iterator):
         with suppress(ValueError, RecursionError):
@@ -164,15 +169,18 @@ def _members(value: Any, used: set[str], names: _Names) -> dict[str, Any] | None
         mapping = cast(Mapping[Any, Any], value)
         for key, item in mapping.items():
             own = key if type(key) is str else str(_data(key, key, names))
-            aliases = [alias for aliased, alias in names.aliased_keys if aliased == own and alias not in mapping]
-            members |= dict.fromkeys([name for name in (*aliases, own) if name in used] or [own], item)
+            aliases = [alias for alias in names.aliases(own) if alias not in mapping]
+            members |= dict.fromkeys([name for name in (*aliases, own) if name in used] or [*aliases, own], item)
         return members
     if (fields := _fields(value)) is None:
         return None
     if isinstance(value, BaseModel):
         members.update(value.model_extra or {})
-    for field, spellings in fields.items():
-        for name in [name for name in spellings if name in used] or spellings[:1]:
+    is_plain_dataclass = not isinstance(value, BaseModel) and not hasattr(value, "__pydantic_fields__")
+    for field, known in fields.items():
+        aliases = [alias for alias in names.aliases(field) if is_plain_dataclass and alias not in fields]
+        spellings = [*aliases, *known]
+        for name in [name for name in spellings if name in used] or spellings[: len(aliases) + 1]:
             members[name] = getattr(value, field)
     return members
 
