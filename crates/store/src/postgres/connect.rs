@@ -17,10 +17,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_system::boot_time;
-use futures_util::future::join_all;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, oneshot, watch};
-use tokio_postgres::config::{SslMode, TargetSessionAttrs};
+use tokio_postgres::config::SslMode;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, Config, Row, RowStream, Statement};
@@ -29,6 +28,7 @@ use super::commits::Confirmed;
 use super::problem::Problem;
 use super::{LEASE_TTL, Options, durability, lock, rewound, server, url};
 use crate::Error;
+use pooler::Cleared;
 use source::Source;
 
 /// What a connection is for.
@@ -55,15 +55,6 @@ struct Reached {
     address: Vec<IpAddr>,
     /// When the server has started, which tells two servers behind one address apart.
     started: String,
-}
-
-/// An address at which each connection was found to have a backend of its own.
-struct Cleared {
-    /// With its port.
-    host: String,
-    address: Vec<IpAddr>,
-    /// The time since boot at which the check ended.
-    at: Duration,
 }
 
 /// Makes connections.
@@ -253,39 +244,6 @@ impl Connector {
             after_login(limit, set_up).await?;
         }
         Ok((conn, met.started))
-    }
-
-    /// Refuses a connection through a pooler that shares backends. Connections that are made together share one check.
-    async fn check_pooler(
-        &self,
-        conn: &Conn,
-        logged_in: Duration,
-        source: &Source,
-        config: &Config,
-        limit: Duration,
-    ) -> Result<(), Problem> {
-        let (host, address) = (url::hosts(config), config.get_hostaddrs().to_vec());
-        let mut cleared = self.cleared.lock().await;
-        // An earlier check does not count, since the pooler may have restarted in another mode.
-        if let Some(last) = &*cleared
-            && last.at > logged_in
-            && (&last.host, &last.address) == (&host, &address)
-        {
-            return Ok(());
-        }
-        // This option takes a statement, for which a witness would wait in a full pool of sessions.
-        let mut config = config.clone();
-        config.target_session_attrs(TargetSessionAttrs::Any);
-        let mut logins = Vec::new();
-        for _ in 0..pooler::WITNESSES {
-            logins.push(self.log_in(source, &config, limit));
-        }
-        // A pooler in session mode may have no room for them.
-        let witnesses = Vec::from_iter(join_all(logins).await.into_iter().flatten());
-        pooler::check(conn, &witnesses, limit, &url::describe(&config)).await?;
-        let at = boot_time();
-        *cleared = Some(Cleared { host, address, at });
-        Ok(())
     }
 
     async fn log_in(

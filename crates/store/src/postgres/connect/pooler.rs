@@ -10,18 +10,23 @@
 //! refusal always rests on one of these two proofs, and the questions leave nothing behind.
 
 use std::collections::HashMap;
+use std::net::IpAddr;
 use std::time::Duration;
 
+use crane_system::boot_time;
 use futures_core::stream::BoxStream;
+use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
-use tokio_postgres::SimpleQueryMessage;
+use tokio_postgres::config::TargetSessionAttrs;
+use tokio_postgres::{Config, SimpleQueryMessage};
 
-use super::{Conn, within};
+use super::{Conn, Connector, Source, within};
 use crate::Error;
 use crate::postgres::problem::Problem;
+use crate::postgres::url;
 
 /// How many witnesses there are. With up to as many poolers behind one address, two of the connections meet in one.
-pub(super) const WITNESSES: usize = 3;
+const WITNESSES: usize = 3;
 
 /// How often the turns go through all connections and back. On a busy pool, each answer can be the same by chance.
 const SWEEPS: usize = 2;
@@ -42,8 +47,52 @@ const PINNING_BYTES: usize = 16 * 1024;
 pub(in crate::postgres) const REMEDY: &str = "connect to the database directly, or through a pool in session mode \
      (pool_mode = session in PgBouncer)";
 
+/// An address at which each connection was found to have a backend of its own.
+pub(super) struct Cleared {
+    /// With its port.
+    host: String,
+    address: Vec<IpAddr>,
+    /// The time since boot at which the check ended.
+    at: Duration,
+}
+
+impl Connector {
+    /// Refuses a connection through a pooler that shares backends. Connections that are made together share one check.
+    pub(super) async fn check_pooler(
+        &self,
+        conn: &Conn,
+        logged_in: Duration,
+        source: &Source,
+        config: &Config,
+        limit: Duration,
+    ) -> Result<(), Problem> {
+        let (host, address) = (url::hosts(config), config.get_hostaddrs().to_vec());
+        let mut cleared = self.cleared.lock().await;
+        // An earlier check does not count, since the pooler may have restarted in another mode.
+        if let Some(last) = &*cleared
+            && last.at > logged_in
+            && (&last.host, &last.address) == (&host, &address)
+        {
+            return Ok(());
+        }
+        // This option takes a statement, for which a witness would wait in a full pool of sessions.
+        let mut config = config.clone();
+        config.target_session_attrs(TargetSessionAttrs::Any);
+        let mut logins = Vec::new();
+        for _ in 0..WITNESSES {
+            logins.push(self.log_in(source, &config, limit));
+        }
+        // A pooler in session mode may have no room for them.
+        let witnesses = Vec::from_iter(join_all(logins).await.into_iter().flatten());
+        check(conn, &witnesses, limit, &url::describe(&config)).await?;
+        let at = boot_time();
+        *cleared = Some(Cleared { host, address, at });
+        Ok(())
+    }
+}
+
 /// Refuses `conn` if it does not keep its backend to itself. Each of its answers may take as long as `limit`.
-pub(super) async fn check(
+async fn check(
     conn: &Conn,
     witnesses: &[Conn],
     limit: Duration,
