@@ -171,7 +171,7 @@ fn any_node_takes_any_request_without_a_common_store() {
 mod long {
     use super::*;
 
-    /// The same tasks through all failures, since each costs a lease. Shards move with each node that joins.
+    /// One set of tasks goes through all failures, since each failure costs a lease. Shards move with each node that joins.
     #[test]
     #[ignore = "long: the simulation has the short form"]
     fn tasks_continue_when_door_owner_or_both_are_killed() {

@@ -24,7 +24,7 @@ impl Hidden {
         }
     }
 
-    /// The same secret, which remembers that it was read from a file.
+    /// Notes that the secret was read from the file at `path`.
     pub(crate) fn with_file(mut self, path: &Path) -> Self {
         self.file = Some(path.to_owned());
         self
@@ -35,7 +35,7 @@ impl Hidden {
         self.file.clone()
     }
 
-    /// The same URL, with what `store.durable_without_fsync` says of its database.
+    /// Notes what `store.durable_without_fsync` says of the database at this URL.
     pub(crate) fn with_durable_without_fsync(mut self, is_durable: bool) -> Self {
         self.is_durable_without_fsync = is_durable;
         self
