@@ -20,7 +20,7 @@ pub enum Uncertainty {
     UnknownOutcome,
     /// It is at most once, and failed with an error that does not rule an effect out.
     PossibleEffect,
-    /// It is at most once, got no answer, and was undone, possibly before it had its effect.
+    /// It got no answer, and was undone, possibly before it had its effect.
     UndoneUnanswered,
 }
 

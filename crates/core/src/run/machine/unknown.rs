@@ -72,16 +72,21 @@ impl Run {
             || self.calls_in_doubt().next().is_some()
             || !self.facts.calls.doubts.denied.is_empty()
             || self.unknown_calls().next().is_some()
-            || self.undone_unanswered().next().is_some()
+            || (self.undone_unanswered()).any(|step| self.was_undone_unanswered(step))
     }
 
-    /// The at-most-once calls that got no answer and were undone. Such a call may have had its effect after its undo.
+    /// The calls that got no answer and were undone. Such a call may have had its effect after its undo. An idempotency
+    /// key does not help then, since a call that is made again after its undo has a new one.
     pub(super) fn undone_unanswered(&self) -> impl Iterator<Item = StepIndex> {
         let undone = self.facts.undos.undone.iter().copied();
-        undone.filter(|step| self.was_undone_unanswered(*step))
+        undone.filter(|step| {
+            let is_call = self.definition(*step).is_some_and(Step::is_call);
+            let status = self.status_of(*step);
+            is_call && matches!(status, Some(StepStatus::Failed | StepStatus::Cancelled))
+        })
     }
 
-    /// Whether an undo has settled the unknown outcome of this call. Only a call without an answer is undone
+    /// Whether an undo has settled the unknown outcome of this at-most-once call. Only a call without an answer is undone
     /// although it has not completed.
     fn was_undone_unanswered(&self, step: StepIndex) -> bool {
         let has_failed =

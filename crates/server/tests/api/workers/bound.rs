@@ -252,16 +252,18 @@ async fn a_customer_retries_after_a_clean_cancel_and_undo() {
 #[tokio::test(start_paused = true)]
 async fn a_cancel_in_the_middle_of_a_call_is_not_clean_although_its_undo_completes() {
     let (shop, customers) = Shop::with_customers(json!({})).await;
-    let charge = json!({ "tool": "t", "delivery": "at_most_once", "undo": once("t", &json!({})) });
-    let run = shop.submit(&for_acme(&plan_of(charge))).await;
-    let charging = shop.take("slow").await;
-    let path = format!("/runs/{run}");
-    customers.ask("DELETE", &path, &json!({})).await;
-    assert!(shop.complete(&shop.take("quick").await).await);
-    shop.end_of(&run).await;
-    customers.cannot(&run, &COMMANDS, "after its undo").await;
-    assert!(!shop.complete(&charging).await);
-    customers.cannot(&run, &COMMANDS, "after its undo").await;
+    for delivery in ["at_most_once", "at_least_once"] {
+        let charge = json!({ "tool": "t", "delivery": delivery, "undo": once("t", &json!({})) });
+        let run = shop.submit(&for_acme(&plan_of(charge))).await;
+        let charging = shop.take("slow").await;
+        let path = format!("/runs/{run}");
+        customers.ask("DELETE", &path, &json!({})).await;
+        assert!(shop.complete(&shop.take("quick").await).await);
+        shop.end_of(&run).await;
+        customers.cannot(&run, &COMMANDS, "after its undo").await;
+        assert!(!shop.complete(&charging).await);
+        customers.cannot(&run, &COMMANDS, "after its undo").await;
+    }
 }
 
 #[tokio::test(start_paused = true)]
