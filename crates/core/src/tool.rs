@@ -116,6 +116,11 @@ pub trait ToolCatalog {
         None
     }
 
+    /// How long the runs of a workflow wait for a provider of models that is down, if it declares that.
+    fn outage(&self, _workflow: &str) -> Option<std::time::Duration> {
+        None
+    }
+
     /// The approval that a tool demands of every caller.
     fn approval(&self, _tool: &str) -> Option<&ApprovalRule> {
         None
