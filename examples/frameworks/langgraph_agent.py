@@ -24,7 +24,7 @@ def refund(order: str, cents: int) -> str:
     return f"refunded {cents} cents for {order}"
 
 
-desk = create_agent("openai:gpt-5-mini", [get_order, refund])
+desk = create_agent("openai:gpt-6-luna", [get_order, refund])
 
 
 @crane.workflow(budget={"tokens": 200_000})

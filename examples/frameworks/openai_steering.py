@@ -21,7 +21,7 @@ def refund(order: str, cents: int) -> str:
     return f"refunded {cents} cents for {order}"
 
 
-desk = Agent(name="desk", model="gpt-5-mini", tools=[get_order, refund])
+desk = Agent(name="desk", model="gpt-6-luna", tools=[get_order, refund])
 
 
 @crane.workflow(thread={"key": "${input.chat}"})

@@ -5,7 +5,7 @@ from pydantic_ai import Agent, RunContext
 
 crane.instrument()
 
-desk = Agent("openai-responses:gpt-5-mini", deps_type=str)
+desk = Agent("openai-responses:gpt-6-luna", deps_type=str)
 
 
 @desk.tool

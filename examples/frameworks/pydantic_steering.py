@@ -26,7 +26,7 @@ async def steer(run: RunContext[None], request: ModelRequestContext) -> ModelReq
     return request
 
 
-desk = Agent("openai-responses:gpt-5-mini", tools=[get_order, refund], capabilities=[Hooks(before_model_request=steer)])
+desk = Agent("openai-responses:gpt-6-luna", tools=[get_order, refund], capabilities=[Hooks(before_model_request=steer)])
 
 
 @crane.workflow(thread={"key": "${input.chat}"})

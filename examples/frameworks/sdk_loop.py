@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import Any
 
 import crane
-from openai import OpenAI, pydantic_function_tool
+from openai import OpenAI
 from pydantic import create_model
 
 crane.instrument()
@@ -23,27 +23,25 @@ def refund(order: str, cents: int) -> str:
 
 
 functions: dict[str, Callable[..., str]] = {"get_order": get_order, "refund": refund}
-tools = [
-    pydantic_function_tool(create_model("get_order", order=str)),
-    pydantic_function_tool(create_model("refund", order=str, cents=int)),
-]
+inputs = [create_model("get_order", order=str), create_model("refund", order=str, cents=int)]
+tools: list[Any] = [{"type": "function", "name": it.__name__, "parameters": it.model_json_schema()} for it in inputs]
 
 
 @crane.workflow(budget={"tokens": 200_000, "model_calls": 20})
 def support(question: str) -> str:
     messages: list[Any] = [{"role": "user", "content": question}]
     while True:
-        answer = client.chat.completions.create(model="gpt-5-mini", messages=messages, tools=tools)
-        messages.append(message := answer.choices[0].message)
-        if not message.tool_calls:
-            return message.content or ""
-        for call in message.tool_calls:
-            assert call.type == "function"
+        answer = client.responses.create(model="gpt-6-luna", input=messages, tools=tools)
+        messages += answer.output
+        calls = [item for item in answer.output if item.type == "function_call"]
+        if not calls:
+            return answer.output_text
+        for call in calls:
             try:
-                result = functions[call.function.name](**json.loads(call.function.arguments))
+                result = functions[call.name](**json.loads(call.arguments))
             except crane.Rejected:
                 result = "a person has said no"
-            messages.append({"role": "tool", "tool_call_id": call.id, "content": result})
+            messages.append({"type": "function_call_output", "call_id": call.call_id, "output": result})
 
 
 print(support.run("Order A-17 arrived broken. Please refund it."))

@@ -29,7 +29,7 @@ const support = workflow('support', {
   budget: { tokens: 200_000 },
   async run({ question }) {
     const result = await generateText({
-      model: openai('gpt-5-mini'),
+      model: openai('gpt-6-luna'),
       prompt: question,
       tools,
       stopWhen: stepCountIs(9),

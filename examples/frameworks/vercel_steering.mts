@@ -22,7 +22,7 @@ const support = workflow('support', {
   async run({ text }, ctx) {
     const history: ModelMessage[] = [...ctx.state<ModelMessage[]>([]), { role: 'user', content: text }]
     const result = await generateText({
-      model: openai('gpt-5-mini'),
+      model: openai('gpt-6-luna'),
       messages: [...history],
       tools,
       stopWhen: stepCountIs(9),

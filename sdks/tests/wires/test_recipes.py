@@ -11,7 +11,7 @@ import crane
 from wires.provider import provider
 
 PAGE = Path(__file__).parents[3] / "docs/models.md"
-VERTEX = "/v1/projects/my-project/locations/us-central1/publishers/google/models/gemini-2.5-flash"
+VERTEX = "/v1/projects/my-project/locations/global/publishers/google/models/gemini-3.8-flash"
 VARIABLES = ["AZURE_OPENAI_API_KEY", "ANTHROPIC_FOUNDRY_API_KEY", "AWS_BEARER_TOKEN_BEDROCK"]
 # The path, the only header with credentials, and the model in the body.
 EXPECTED = {
@@ -26,7 +26,7 @@ EXPECTED = {
     "claude": (
         "/anthropic/v1/messages",
         {"authorization": "Bearer key-of-AWS_BEARER_TOKEN_BEDROCK"},
-        "anthropic.claude-haiku-4-5",
+        "anthropic.claude-haiku-5-5",
     ),
     "vertex": (f"{VERTEX}:streamGenerateContent?alt=sse", {"authorization": "Bearer token-of-gcloud-1"}, None),
 }

@@ -159,9 +159,9 @@ fn model(reader: &mut Reader, place: &str) -> Option<(ModelSettings, Provider)> 
             |count| (*count).into(),
         )
     });
-    require(reader, place, "wire", "\"openai\"");
+    require(reader, place, "wire", "\"openai-responses\"");
     require(reader, place, "url", "\"https://api.openai.com/v1\"");
-    require(reader, place, "model", "\"gpt-5-mini\"");
+    require(reader, place, "model", "\"gpt-6-luna\"");
     let spec = ModelSpec {
         context,
         max_output,
