@@ -126,13 +126,20 @@ fn find(place: &Place) -> Result<Target, Failure> {
 }
 
 async fn list(arguments: List) -> Result<u8, Failure> {
-    let tools = find(&arguments.place)?
-        .call(Access::Inspect, Client::tools)
-        .await?;
+    let target = find(&arguments.place)?;
     match arguments.output {
-        Format::Table => output::print(&show::list(&tools))?,
-        Format::Json => output::print_json(&tools)?,
-        Format::Ids => print_lines(tools.into_iter().map(|tool| tool.name))?,
+        Format::Table => {
+            let tools = target.call(Access::Inspect, Client::tools).await?;
+            output::print(&show::list(&tools))?;
+        }
+        Format::Json => {
+            let tools = target.call(Access::Inspect, Client::tools_json).await?;
+            output::print_json(&tools)?;
+        }
+        Format::Ids => {
+            let tools = target.call(Access::Inspect, Client::tools).await?;
+            print_lines(tools.into_iter().map(|tool| tool.name))?;
+        }
     }
     Ok(0)
 }
@@ -168,7 +175,7 @@ async fn show(
 ) -> Result<u8, Failure> {
     let target = find(&place)?;
     let read = about(&name, &target, Access::Inspect, async |client| {
-        let tool = client.tool(&name).await?;
+        let tool = client.tool_with_json(&name).await?;
         // A request that fails only leaves the name of the node out.
         let cluster = match shape {
             Shape::Text => client.cluster().await.ok(),
@@ -176,12 +183,13 @@ async fn show(
         };
         Ok((tool, cluster.filter(|cluster| cluster.members.len() > 1)))
     });
-    let (tool, cluster) = read.await?;
+    let ((tool, json), cluster) = read.await?;
     match shape {
-        Shape::Json => output::print_json(&tool)?,
+        Shape::Json => output::print_json(&json)?,
         Shape::Text => {
             let node = cluster.map(|cluster| cluster.node);
-            output::print(&show::describe(&tool, node.as_deref()))?;
+            let outage = json["outage"].as_str();
+            output::print(&show::describe(&tool, outage, node.as_deref()))?;
             for hint in hints(&tool) {
                 output::note(&format!("hint: {hint}{}", target.option()));
             }

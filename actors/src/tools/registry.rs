@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crane_core::event::Reconcile;
 use crane_core::model::Models;
@@ -187,6 +188,10 @@ impl ToolCatalog for ToolSet {
 
     fn reconcile(&self, tool: &str) -> Option<Reconcile> {
         self.rules.get(tool)?.reconcile
+    }
+
+    fn outage(&self, workflow: &str) -> Option<Duration> {
+        self.rules.get(workflow)?.outage
     }
 
     fn key_warning(&self, workflow: &str) -> Option<&str> {

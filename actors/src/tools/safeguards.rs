@@ -1,7 +1,10 @@
-//! What a declared tool demands of every call: an approval before it, and reconciling when it is in doubt.
+//! What a declared tool demands of every call: an approval before it, and reconciling when it is in doubt. The one
+//! safeguard of a workflow is how long its runs wait out an outage.
+
+use std::time::Duration;
 
 use crane_core::event::Reconcile;
-use crane_core::plan::Finding;
+use crane_core::plan::{Finding, parse_duration};
 use crane_core::tool::ApprovalRule;
 use crane_core::{Json, limits};
 use serde::{Deserialize, Serialize};
@@ -20,6 +23,10 @@ pub struct Safeguards {
     /// How a call in doubt is settled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reconcile: Option<Value>,
+    /// How long a run of a workflow waits for a provider of models that is down, such as `15m`. Like the other settings
+    /// of a workflow, it ends with a declaration that lacks it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub outage: Option<String>,
 }
 
 /// Safeguards that are ready for use.
@@ -27,6 +34,7 @@ pub struct Safeguards {
 pub(crate) struct Rules {
     pub(crate) approve: Option<ApprovalRule>,
     pub(crate) reconcile: Option<Reconcile>,
+    pub(crate) outage: Option<Duration>,
 }
 
 fn is_set(written: &&Value) -> bool {
@@ -39,7 +47,7 @@ impl Safeguards {
         self.reconcile.iter().any(|written| is_set(&written))
     }
 
-    /// The name of a safeguard that is set, if any is.
+    /// The name of a safeguard of calls that is set, if any is. No node may serve the tool without knowing these.
     pub fn first_option(&self) -> Option<&'static str> {
         let approve = self.approve.as_ref().filter(is_set).and(Some("approve"));
         approve.or(self.reconciles().then_some("reconcile"))
@@ -50,6 +58,7 @@ impl Safeguards {
         Self {
             approve: self.approve.or(stored.approve).filter(|it| is_set(&it)),
             reconcile: self.reconcile.or(stored.reconcile).filter(|it| is_set(&it)),
+            outage: self.outage,
         }
     }
 
@@ -77,6 +86,13 @@ impl Safeguards {
             )
         };
         let reconcile = reconcile.transpose().map_err(wrong)?;
-        Ok(self.first_option().map(|_| Rules { approve, reconcile }))
+        let outage = self.outage.as_deref().map(parse_duration).transpose();
+        let outage = outage.map_err(|problem| finding("workflow.outage", problem))?;
+        let is_any_set = self.first_option().is_some() || outage.is_some();
+        Ok(is_any_set.then_some(Rules {
+            approve,
+            reconcile,
+            outage,
+        }))
     }
 }

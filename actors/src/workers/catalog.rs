@@ -4,7 +4,8 @@
 //! them all, if the first is still as it was read.
 //!
 //! The first row of a tool with safeguards has a form that earlier nodes cannot read. Such a node would call the tool
-//! without them, so it can neither start nor declare the tool again.
+//! without them, so it can neither start nor declare the tool again. The `outage` of a workflow keeps the plain form: a
+//! node that ignores it only ends a run as it does without the option.
 
 mod starting;
 

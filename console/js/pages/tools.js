@@ -128,7 +128,7 @@ function toolRow(tool, usage, refresh) {
 }
 
 function workflowRow(tool) {
-  const { name, workflow: settings } = tool;
+  const { name, outage, workflow: settings } = tool;
   const { schedule, concurrency, budget, timeout, strict } = settings;
   return [
     name,
@@ -140,6 +140,7 @@ function workflowRow(tool) {
       concurrency && "concurrency key",
       budget && "budget",
       timeout && `timeout ${timeout}`,
+      outage && `outage ${outage}`,
       strict && "strict",
     ) || "–",
     h(
@@ -202,7 +203,7 @@ function describe(tool) {
   dialog(tool.name, [
     h("p.prose", {}, tool.description),
     tool.workflow
-      ? value("Settings", tool.workflow)
+      ? value("Settings", { ...tool.workflow, outage: tool.outage })
       : facts([
           ["Timeout", duration(tool.timeout_ms)],
           ["Calls at once", number(tool.concurrency)],

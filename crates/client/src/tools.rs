@@ -22,6 +22,26 @@ impl Client {
         self.get(self.route(&["tools", name])).await
     }
 
+    /// The tools as the server has sent them, with the members that [`Tool`] lacks.
+    ///
+    /// # Errors
+    /// As [`Client::tools`].
+    #[doc(hidden)]
+    pub async fn tools_json(&self) -> Result<Value, Error> {
+        self.get(self.route(&["tools"])).await
+    }
+
+    /// A tool, and its JSON with the members that [`Tool`] lacks.
+    ///
+    /// # Errors
+    /// As [`Client::tool`].
+    #[doc(hidden)]
+    pub async fn tool_with_json(&self, name: &str) -> Result<(Tool, Value), Error> {
+        let request = self.0.http.get(self.route(&["tools", name]));
+        let answer = self.repeat(request).await?;
+        Ok((self.read(&answer.body)?, self.read(&answer.body)?))
+    }
+
     /// Declares a tool, as its worker would.
     ///
     /// # Errors

@@ -35,8 +35,9 @@ pub(super) fn list(tools: &[Tool]) -> String {
     table.render()
 }
 
-/// One tool with all its details. In a cluster, `node` is the node that has counted its calls.
-pub(super) fn describe(tool: &Tool, node: Option<&str>) -> String {
+/// One tool with all its details, and the `outage` of a workflow. In a cluster, `node` is the node that has counted its
+/// calls.
+pub(super) fn describe(tool: &Tool, outage: Option<&str>, node: Option<&str>) -> String {
     let each = match tool.name.as_str() {
         "http" => " for each host",
         _ => "",
@@ -47,6 +48,7 @@ pub(super) fn describe(tool: &Tool, node: Option<&str>) -> String {
         format!("kind         {}", kind(tool)),
         format!("timeout      {}", timeout(tool)),
     ];
+    lines.extend(outage.map(|time| format!("outage       {time}")));
     match &tool.workflow {
         Some(workflow) => lines.extend(settings(tool, workflow)),
         None => lines.push(format!("concurrency  {}{each}", tool.concurrency)),

@@ -54,7 +54,7 @@ impl Declaration {
         Some(stored.get(0).unwrap_or(stored)).filter(|schema| !schema.is_null())
     }
 
-    /// What the tool demands of every call.
+    /// What the tool demands of every call, or how long the workflow waits out an outage.
     pub fn safeguards(&self) -> Safeguards {
         let stored = self.output_schema.as_ref().and_then(|both| both.get(1));
         stored

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 pub(super) fn replace(schemas: &mut Value, limits: &Limits, prompt_chars: usize) {
     add_plan(schemas, limits);
     add_approvals(schemas);
+    add_outage(schemas);
     add_new_run(schemas, prompt_chars);
     schemas["StatusFilter"] = one_of_or_empty(RunStatus::ALL.map(RunStatus::as_str));
     schemas["WaitFilter"] = one_of_or_empty(WaitKind::ANSWERABLE.map(WaitKind::as_str));
@@ -100,6 +101,19 @@ fn add_approvals(schemas: &mut Value) {
         schemas[name]["properties"]["call"] =
             json!({ "$ref": "#/components/schemas/CallToApprove" });
     }
+}
+
+/// The `outage` of a workflow. It is shown beside the other settings, since released clients refuse it among them.
+fn add_outage(schemas: &mut Value) {
+    schemas["WorkflowSettings"]["properties"]["outage"] = json!({
+        "description": "How long a run waits for a provider of models that is down, at least 1s; by default it does not wait. A `Tool` shows it beside `workflow`.",
+        "type": ["string", "null"],
+        "examples": ["15m"],
+    });
+    schemas["Tool"]["properties"]["outage"] = json!({
+        "description": "How long a run of this workflow waits for a provider of models that is down.",
+        "type": "string",
+    });
 }
 
 /// Takes `null` out of the types of a schema.

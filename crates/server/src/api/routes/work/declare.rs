@@ -27,6 +27,8 @@ use crate::token::Caller;
 use crate::tool_view;
 
 const MILLISECOND: Duration = Duration::from_millis(1);
+/// A function is not replayed sooner than this after a failure, so a shorter time would wait for nothing.
+const SHORTEST_OUTAGE: Duration = Duration::from_secs(1);
 
 pub(super) fn routes() -> Routes {
     Routes::default().under_base(handlers!(put_tool, delete_tool))
@@ -161,11 +163,14 @@ fn read_with_safeguards(
     let mut safeguards = Safeguards::default();
     [safeguards.approve, safeguards.reconcile] =
         ["approve", "reconcile"].map(|member| sent.shift_remove(member).filter(|it| !it.is_null()));
+    let settings = sent.get_mut("workflow").and_then(Value::as_object_mut);
+    let outage = settings.and_then(|settings| settings.shift_remove("outage"));
     let sent: ToolDeclaration = serde_json::from_value(sent.into()).map_err(|error| {
         let (path, message) = (String::new(), error.to_string());
         ApiError::invalid(&[Finding { path, message }])
     })?;
     let mut check = FieldCheck::default();
+    safeguards.outage = outage.and_then(|sent| read_outage(sent, &mut check));
     if let Some(option) = safeguards
         .first_option()
         .filter(|_| sent.workflow.is_some())
@@ -180,6 +185,21 @@ fn read_with_safeguards(
     check.finish()?;
     let (declaration, schema) = read(name, sent)?;
     Ok((declaration.with_safeguards(&safeguards), schema))
+}
+
+/// The `outage` of a workflow as it was written, if that is a duration of at least a second.
+fn read_outage(sent: Value, check: &mut FieldCheck) -> Option<String> {
+    const PATH: &str = "workflow.outage";
+    match sent {
+        Value::Null => None,
+        Value::String(text) => check
+            .duration(PATH, Some(text.clone()), SHORTEST_OUTAGE)
+            .and(Some(text)),
+        Value::Bool(_) | Value::Number(_) | Value::Array(_) | Value::Object(_) => {
+            check.refuse(PATH, "must be a duration, such as \"15m\"");
+            None
+        }
+    }
 }
 
 /// The declaration with its defaults, and the schema of its input.
