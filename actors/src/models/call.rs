@@ -160,7 +160,7 @@ pub(super) async fn admit_and_reserve(
     call: &ModelCall,
     how: &Calling<'_>,
 ) -> Result<(CallPermit, LabelReservation), Refused> {
-    let (ledger, clock, price) = (&services.ledger, &services.clock, entry.settings.spec.price);
+    let (ledger, clock, price) = (&services.ledger, &services.clock, entry.price.as_ref());
     let share = services.admission.share(how.labels, how.priority);
     let request = Request {
         tokens: call.estimate.total(),
@@ -267,7 +267,7 @@ async fn send(
             failure.error = named(&call.model, &secrets.mask_error(failure.error.clone()))
         }
     }
-    counted.end(&result, entry.settings.spec.price);
+    counted.end(&result, entry.price.as_ref());
     result
 }
 

@@ -92,7 +92,7 @@ async fn admit_and_relay(
         }
         Err(failure) => failure.error = named(name, &secrets.mask_error(failure.error.clone())),
     }
-    counted.end(&result, entry.settings.spec.price);
+    counted.end(&result, entry.price.as_ref());
     let is_personal = result.as_ref().is_err_and(|failure| {
         is_about_account(head.as_ref(), &failure.error)
             && !own_secrets(&*entry.model, &work.request.parsed.request).is_empty()

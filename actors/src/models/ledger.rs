@@ -19,7 +19,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use crane_core::budget::DAILY_BUDGET;
 use crane_core::event::Labels;
-use crane_core::model::{Completion, ModelCall, ModelFailure, Price};
+use crane_core::model::{Completion, ModelCall, ModelFailure, TieredPrice};
 use crane_core::money::Usd;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Json, Timestamp, limits};
@@ -76,7 +76,7 @@ struct Charge {
     table: Table,
     key: String,
     accounts: Vec<Account>,
-    price: Price,
+    price: TieredPrice,
     amount: Usd,
 }
 
@@ -133,7 +133,7 @@ impl Ledger {
     pub(crate) async fn wait_for_room(
         self: &Arc<Self>,
         call: &ModelCall,
-        price: Option<Price>,
+        price: Option<&TieredPrice>,
         labels: &Labels,
         limit: WaitLimit,
     ) -> Result<(), ToolError> {
@@ -153,7 +153,7 @@ impl Ledger {
     pub(crate) async fn reserve(
         self: &Arc<Self>,
         call: &ModelCall,
-        price: Option<Price>,
+        price: Option<&TieredPrice>,
         labels: &Labels,
         origin: Option<&Origin>,
         timeout: Duration,
@@ -178,7 +178,7 @@ impl Ledger {
     async fn charges(
         self: &Arc<Self>,
         call: &ModelCall,
-        price: Option<Price>,
+        price: Option<&TieredPrice>,
         labels: &Labels,
         origin: Option<&Origin>,
     ) -> Result<Vec<Charge>, ToolError> {
@@ -205,7 +205,7 @@ impl Ledger {
             table,
             key: key.clone(),
             accounts,
-            price,
+            price: price.clone(),
             amount: price.at_most(&call.estimate),
         });
         Ok(charges.collect())

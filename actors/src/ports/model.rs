@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_core::model::{Completion, ModelFailure, ModelRequest, ModelSpec};
+use crane_core::model::{Completion, ModelFailure, ModelRequest, ModelSpec, PriceTier};
 use crane_core::money::Usd;
 use crane_core::tool::ToolError;
 use crane_core::trace::TraceContext;
@@ -25,6 +25,11 @@ pub trait Model: fmt::Debug + Send + Sync + 'static {
     /// Longest time of one request; the caller ends it then.
     fn timeout(&self) -> Duration {
         limits::MODEL_REQUEST_TIME
+    }
+
+    /// The tiers that replace the price in its [`ModelSpec`] for large requests. They have no effect without that price.
+    fn price_tiers(&self) -> &[PriceTier] {
+        &[]
     }
 
     /// How often it has learned from a refusal to send requests in another form. If this number grows while a

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crane_core::breaker::Mode;
 use crane_core::event::Labels;
 use crane_core::limits;
-use crane_core::model::{Completion, Message, ModelCall, ModelRequest, TokenUsage};
+use crane_core::model::{Completion, Message, ModelCall, ModelRequest, TieredPrice, TokenUsage};
 use crane_core::money::Usd;
 use crane_core::tenant::Priority;
 use crane_core::tool::{ToolCatalog, ToolError};
@@ -81,6 +81,11 @@ impl Runtime {
         })
     }
 
+    /// The price of a model with its tiers; `None` for an unknown model or one without a price.
+    pub fn model_price(&self, name: &str) -> Option<TieredPrice> {
+        self.services.tools.model(name)?.price.clone()
+    }
+
     /// Where each model is, with the headers that it takes from the callers of the model proxy.
     pub fn forwarded_headers(&self) -> Vec<(ModelLocation, Vec<String>)> {
         let tools = self.services.tools.current();
@@ -148,8 +153,8 @@ impl Runtime {
             models::call(&self.services, None, &call, how, &mut |_| {}).await;
         let answer = result.as_ref().ok();
         Some(ModelTried {
-            cost: spec
-                .price
+            cost: self
+                .model_price(name)
                 .zip(answer)
                 .and_then(|(price, answer)| price.of_answer(answer)),
             result: result.map_err(|failure| failure.error),

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_core::limits;
+use crane_core::model::TieredPrice;
 use crane_core::tool::{ToolError, ToolSpec};
 use futures_util::future::BoxFuture;
 use serde_json::Value;
@@ -20,6 +21,7 @@ pub(crate) const GATE_PREFIX: &str = "model:";
 #[derive(Debug)]
 pub(crate) struct ModelEntry {
     pub(crate) settings: ModelSettings,
+    pub(crate) price: Option<TieredPrice>,
     pub(crate) model: Arc<dyn Model>,
     pub(crate) gate: Arc<ToolEntry>,
     pub(crate) metrics: ModelMetrics,

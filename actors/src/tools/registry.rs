@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_core::event::Reconcile;
-use crane_core::model::Models;
+use crane_core::model::{Models, TieredPrice};
 use crane_core::tool::{ApprovalRule, ToolCatalog, ToolSpec};
 use serde_json::Value;
 use tokio::sync::watch;
@@ -109,8 +109,10 @@ impl ToolSet {
             )?;
             gate.gates
                 .limit_per_minute(settings.requests_per_minute, settings.tokens_per_minute);
+            let base = settings.spec.price;
             let entry = ModelEntry {
                 settings: settings.clone(),
+                price: base.map(|base| TieredPrice::new(base, model.price_tiers())),
                 model: model.clone(),
                 gate,
                 metrics: ModelMetrics::new(name),
@@ -200,6 +202,10 @@ impl ToolCatalog for ToolSet {
 
     fn models(&self) -> &Models {
         &self.models
+    }
+
+    fn price(&self, model: &str) -> Option<TieredPrice> {
+        self.model_entries.get(model)?.price.clone()
     }
 
     fn check_data(&self, schema: &Value, data: &Value) -> Vec<(String, String)> {

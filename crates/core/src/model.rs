@@ -15,6 +15,7 @@ pub(crate) mod part;
 mod specs;
 pub(crate) mod state;
 pub(crate) mod task;
+mod tiers;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,10 +28,15 @@ use crate::names::named;
 use crate::tool::ToolError;
 pub use attachment::{Attachment, ContentPart, FileContent};
 pub use conversation::{Conversation, History};
+#[doc(hidden)]
+pub use conversation::{SMALL_TOKEN_BYTES, arguments, for_wire, stub};
 pub use fixed::FixedArguments;
 pub use grounds::{Grounds, Source};
 pub use specs::tool_specs;
 pub use task::EarlierStep;
+#[doc(hidden)]
+pub use task::json_answer;
+pub use tiers::{PriceTier, TieredPrice};
 
 /// The tool that gets one answer from a model.
 pub const LLM: &str = "llm";
@@ -49,7 +55,7 @@ pub struct ModelSpec {
     pub context: Option<u64>,
     /// Most tokens of one answer, if configured.
     pub max_output: Option<u64>,
-    /// What it costs, if configured.
+    /// What it costs below its first tier, if configured. [`TieredPrice`] has the whole price.
     pub price: Option<Price>,
 }
 

@@ -134,6 +134,12 @@ pub trait ToolCatalog {
         };
         &NONE
     }
+
+    /// The price of one of these models, if it has one. The default has no tiers.
+    fn price(&self, model: &str) -> Option<crate::model::TieredPrice> {
+        let base = self.models().specs.get(model)?.price?;
+        Some(crate::model::TieredPrice::new(base, &[]))
+    }
 }
 
 /// How the message of [`ErrorKind::Unavailable`] begins when a tool or its endpoint could not be called.

@@ -186,13 +186,13 @@ impl Dialog<'_> {
             .services
             .tools
             .model(&call.model)
-            .and_then(|entry| entry.settings.spec.price);
+            .and_then(|entry| entry.price.clone());
         self.record(PlannerCall::Begins(Box::new(Reservation {
             model: call.model.clone(),
             purpose: Purpose::Plan,
             request_bytes: call.request.bytes() as u64,
             reserved_tokens: call.estimate.total(),
-            reserved_usd: price.map(|price| price.at_most(&call.estimate)),
+            reserved_usd: price.as_ref().map(|price| price.at_most(&call.estimate)),
             ..Reservation::default()
         })))
         .await?;
@@ -211,7 +211,7 @@ impl Dialog<'_> {
         };
         let called = models::call(self.services, self.term, call, how, &mut |_| ()).await;
         let end = match &called.result {
-            Ok(answer) => Settlement::of_answer(answer, price),
+            Ok(answer) => Settlement::at_price(answer, price.as_ref()),
             Err(failure) => Settlement {
                 is_billed: failure.is_billed,
                 failure: Some(failure.error.kind),

@@ -1,6 +1,6 @@
 //! What is counted for each model.
 
-use crane_core::model::{Completion, ModelFailure, Price};
+use crane_core::model::{Completion, ModelFailure, TieredPrice};
 use crane_core::tool::ErrorKind;
 use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
 
@@ -64,7 +64,11 @@ impl ModelMetrics {
 }
 
 impl CountedRequest<'_> {
-    pub(crate) fn end(mut self, result: &Result<Completion, ModelFailure>, price: Option<Price>) {
+    pub(crate) fn end(
+        mut self,
+        result: &Result<Completion, ModelFailure>,
+        price: Option<&TieredPrice>,
+    ) {
         self.outcome = match result.as_ref().map_err(|failure| failure.error.kind) {
             Ok(_) => "success",
             Err(ErrorKind::RateLimited) => "limited",

@@ -1,5 +1,6 @@
 //! Budgets of labels: $50 a day, and a call reserves $10 and costs $4.
 
+use crane_core::model::TieredPrice;
 use crane_core::{Attempt, Round, RunStatus, StepIndex};
 use crane_store::RowQuery;
 use crane_store::tables::BUDGETS;
@@ -121,7 +122,7 @@ async fn a_lost_reservation_counts_once_and_only_on_its_day() {
             ledger
                 .reserve(
                     &asking("", false),
-                    Some(PRICE),
+                    Some(&TieredPrice::new(PRICE, &[])),
                     &labels,
                     Some(&origin),
                     crane_core::limits::MODEL_REQUEST_TIME,
@@ -219,7 +220,8 @@ async fn the_accounts_of_tenants_are_spread_from_a_new_day_on() {
         let labels = [("customer", "acme"), ("team", "red")].map(|(k, v)| (k.into(), v.into()));
         let (call, labels, mut count) = (asking("", false), labels.into(), 0);
         for _ in 0..3 {
-            let made = ledger.reserve(&call, Some(PRICE), &labels, None, SECOND);
+            let price = TieredPrice::new(PRICE, &[]);
+            let made = ledger.reserve(&call, Some(&price), &labels, None, SECOND);
             count += made.await.unwrap().map_or(0, |made| {
                 std::mem::forget(made);
                 1

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::budget::Amounts;
 use crate::ids::ToolName;
 use crate::json::Json;
-use crate::model::{Completion, Price, StopReason, TokenUsage};
+use crate::model::{Completion, Price, StopReason, TieredPrice, TokenUsage};
 use crate::money::Usd;
 use crate::time::Timestamp;
 use crate::tool::ErrorKind;
@@ -126,8 +126,14 @@ impl Reservation {
 }
 
 impl Settlement {
-    /// The end of a request that a model with this price has answered.
+    /// As [`Settlement::at_price`], for a price without tiers.
     pub fn of_answer(answer: &Completion, price: Option<Price>) -> Self {
+        let price = price.map(|base| TieredPrice::new(base, &[]));
+        Self::at_price(answer, price.as_ref())
+    }
+
+    /// The end of a request that a model with this price has answered.
+    pub fn at_price(answer: &Completion, price: Option<&TieredPrice>) -> Self {
         Self {
             is_billed: true,
             usage: answer.usage,

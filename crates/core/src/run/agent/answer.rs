@@ -136,13 +136,9 @@ impl EndedCall<'_> {
     /// The output of the step for this answer.
     fn answered(&self, completion: &Completion, end: &mut Settlement) -> Result<Json, ToolError> {
         let (request, text) = (&self.state.request, &completion.reply.text);
-        let spec = self
-            .run
-            .live
-            .catalog
-            .get()
-            .and_then(|catalog| catalog.models().specs.get(&request.model));
-        *end = Settlement::of_answer(completion, spec.and_then(|spec| spec.price));
+        let catalog = self.run.live.catalog.get();
+        let price = catalog.and_then(|catalog| catalog.price(&request.model));
+        *end = Settlement::at_price(completion, price.as_ref());
         match completion.stop {
             StopReason::Refusal => Err(ToolError::permanent(format!(
                 "model {} refuses to answer: {text:.500}",

@@ -16,7 +16,7 @@ use crate::model::attachment::{leave_out_files, limit_files};
 use crate::model::conversation::{self, SMALL_TOKEN_BYTES, excerpt, for_wire, stub};
 use crate::model::grant::Grant;
 use crate::model::task::ModelTask;
-use crate::model::{Message, ModelRequest, ModelSpec, Reasoning};
+use crate::model::{Message, ModelRequest, ModelSpec, Reasoning, TieredPrice};
 use crate::run::Run;
 use crate::tool::ErrorKind;
 
@@ -32,6 +32,7 @@ pub(super) struct Prompter<'a> {
     pub(super) earlier: &'a [Message],
     pub(super) model: &'a str,
     pub(super) spec: &'a ModelSpec,
+    pub(super) price: Option<TieredPrice>,
 }
 
 /// A request whose output is not limited yet.

@@ -157,6 +157,7 @@ impl Run {
             earlier: &earlier.messages,
             model,
             spec,
+            price: self.catalog()?.price(model),
         };
         let Allowance {
             draft,
@@ -222,11 +223,11 @@ impl Prompter<'_> {
             stubs_before: draft.stubs_before,
             is_shortened: estimate.output < self.output_tokens(draft),
             reserved_tokens: estimate.total(),
-            reserved_usd: self.spec.price.map(|price| price.at_most(estimate)),
+            reserved_usd: self.price.as_ref().map(|price| price.at_most(estimate)),
             kept_tokens: keeps.then_some(last[BudgetKind::Tokens]),
             kept_usd: self
-                .spec
                 .price
+                .as_ref()
                 .filter(|_| keeps)
                 .map(|_| Usd(last[BudgetKind::Usd])),
             ..Reservation::default()
@@ -308,7 +309,7 @@ impl Prompter<'_> {
         let estimate = estimate(input, output);
         Amounts::of_call(
             estimate.total(),
-            self.spec.price.map(|price| price.at_most(&estimate)),
+            self.price.as_ref().map(|price| price.at_most(&estimate)),
         )
     }
 

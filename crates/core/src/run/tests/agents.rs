@@ -8,6 +8,7 @@ mod files;
 mod fixed;
 mod forks;
 mod models;
+mod prices;
 mod queued;
 mod random;
 mod replays;
@@ -17,8 +18,8 @@ use std::sync::LazyLock;
 use super::*;
 use crate::budget::BudgetKind;
 use crate::model::{
-    Completion, History, Message, ModelCall, ModelFailure, ModelSpec, Models, Price, Reply,
-    TokenUsage, ToolCall, tool_specs,
+    Completion, History, Message, ModelCall, ModelFailure, ModelSpec, Models, Price, PriceTier,
+    Reply, TieredPrice, TokenUsage, ToolCall, tool_specs,
 };
 use crate::money::Usd;
 use crate::run::{Signal, SignalKind, SignalTo};
@@ -57,6 +58,7 @@ pub(super) static SHOP: LazyLock<Arc<Shop>> = LazyLock::new(|| {
         ("smart", None, price),
         ("backup", None, price),
         ("small", Some(4_000), None),
+        ("tiered", None, price),
     ];
     let specs = models.map(|(name, context, price)| {
         (
@@ -139,6 +141,22 @@ impl ToolCatalog for Shop {
 
     fn models(&self) -> &Models {
         &self.1
+    }
+
+    /// The model `tiered` costs twice as much above 400 tokens of input, and three times as much above 800.
+    fn price(&self, model: &str) -> Option<TieredPrice> {
+        let base = self.1.specs.get(model)?.price?;
+        let tiers = [(400, 2), (800, 3)].map(|(above, factor)| {
+            let price = Price {
+                input: Usd(base.input.0 * factor),
+                cached: Usd(base.cached.0 * factor),
+                output: Usd(base.output.0 * factor),
+                cache_write: None,
+            };
+            PriceTier::new(above, price)
+        });
+        let tiers: &[PriceTier] = if model == "tiered" { &tiers } else { &[] };
+        Some(TieredPrice::new(base, tiers))
     }
 }
 

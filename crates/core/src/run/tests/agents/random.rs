@@ -14,11 +14,15 @@ struct Trial {
     bill: Amounts,
 }
 
-fn cost(usage: &TokenUsage) -> Amounts {
-    Amounts::of_call(
-        usage.total(),
-        SHOP.1.specs["smart"].price.map(|price| price.of(usage)),
-    )
+/// What the provider charges, by a price list of its own.
+fn cost(model: &str, usage: &TokenUsage) -> Amounts {
+    let factor = match (model, usage.input) {
+        ("tiered", 801..) => 3,
+        ("tiered", 401..) => 2,
+        _ => 1,
+    };
+    let base = SHOP.1.specs[model].price.map(|price| price.of(usage));
+    Amounts::of_call(usage.total(), base.map(|cost| Usd(cost.0 * factor)))
 }
 
 impl Trial {
@@ -47,7 +51,8 @@ impl Trial {
     fn plan(&mut self) -> Value {
         let (approve, tolerate) = (["always", "never"][self.below(2)], self.below(2));
         let tools = json!(["*", {"plan": "inner", "approve": approve}]);
-        let plan = agent(json!({"model": ["smart", "backup"], "tools": tools, "max_turns": 3}));
+        let first = ["smart", "tiered"][self.below(2)];
+        let plan = agent(json!({"model": [first, "backup"], "tools": tools, "max_turns": 3}));
         let budget = (self.below(2) == 0).then(|| self.budget());
         let mut plan = with(
             plan,
@@ -75,7 +80,7 @@ impl Trial {
                     output: output.min(call.request.max_output),
                     ..call.estimate
                 };
-                self.bill = self.bill.plus(cost(&usage));
+                self.bill = self.bill.plus(cost(&call.model, &usage));
             }
             self.open.push((start.clone(), usage));
         }
@@ -92,8 +97,8 @@ impl Trial {
             (None, 1) => failed(Transient),
             (None, _) => ok(&json!("x".repeat(self.below(600)))),
             (Some(_), 1) => refusal(Disconnected, None),
-            (Some(_), 2 | 3) => {
-                self.bill = self.bill.minus(cost(&usage));
+            (Some(call), 2 | 3) => {
+                self.bill = self.bill.minus(cost(&call.model, &usage));
                 refusal(
                     [ContextFull, OutOfMoney, RateLimited, Transient, Unavailable][self.below(5)],
                     None,

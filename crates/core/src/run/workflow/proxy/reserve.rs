@@ -7,7 +7,8 @@ use crate::event::{Event, Reservation};
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits;
-use crate::model::{ModelCall, ModelRequest, ModelSpec, Price, TokenUsage, entry_of};
+use crate::model::{ModelCall, ModelRequest, ModelSpec, TokenUsage, entry_of};
+use crate::money::Usd;
 use crate::proxy::{Forwarding, ProxyAnswer, ProxyInput, Refusal, RequestDigest};
 use crate::run::StepStatus;
 use crate::run::machine::spending::Shortfall;
@@ -18,7 +19,7 @@ use crate::tool::ToolError;
 #[derive(Clone, Copy)]
 pub(super) struct Allowance {
     estimate: TokenUsage,
-    price: Option<Price>,
+    reserved_usd: Option<Usd>,
     /// As [`Forwarding::limit`].
     limit: Option<u64>,
     is_shortened: bool,
@@ -57,10 +58,10 @@ impl Serving<'_> {
         digest: &RequestDigest,
     ) -> Option<Result<Allowance, Lack>> {
         let (spec, proxy) = (self.spec(&request.model), self.run.proxy(self.workflow));
-        let (price, of_usd) = (
-            spec.and_then(|spec| spec.price),
-            self.limiting(BudgetKind::Usd),
-        );
+        let catalog = self.run.live.catalog.get();
+        let price = catalog.and_then(|catalog| catalog.price(entry_of(&request.model)));
+        let at_most = |usage: TokenUsage| price.as_ref().map(|price| price.at_most(&usage));
+        let of_usd = self.limiting(BudgetKind::Usd);
         if let Some(owner) = of_usd.filter(|_| price.is_none()) {
             return Some(Err(Lack::Price(owner)));
         }
@@ -78,7 +79,7 @@ impl Serving<'_> {
         };
         let check = |each| {
             let usage = estimate(each);
-            let cost = Amounts::of_call(usage.total(), price.map(|price| price.at_most(&usage)));
+            let cost = Amounts::of_call(usage.total(), at_most(usage));
             let need = cost.plus(Amounts::of(BudgetKind::Time, 1));
             self.run
                 .shortfall(self.code, need, self.now)
@@ -103,7 +104,7 @@ impl Serving<'_> {
         match each {
             Ok(each) => Some(Ok(Allowance {
                 estimate: estimate(each),
-                price,
+                reserved_usd: at_most(estimate(each)),
                 limit: (digest.answers > 0 && (each < wanted || needs_limit)).then_some(each),
                 is_shortened: each < wanted,
             })),
@@ -115,7 +116,7 @@ impl Serving<'_> {
     pub(super) fn start(&mut self, step: StepIndex, request: &ProxyInput, allowance: Allowance) {
         let Allowance {
             estimate,
-            price,
+            reserved_usd,
             limit,
             is_shortened,
         } = allowance;
@@ -123,7 +124,7 @@ impl Serving<'_> {
             model: request.model.clone(),
             is_shortened,
             reserved_tokens: estimate.total(),
-            reserved_usd: price.map(|price| price.at_most(&estimate)),
+            reserved_usd,
             ..Reservation::default()
         };
         let terms = Some(Event::ModelCalled(Box::new(reservation)));

@@ -86,10 +86,9 @@ impl Run {
             }
         };
         let request = self.facts.models.request(step);
-        let spec = self.live.catalog.get().zip(request);
-        let spec = spec
-            .and_then(|(catalog, request)| catalog.models().specs.get(entry_of(&request.model)));
-        let end = Settlement::of_answer(completion, spec.and_then(|spec| spec.price));
+        let known = self.live.catalog.get().zip(request);
+        let price = known.and_then(|(catalog, request)| catalog.price(entry_of(&request.model)));
+        let end = Settlement::at_price(completion, price.as_ref());
         let is_shortened = request.is_some_and(|request| request.is_shortened);
         if is_shortened && completion.stop == StopReason::Length {
             let problem = "the answer is longer than the budget had room for";

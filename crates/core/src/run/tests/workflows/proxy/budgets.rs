@@ -46,6 +46,25 @@ fn the_limit_of_the_answer_is_set_only_where_it_is_needed() {
 }
 
 #[test]
+fn a_request_is_reserved_and_settled_at_the_rates_of_its_tier() {
+    let mut flow = budgeted(json!({"usd": 0.005}));
+    let request = flow.request(RequestDigest {
+        model: "any via tiered".into(),
+        input_tokens: 350,
+        ..question("Hi")
+    });
+    let call = flow.begin(&request);
+    // The estimate is close to the tier above 400 tokens, in which input costs $2 and output $8.
+    assert_eq!(terms(&flow).0, Some((5_000 - 401 * 2) / 8));
+    let answer = reply_with("r1", 50, |answer| {
+        answer.usage.as_mut().unwrap().input = 500
+    });
+    flow.report(call.address.as_str(), answer);
+    let spent = flow.bench.run.spent(None).unwrap().of(BudgetKind::Usd);
+    assert_eq!(spent, Some((500 * 2 + 50 * 8) * 1_000));
+}
+
+#[test]
 fn a_request_that_continues_a_response_reserves_its_conversation() {
     let mut flow = opened();
     flow.ask(question("Hi"), "r1");
