@@ -134,10 +134,26 @@ impl Warning {
 
     /// A request to a model is named by its host and path.
     fn of_unrecorded(name: &str) -> Self {
+        // An entry of [models] does not help where the model proxy does not speak the protocol.
+        let advice = match name.rsplit(['/', ':']).next().unwrap_or_default() {
+            "converse" | "converse-stream" | "invoke" | "invoke-with-response-stream" => {
+                "make each call in a step, or use Bedrock's addresses for the protocols of OpenAI and Anthropic, and \
+                 add those to [models] in crane.toml"
+            }
+            "rawPredict" | "streamRawPredict" => {
+                "make each call in a step, or use a gateway with Anthropic's own protocol, and add that to [models] \
+                 in crane.toml"
+            }
+            "chat" | "generate" | "language-model" => {
+                "make each call in a step, or use the provider's address for OpenAI's protocol, and add that to \
+                 [models] in crane.toml"
+            }
+            _ => "add their provider to [models] in crane.toml",
+        };
         let message = match name.contains('/') {
             true => format!(
                 "the model requests to {name} went past Crane, so no budget counts them and each replay pays for \
-                 them again; add their provider to [models] in crane.toml"
+                 them again; {advice}"
             ),
             false => format!(
                 "no step has recorded the calls of {name}, so each replay after a crash or a long wait makes them \
