@@ -14,6 +14,10 @@ pub const MODEL_TRAILER: Duration = Duration::from_secs(60);
 pub const MODEL_RESENDS: usize = 8;
 /// Most differences that a node remembers of one model; each schema that the model has refused is one.
 pub const MODEL_LESSONS: usize = 1_024;
+/// Most refused blocks of reasoning that a node remembers of one model.
+pub const MODEL_STALE_BLOCKS: usize = 65_536;
+/// Longest `timeout` of a model, also where it follows that of a client.
+pub const MODEL_LONGEST_REQUEST: Duration = Duration::from_secs(24 * 3_600);
 /// Longest id of a response, and longest name of its model, that is kept; in bytes.
 pub const MODEL_NAME_BYTES: usize = 256;
 /// How long a response may stay open behind its last event, for its connection to be used again.
@@ -28,6 +32,10 @@ pub const MODEL_ANSWER_PARTS: usize = 4_096;
 pub const MODEL_ERROR_BYTES: usize = 64 << 10;
 /// Most tokens of the answer when a model is tried.
 pub const MODEL_TRY_TOKENS: u64 = 1_024;
+/// Most tokens of input in all requests of a model's checks together.
+pub const MODEL_CHECK_INPUT_TOKENS: u64 = 12_000;
+/// How long a request of those checks waits for a rate limit or a pause: a little more than a rate's minute.
+pub const MODEL_CHECK_WAIT: Duration = Duration::from_secs(70);
 /// How long a call waits for the budget of a label while only calls in progress are in its way.
 pub const LABEL_BUDGET_WAIT: Duration = Duration::from_secs(30);
 /// How often it checks that budget meanwhile.
