@@ -10,7 +10,7 @@ use crate::tenant::Tenant;
 /// What a wire adds to each message, call and tool, in bytes.
 const FRAME_BYTES: usize = 48;
 /// Bytes of text for each token, on the safe side: for reservations.
-pub(crate) const SMALL_TOKEN_BYTES: u64 = 2;
+pub const SMALL_TOKEN_BYTES: u64 = 2;
 
 /// The conversation of an `llm` or `agent` step.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -134,7 +134,10 @@ fn shown_without_files(message: &Message) -> Value {
 }
 
 /// The arguments that a model has written; none at all count as an empty object.
-pub(crate) fn arguments(written: &str) -> Result<Value, String> {
+///
+/// # Errors
+/// Why they are not a JSON object.
+pub fn arguments(written: &str) -> Result<Value, String> {
     let written = Some(written.trim()).filter(|text| !text.is_empty());
     crate::json::parse::<Map<String, Value>>(written.unwrap_or("{}"))
         .map(Value::Object)
@@ -165,7 +168,7 @@ fn number_calls(messages: &mut [Message]) {
 }
 
 /// The messages with ids, names and arguments that every provider accepts.
-pub(crate) fn for_wire(mut messages: Vec<Message>) -> Vec<Message> {
+pub fn for_wire(mut messages: Vec<Message>) -> Vec<Message> {
     number_calls(&mut messages);
     for message in &mut messages {
         match message {
@@ -200,7 +203,7 @@ pub(crate) fn excerpt(text: &str, most: usize) -> String {
 }
 
 /// What stands in place of an old result of so many bytes; `None` if that saves nothing.
-pub(crate) fn stub(bytes: usize) -> Option<String> {
+pub fn stub(bytes: usize) -> Option<String> {
     (bytes > 200).then(|| format!("[This result of {bytes} bytes is left out to save room.]"))
 }
 

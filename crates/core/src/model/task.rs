@@ -149,12 +149,20 @@ impl ModelTask {
         if self.schema.is_none() {
             return Ok(serde_json::json!({ "text": text }));
         }
-        // Models put fences and sentences around it.
-        let inner = || text.get(text.find(['{', '['])?..=text.rfind(['}', ']'])?);
-        crate::json::parse(text)
-            .or_else(|error| inner().map_or(Err(error), crate::json::parse))
-            .map_err(|error| format!("the answer is not valid JSON: {error}"))
+        json_answer(text)
     }
+}
+
+/// The JSON in the text of an answer that has a schema.
+///
+/// # Errors
+/// Why the text has none.
+pub fn json_answer(text: &str) -> Result<Value, String> {
+    // Models put fences and sentences around it.
+    let inner = || text.get(text.find(['{', '['])?..=text.rfind(['}', ']'])?);
+    crate::json::parse(text)
+        .or_else(|error| inner().map_or(Err(error), crate::json::parse))
+        .map_err(|error| format!("the answer is not valid JSON: {error}"))
 }
 
 /// Reads `continue`, whose shape the schema of the input has checked.
@@ -241,8 +249,8 @@ impl Models {
                 listed()
             ));
         }
-        let find = |name: &str| match self.specs.get_key_value(name) {
-            Some((name, _)) => Ok(name.clone()),
+        let find = |name: &str| match self.spec(name) {
+            Some(_) => Ok(Arc::from(name)),
             None => Err(format!(
                 "unknown model \"{name:.64}\"{} (known are {})",
                 nearest(name, known()),
