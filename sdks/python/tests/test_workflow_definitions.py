@@ -164,6 +164,9 @@ MISTAKES: dict[str, Callable[[Any], object]] = {
     "is a generator": lambda _: step(items),
     "put it below that decorator": lambda _: step(staticmethod(plain)),
     'unknown option "retry" of @worker.workflow': lambda worker: worker.workflow(retry=2),
+    'invalid duration "15 min"': lambda worker: worker.workflow(plain, outage="15 min"),
+    "invalid outage 0 of a workflow; use .* at least 1s": lambda worker: worker.workflow(plain, outage=0),
+    "invalid outage True of a workflow": lambda worker: worker.workflow(plain, outage=True),
     "crane.Context, which is for tools; use crane.Flow": lambda worker: worker.workflow(with_tool_context),
     'duplicate tool "plain"': lambda worker: [worker.tool(plain), worker.workflow(plain)],
     'duplicate workflow "plain"': lambda worker: [worker.workflow(plain), worker.tool(plain)],
@@ -194,6 +197,13 @@ def test_declares_workflow_without_its_context():
     assert (declaration["description"], declaration["lease"]) == ("Writes the report.", "3000ms")
     settings = {"schedule": {"cron": "0 2 * * *"}, "timeout": "3600000ms", "budget": {"time": "60000ms"}}
     assert declaration["workflow"] == settings
+
+
+@pytest.mark.parametrize(("outage", "sent"), [("15m", "15m"), (90, "90000ms"), (timedelta(hours=1), "3600000ms")])
+def test_declares_outage_as_a_duration(outage: Any, sent: str):
+    worker = crane.Worker()
+    worker.workflow(plain, outage=outage)
+    assert worker.workflows["plain"].declaration["workflow"] == {"outage": sent}
 
 
 class Declined(Exception):

@@ -149,11 +149,11 @@ export class ApiError extends CraneError {
   ) {
     const { error_type, detail, details } = parse(body)
     const more = (details?.errors ?? []).filter((error) => !detail.includes(error.message))
-    super(
-      printable(
-        [`${detail} (${status} ${error_type})`, ...more.map((error) => `  ${error.path}: ${error.message}`)].join('\n'),
-      ),
-    )
+    const lines = [`${detail} (${status} ${error_type})`, ...more.map((error) => `  ${error.path}: ${error.message}`)]
+    if (detail.includes('unknown field `outage`, expected one of `strict`')) {
+      lines.push('  this node is too old for the option outage of workflows; upgrade it')
+    }
+    super(printable(lines.join('\n')))
     this.errorType = error_type
     this.detail = detail
     this.details = details ?? {}

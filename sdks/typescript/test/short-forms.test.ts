@@ -22,6 +22,18 @@ it('takes the name of a field as a key', async () => {
   assert.equal(await chat.run({ customer: 'ada' }), 'ada')
 })
 
+it('takes the time of an outage in milliseconds or as a string', () => {
+  const declared = (outage: unknown) =>
+    JSON.stringify(new Worker({ log() {} }).workflow('a', { outage: outage as never, run() {} }).declaration)
+  assert.match(declared('15m'), /"outage":"15m"/)
+  assert.match(declared(90_000), /"outage":"90000ms"/)
+  assert.doesNotMatch(declared(undefined), /outage/)
+  for (const wrong of ['15 min', true, -1]) {
+    assert.throws(() => declared(wrong), /as the option outage of workflow "a"; use milliseconds/)
+  }
+  assert.throws(() => declared(15), /invalid duration 15 .*; use at least 1000 milliseconds/)
+})
+
 it('ignores the approvers of a call that does not ask, but not those of a definition', async () => {
   const { worker, run, serve } = prepare()
   const options = { approve: false, approvers: { groups: ['finance'] } }

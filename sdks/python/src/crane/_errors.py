@@ -12,6 +12,7 @@ _EMBEDDED_ADVICE = "the embedded node is started again, and attach/node.log in i
 _WITHOUT_THREADS = re.compile(
     r'unknown field (`thread`, expected one of `strict`|"(delay|at)" \(known are prompt)|there is no /api/v1/threads\b'
 )
+_WITHOUT_OUTAGE = "unknown field `outage`, expected one of `strict`"
 _WITHOUT_SHOWN = re.compile(r"unknown field `(unstreamed|sources|reasoning)`, expected one of `workflow`")
 _WITHOUT_EFFECTS = re.compile(
     r"unknown field (`(reconcile|approve|transaction)`, expected one of `(description|pure)`"
@@ -126,6 +127,8 @@ class ApiError(Error):
         lines = [f"  {error['path']}: {error['message']}" for error in more]
         if _WITHOUT_THREADS.search(self.detail):
             lines.append("  this node is too old for threads and delayed runs; upgrade it")
+        if _WITHOUT_OUTAGE in self.detail:
+            lines.append("  this node is too old for the option outage of workflows; upgrade it")
         if advice := upgrade_advice(self.detail):
             lines.append(f"  {advice}")
         if self.details.get("path") == "/api/v1/passes":

@@ -87,6 +87,8 @@ export interface WorkflowOptions<S extends z.ZodType, R> {
   budget?: Budget
   /** How long the whole workflow may take, with all its waits. Default: for ever. */
   timeout?: Duration
+  /** How long a run waits for a provider of models that is down, such as '15m'. Default: it does not wait. */
+  outage?: Duration
   /** How long the worker may be silent before another one takes over. Default: 15 s; at least 3 s. */
   lease?: Duration
   run: (input: z.output<S>, ctx: Flow<z.output<S>>) => R | Promise<R>
@@ -145,7 +147,9 @@ export interface Definition {
 type Settings = WorkflowDefinition<z.ZodType<unknown, Record<string, unknown>>, unknown> & { output?: z.ZodType }
 
 const SETTINGS =
-  'run input output description strict match quiet schedule hook concurrency thread budget timeout lease'.split(' ')
+  'run input output description strict match quiet schedule hook concurrency thread budget timeout outage lease'.split(
+    ' ',
+  )
 
 /** Checks the settings of a workflow. */
 export function defineWorkflow(name: string, settings: Settings): Definition {
@@ -213,6 +217,7 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
         thread,
         budget: budgetOf(settings.budget),
         timeout: duration(settings.timeout),
+        outage: outageOf(name, settings.outage),
       },
     },
     code: (attempt) => ({ run: () => begin(attempt), write }),
@@ -239,6 +244,17 @@ function warnOfConstantKey(name: string, key: unknown, fields: object = {}): voi
     if (!Object.hasOwn(fields, field)) continue
     process.emitWarning(new ReplayWarning(`the key "${key}" of workflow "${name}" ${problem}`, 'constant_key'))
   }
+}
+
+/** Checks the option `outage`, and returns it as the API takes it. */
+function outageOf(name: string, outage: Duration | undefined): string | undefined {
+  const place = `option outage of workflow "${name}"`
+  if ((milliseconds(outage, place) ?? Infinity) < 1000) {
+    throw new TypeError(
+      `invalid duration ${outage} as the ${place}; use at least 1000 milliseconds, or a string such as '15m'`,
+    )
+  }
+  return duration(outage)
 }
 
 /** Checks the option `thread`, and returns it as the API takes it. */

@@ -9,7 +9,7 @@ from .._engine.attempt import Attempt
 from .._engine.options import Names, check, names, with_durations
 from .._engine.recorded_outputs import Returns
 from .._engine.warnings import Kind, log
-from .._serialization.values import Duration, present
+from .._serialization.values import Duration, duration, present, seconds
 from .._support import frames
 from .._support.callables import Described
 from . import flow, sync_flow
@@ -83,6 +83,8 @@ class WorkflowSettings(TypedDict, total=False):
     """What a run may use, such as `{"usd": 1}`."""
     timeout: Duration
     """How long the whole workflow may take. Default: no limit."""
+    outage: Duration
+    """How long a run waits for a provider of models that is down, such as "15m". Default: it does not wait."""
     lease: Duration
     """How long the worker may be silent before another one continues its runs. Default: 15 s; at least 3 s."""
 
@@ -105,6 +107,8 @@ class Definition(Tool[..., Any]):
             own["schedule"] = with_durations(schedule, "every", "jitter", "catch_up_window")
         if "budget" in own:
             own["budget"] = with_durations(own["budget"], "time")
+        if "outage" in own:
+            own["outage"] = _checked_outage(own["outage"])
         for setting, more in (("thread", {}), ("concurrency", {"limit": 1})):
             if isinstance(own.get(setting), str):
                 own[setting] = {"key": _key_of(function, setting, own[setting]), **more}
@@ -171,6 +175,12 @@ def _checked_thread(thread: Any) -> dict[str, Any]:
         raise ValueError(f"invalid overflow {thread['overflow']!r} of a thread; use queue, cancel_running or refuse")
     confirm = names(thread.get("confirm"), "confirm of a thread")
     return with_durations(present(**{**thread, "confirm": confirm}), "keep")
+
+
+def _checked_outage(outage: Duration) -> str:
+    if isinstance(outage, bool) or seconds(outage) < 1:
+        raise ValueError(f'invalid outage {outage!r} of a workflow; use a duration of at least 1s, such as "15m"')
+    return duration(outage)
 
 
 def _checked_kinds(kinds: Sequence[str]) -> Sequence[str]:
