@@ -52,6 +52,8 @@ class Account:
         """One for each refund."""
         self.errors: list[tuple[int, dict[str, str], str]] = []
         """The status, the headers and the message of responses that the next requests get instead of answers."""
+        self.output_tokens = OUTPUT_TOKENS
+        """How many tokens each answer needs. A lower limit cuts it off."""
         self.reported: Json = {}
         """Members that each answer has in place of its own, such as `usage`."""
         self.points: dict[str, Any] = {}
@@ -154,7 +156,8 @@ class Provider(kit.Server):
 
     def _answer(self, account: Account, route: str, body: Json, said: str, tools: list[str]) -> Response:
         reply = script.reply(body["model"], account.ticket, said, tools)
-        usage = Usage(len(said) // 8, min(OUTPUT_TOKENS, _limit(body)), _limit(body) < OUTPUT_TOKENS)
+        output = min(account.output_tokens, _limit(body) or account.output_tokens)
+        usage = Usage(len(said) // 8, output, output < account.output_tokens)
         if route == "embeddings":
             reply, usage = script.Reply("embed"), Usage(usage.input, 0)
         if usage.is_cut:
@@ -186,7 +189,7 @@ def _tools(body: Json) -> list[str]:
     return [tool.get("function", tool).get("name", "") for tool in tools]
 
 
-def _limit(body: Json) -> int:
+def _limit(body: Json) -> int | None:
     settings: Json = {**body, **body.get("generationConfig", {})}
     names = ("max_tokens", "max_completion_tokens", "max_output_tokens", "maxOutputTokens")
-    return next((settings[name] for name in names if settings.get(name)), OUTPUT_TOKENS)
+    return next((settings[name] for name in names if settings.get(name)), None)
