@@ -206,6 +206,18 @@ pub enum ErrorKind {
 }
 
 impl ErrorKind {
+    /// Whether a call of a model that fails so has met an outage: a 5xx, a 429, or no connection.
+    pub(crate) fn is_outage(self) -> bool {
+        matches!(
+            self,
+            Self::Transient
+                | Self::RateLimited
+                | Self::Timeout
+                | Self::Disconnected
+                | Self::Unavailable
+        )
+    }
+
     /// All kinds.
     pub const ALL: [Self; 18] = [
         Self::InvalidInput,

@@ -71,6 +71,12 @@ pub enum WarningKind {
     AbandonedEffect,
     /// A turn has completed, and its page has got none of the answers of its models.
     HiddenAnswer,
+    /// A function or a step has returned although its latest request to a model had failed.
+    ModelFailed,
+    /// An answer has reached a limit that its request did not set.
+    AnswerCut,
+    /// A provider has billed more than was reserved, and that has passed a budget.
+    OverBudget,
 }
 
 impl WarningKind {

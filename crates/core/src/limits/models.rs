@@ -30,6 +30,10 @@ pub const MODEL_EVENT_BYTES: usize = 4 << 20;
 pub const MODEL_ANSWER_PARTS: usize = 4_096;
 /// Bytes of a provider's error response that are read.
 pub const MODEL_ERROR_BYTES: usize = 64 << 10;
+/// The first pause of a workflow that waits for a provider. Pauses grow to half of the time that the outage has lasted.
+pub const SHORTEST_OUTAGE_PAUSE: Duration = Duration::from_secs(1);
+/// The longest such pause.
+pub const LONGEST_OUTAGE_PAUSE: Duration = Duration::from_secs(60);
 /// Most tokens of the answer when a model is tried.
 pub const MODEL_TRY_TOKENS: u64 = 1_024;
 /// Most tokens of input in all requests of a model's checks together.

@@ -22,6 +22,7 @@ pub(super) mod fold;
 mod grounds;
 pub(super) mod hold;
 pub(super) mod messages;
+mod outage;
 mod overdue;
 mod pause;
 mod queue;

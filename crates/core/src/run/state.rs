@@ -13,6 +13,7 @@ pub(super) mod ledger;
 pub(super) mod live;
 pub(super) mod notes;
 pub(super) mod part;
+pub(super) mod provider_errors;
 pub(super) mod proxy;
 pub(super) mod queuing;
 pub(super) mod readers;

@@ -6,6 +6,7 @@
 //!   a result ──> what its call has changed in its arguments                             changes
 //!   end of the turn ──> the changes of the record since the last answer                 answer
 //!   a request to a model ──> the recorded call that fits, or a new one                 proxy
+//!   an end after a failed request ──> another attempt, or a warning                     outage
 //! ```
 //!
 //! The function runs from the top in each attempt, and the record answers the calls that it has made before. [`fold`] builds
@@ -21,6 +22,7 @@ mod fold;
 mod form;
 mod guard;
 mod inbox;
+mod outage;
 mod proxy;
 mod record;
 mod rehearsal;

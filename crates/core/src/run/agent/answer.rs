@@ -9,7 +9,7 @@
 //! | answer that the provider finds invalid | the same; then never |
 //! | out of money, refused | never |
 //!
-//! Another model that is ready earlier comes first.
+//! Another model that is ready earlier comes first. In a workflow with `outage`, a model that is down is tried for that long.
 
 use std::time::Duration;
 
@@ -102,6 +102,10 @@ impl Run {
             },
         };
         let is_over_label = end.failure == Some(ErrorKind::Budget) && !end.is_billed;
+        let is_limited = matches!(outcome, Some(Outcome::Completed(_))) && call.is_limited();
+        decision
+            .events
+            .extend(self.warnings_of_answer(step, &end, is_limited));
         decision.note(self.about(step, Event::ModelSettled(Box::new(end))));
         decision.events.extend(
             is_over_label.then(|| self.exhaustion(step, None, BudgetKind::Usd, OnExhausted::Fail)),
@@ -230,7 +234,8 @@ impl EndedCall<'_> {
     /// Notes the failure. Returns when the next attempt is due, if one follows.
     fn failed(&self, error: &ToolError, end: &mut Settlement) -> Option<Timestamp> {
         end.failure = Some(error.kind);
-        end.not_before = self.pause(error).map(|pause| self.now.after(pause));
+        let pause = self.pause(error).or_else(|| self.pause_in_outage(error));
+        end.not_before = pause.map(|pause| self.now.after(pause));
         let is_past_repair = self.state.rejected.len() >= limits::ANSWER_REPAIRS;
         let is_final = match error.kind {
             // The provider has kept the answer back, which that of another model may not do.
@@ -250,6 +255,7 @@ impl EndedCall<'_> {
         let latest = FailedCall {
             model: request.model.clone(),
             kind: error.kind,
+            at: self.now,
             not_before: end.not_before,
             request_bytes: request.request_bytes,
         };
@@ -257,6 +263,31 @@ impl EndedCall<'_> {
             .run
             .candidates(self.step, self.task, Some(&latest), self.now);
         Some(candidates.ok()?.first()?.ready_at)
+    }
+
+    /// The pause for a model that has used up its attempts, while the workflow waits for its provider.
+    fn pause_in_outage(&self, error: &ToolError) -> Option<Duration> {
+        let first = self.state.failures.iter().find(|it| it.kind.is_outage());
+        let since = first.map_or(self.now, |call| call.at);
+        let pause = self.run.pause_in_outage(self.step, since, self.now);
+        pause.filter(|_| error.kind.is_outage())
+    }
+
+    /// Whether Crane has chosen the limit of the answer, rather than the step or a budget.
+    fn is_limited(&self) -> bool {
+        let request = &self.state.request;
+        let configured = || {
+            self.run
+                .live
+                .catalog
+                .get()?
+                .models()
+                .specs
+                .get(&request.model)?
+                .max_output
+        };
+        let is_lower = |own: u64| configured().is_some_and(|limit| limit < own);
+        !request.is_shortened && self.task.max_output.is_none_or(is_lower)
     }
 
     /// Whether the step may call another model.

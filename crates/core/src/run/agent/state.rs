@@ -49,6 +49,7 @@ pub(super) struct ModelState {
 pub(super) struct FailedCall {
     pub(super) model: Arc<str>,
     pub(super) kind: ErrorKind,
+    pub(super) at: Timestamp,
     /// As [`Settlement::not_before`].
     pub(super) not_before: Option<Timestamp>,
     pub(super) request_bytes: u64,
@@ -204,6 +205,7 @@ impl Run {
         state.failures.extend(end.failure.map(|kind| FailedCall {
             model: request.model.clone(),
             kind,
+            at,
             not_before: end.not_before,
             request_bytes: request.request_bytes,
         }));

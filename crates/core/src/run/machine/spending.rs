@@ -1,12 +1,15 @@
 //! Whether a call or a child run fits into the budgets around it. What happens if it does not is up to the feature `budget`.
 
 use crate::budget::{Amounts, Budget, BudgetKind, OnExhausted};
-use crate::event::{Event, Fact};
+use crate::event::{Event, Fact, Settlement};
 use crate::ids::StepIndex;
 use crate::limits::Limits;
+use crate::model::{StopReason, entry_of};
+use crate::money::Usd;
 use crate::run::Run;
 use crate::run::state::ledger::BudgetOwner;
 use crate::time::Timestamp;
+use crate::warning::{Warning, WarningKind};
 
 /// A limit that a call would pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +55,53 @@ impl Run {
                 need: need[kind],
                 may_pass: account.reserved[kind] > 0,
             })
+        })
+    }
+
+    /// The warnings for a model call that is about to settle. With `is_limited`, Crane has chosen the limit of its answer.
+    pub(in crate::run) fn warnings_of_answer(
+        &self,
+        step: StepIndex,
+        end: &Settlement,
+        is_limited: bool,
+    ) -> Option<Fact> {
+        let request = self.facts.models.request(step)?;
+        let model = entry_of(&request.model);
+        let cut = (is_limited && end.stop == Some(StopReason::Length)).then(|| {
+            let length = end.usage.map(|usage| format!(" after {} tokens, reasoning included", usage.output));
+            let message = format!(
+                "an answer of model {model} was cut off by Crane's limit{}; set a higher max_output for that model in \
+                 crane.toml, or a limit in the request",
+                length.unwrap_or_default()
+            );
+            Warning::new(WarningKind::AnswerCut, &message)
+        });
+        let over = self.overrun(step, end.cost(request.amounts())).map(|overrun| {
+            let message = format!(
+                "a call of model {model} took the run to {overrun}; providers bill for more than a request shows, for \
+                 example for their own web search, so limit such tools in the request"
+            );
+            Warning::new(WarningKind::OverBudget, &message)
+        });
+        self.warnings_of(step, &Vec::from_iter(cut.into_iter().chain(over)), None)
+    }
+
+    /// The innermost limit around a step that this cost passes, in words.
+    fn overrun(&self, step: StepIndex, cost: Amounts) -> Option<String> {
+        self.budget_owners(step).find_map(|owner| {
+            let (budget, before) = (self.budget(owner)?, self.facts.ledger.account(owner).spent);
+            let passed = |kind: BudgetKind| {
+                let (limit, after) = (budget.limit(kind)?, before.plus(cost)[kind]);
+                (before[kind] <= limit && limit < after).then_some((after, limit))
+            };
+            let tokens = passed(BudgetKind::Tokens)
+                .map(|(after, limit)| format!("{after} tokens, past a budget of {limit}"));
+            let usd = || {
+                passed(BudgetKind::Usd).map(|(after, limit)| {
+                    format!("{}, past a budget of {}", Usd(after), Usd(limit))
+                })
+            };
+            tokens.or_else(usd)
         })
     }
 

@@ -191,7 +191,7 @@ impl Run {
         }
         self.follow_rewinds(now, limits, decision, turn);
         if let Some(step) = proxied {
-            self.fence_after(step, now, limits, decision, turn);
+            self.after_proxied(step, now, limits, decision, turn);
         }
         self.settle(now, limits, decision, turn);
         Ok(())

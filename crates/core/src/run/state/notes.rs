@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::provider_errors::FollowedError;
 use crate::event::{Event, Fact};
 use crate::ids::StepIndex;
 use crate::json::Json;
@@ -50,6 +51,10 @@ pub(in crate::run) enum Note {
     CallKept(Arc<str>),
     /// The function in the parent run has made the call of this run again.
     CalledBy(Caller),
+    /// A caller went on after this error of a provider.
+    ErrorFollowed(Arc<FollowedError>),
+    /// The caller waits for the provider of this call after all, and sends its request anew.
+    ErrorForgotten(Arc<str>),
 }
 
 impl Event {

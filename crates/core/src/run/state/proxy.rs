@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
+use super::provider_errors::{ProviderErrors, SentRequest};
 use crate::event::{Divergence, ProxySession, RequestMatch, RequestTerms};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::model::ToolCall;
@@ -35,6 +36,8 @@ pub(in crate::run) struct Proxy {
     pub(in crate::run) unanswered: BTreeSet<(u128, StepIndex)>,
     /// The calls with a recorded error behind which the function has made no call.
     pub(in crate::run) unread: Vec<StepIndex>,
+    /// The errors that are not about their requests, by who got them.
+    pub(in crate::run) errors: HashMap<Caller, ProviderErrors>,
     /// How many calls run.
     pub(in crate::run) running: u32,
     /// The latest event that has started or ended one.
@@ -55,6 +58,10 @@ pub(in crate::run) struct RecordedRequest {
     pub(in crate::run) terms: Arc<RequestTerms>,
     /// When it was sent last.
     pub(in crate::run) asked: Occasion,
+    /// The event of that try.
+    pub(in crate::run) sent: Seq,
+    /// How many times it was sent on that occasion.
+    pub(in crate::run) tries: u32,
     /// The hash of the client's id for that try.
     pub(in crate::run) id: Option<u128>,
     /// The code version of that try, those of its `matches`, and those that have adopted it.
@@ -82,6 +89,8 @@ pub(in crate::run) struct Requests {
     pub(in crate::run) due: Option<Timestamp>,
     /// The tools that answers have called, until a request continues them. Such a request may only have their ids.
     pub(in crate::run) tool_calls: BTreeMap<StepIndex, Vec<ToolCall>>,
+    /// The calls that run or have failed.
+    pub(in crate::run) sent: BTreeMap<StepIndex, SentRequest>,
 }
 
 /// Which recorded calls a run of a function has used. That is not stored, or each replay would make the journal grow.
@@ -125,6 +134,8 @@ pub(in crate::run) struct CallerClaims {
     pub(in crate::run) by_id: HashMap<u128, StepIndex>,
     /// The call that has answered the latest request with each exact hash.
     pub(in crate::run) latest: HashMap<u128, StepIndex>,
+    /// How many requests have got the followed error of each call.
+    pub(in crate::run) replayed_errors: HashMap<StepIndex, u32>,
     /// The first recorded calls that new requests have passed by, each with the difference in words.
     pub(in crate::run) passed: Vec<(StepIndex, String)>,
 }
@@ -140,6 +151,11 @@ pub(in crate::run) struct Taken {
 }
 
 impl RecordedRequest {
+    /// A hash that the same request has in every attempt, also if its prompt has the present time.
+    pub(in crate::run) fn identity(&self) -> u128 {
+        self.terms.clocked.unwrap_or(self.terms.exact)
+    }
+
     /// How many messages it has.
     pub(in crate::run) fn messages(&self) -> usize {
         self.terms.shared as usize + self.terms.links.len()

@@ -196,7 +196,10 @@ impl Run {
         };
         if !self.executor(step).repeats_by_itself() {
             // Errors that its function has failed with are forgotten.
-            return self.error_detail(step).is_some();
+            let errors = (record.proxy.as_ref().zip(self.recorded_call(step)))
+                .and_then(|(proxy, call)| proxy.errors.get(&call.parent));
+            return self.error_detail(step).is_some()
+                || errors.is_some_and(|errors| errors.followed.contains_key(&step));
         }
         let has_returned =
             record.code.and_then(|code| self.status_of(code)) == Some(StepStatus::Completed);

@@ -79,14 +79,16 @@ pub(super) static SHOP: LazyLock<Arc<Shop>> = LazyLock::new(|| {
     ))
 });
 
-/// A plain workflow, one with a budget, a strict one, and one that is quiet about all but `misuse`.
-fn workflow_specs() -> [ToolSpec; 4] {
+/// A plain workflow, one with a budget, a strict one, one that is quiet about all but `misuse`, and one that waits 15
+/// minutes for a provider.
+fn workflow_specs() -> [ToolSpec; 5] {
     let budget = Some(json!({"tool_calls": 50}));
     [
         ("order", None, false),
         ("child", budget, false),
         ("audit", None, true),
         ("hushed", None, false),
+        ("patient", None, false),
     ]
     .map(|(name, budget, strict)| ToolSpec {
         workflow: Some(crate::workflow::WorkflowSpec {
@@ -109,6 +111,10 @@ impl ToolCatalog for Shop {
             ApprovalRule::read(&rule).unwrap()
         });
         (tool == "payout").then(|| &*RULE)
+    }
+
+    fn outage(&self, workflow: &str) -> Option<Duration> {
+        (workflow == "patient").then_some(Duration::from_secs(900))
     }
 
     fn spec(&self, tool: &str) -> Option<&ToolSpec> {
@@ -174,7 +180,7 @@ pub(super) fn agent(more: Value) -> Value {
     json!({"steps": [{"id": "a", "tool": "agent", "input": input}]})
 }
 
-fn completion(text: &str, calls: &[(&str, &str)]) -> Completion {
+pub(super) fn completion(text: &str, calls: &[(&str, &str)]) -> Completion {
     let call = |(name, arguments): &(&str, &str)| ToolCall {
         id: String::new(),
         name: (*name).into(),
@@ -199,7 +205,7 @@ pub(super) fn answered(text: &str, calls: &[(&str, &str)]) -> Outcome {
     Outcome::Answered(completion(text, calls).into())
 }
 
-fn refusal(kind: ErrorKind, seconds: Option<u64>) -> Outcome {
+pub(super) fn refusal(kind: ErrorKind, seconds: Option<u64>) -> Outcome {
     let error = ToolError {
         retry_after: seconds.map(Duration::from_secs),
         ..ToolError::new(kind, "no luck")

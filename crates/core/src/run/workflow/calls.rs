@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use super::entry::{Deciding, Dropped};
 use super::request::{Reader, Request};
-use crate::event::{CallKind, Divergence, Event, RecordedCall, SLEEP};
+use crate::event::{CallKind, Divergence, Event, Guard, RecordedCall, SLEEP};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::limits;
 use crate::plan::{Delivery, Plan, Step};
@@ -118,6 +118,9 @@ impl Deciding<'_> {
             // The entry has it twice.
             Some(_) | None => return Ok(()),
         };
+        if request.guard == Guard::AtMostOnce {
+            self.serving().follow_errors_by_effect(step);
+        }
         if let Some(terms) = request.reconcile.take()
             && self.run.reconcile(step).is_none()
             && self.run.delivery(step) == Delivery::AtMostOnce

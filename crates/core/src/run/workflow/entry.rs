@@ -230,14 +230,31 @@ impl Deciding<'_> {
 
     /// Ends the running attempt of the function or of a local call.
     fn report(&mut self, step: StepIndex, outcome: Outcome) -> Result<(), Dropped> {
-        let began = self
-            .run
-            .step(step)
-            .map_or(self.now, |state| state.attempted_at);
-        let took = u64::try_from(self.now.since(began).as_micros()).unwrap_or(u64::MAX);
+        let took = self.attempt_time(step);
         self.run
             .reported(step, outcome, took, self.now, self.limits, self.decision);
         self.commit()
+    }
+
+    /// How long the running attempt of a step has taken, in microseconds.
+    pub(super) fn attempt_time(&self, step: StepIndex) -> u64 {
+        let state = self.run.step(step);
+        let began = state.map_or(self.now, |state| state.attempted_at);
+        u64::try_from(self.now.since(began).as_micros()).unwrap_or(u64::MAX)
+    }
+
+    /// Ends the attempt of the function or of a local call with what it has returned or raised.
+    fn report_end(
+        &mut self,
+        step: StepIndex,
+        output: Option<&Json>,
+        error: Option<&RaisedError>,
+    ) -> Result<(), Dropped> {
+        if error.is_none() {
+            let warning = self.run.warning_of_failed_model(self.workflow, step);
+            self.decision.events.extend(warning);
+        }
+        self.report(step, outcome(output, error))
     }
 
     /// Returns whether the call has the very output that was sent.
@@ -253,7 +270,9 @@ impl Deciding<'_> {
             if !self.run.live.requests.claims.is_empty() {
                 self.serving().warn_of_unused(&Some(result.id.clone()));
             }
-            self.report(step, outcome(result.output.as_ref(), result.error.as_ref()))?;
+            if !self.waits_for_provider(step, result.error.is_some())? {
+                self.report_end(step, result.output.as_ref(), result.error.as_ref())?;
+            }
             if result.changes.is_some() || self.run.changes(step).is_some() {
                 let changes = result.changes.as_ref();
                 let facts = self.run.record_changes(step, changes, self.limits);
@@ -395,6 +414,9 @@ impl Deciding<'_> {
 
     fn end(&mut self, end: &End, entry: &Entry) -> Result<(), Dropped> {
         let code = self.reply.code;
+        if self.waits_for_provider(code, end.error.is_some())? {
+            return Ok(());
+        }
         let error = end.error.as_ref().map(RaisedError::to_error);
         let is_tried_again = error
             .as_ref()
@@ -430,7 +452,7 @@ impl Deciding<'_> {
             self.tell_of_questions()?;
             self.serving().warn_of_unanswered(end);
         }
-        self.report(code, outcome(end.output.as_ref(), end.error.as_ref()))
+        self.report_end(code, end.output.as_ref(), end.error.as_ref())
     }
 }
 

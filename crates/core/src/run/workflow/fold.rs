@@ -3,6 +3,7 @@
 mod callers;
 mod code;
 mod end_order;
+mod provider_errors;
 mod proxied;
 mod questions;
 mod track;

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   request ──> key and fence ──> match ─┬─ a call has or gets its answer ──> that one             matching, conversation
+//!                                        ├─ its caller went on after its error ──> that error      fallback
 //!                                        └─ none ──> budgets ─┬─ fits ──────> step_started         request, reserve
 //!                                                             ├─ may fit ───> waits in memory
 //!                                                             └─ does not ──> proxy_closed         fence
@@ -12,6 +13,7 @@
 mod conversation;
 mod difference;
 mod edit;
+mod fallback;
 mod fence;
 mod invented;
 mod matching;
@@ -204,34 +206,20 @@ impl Serving<'_> {
         if matches!(renamed, Cow::Owned(_)) {
             keys = Keys::of(input, digest, &session, self.now);
         }
-        let found = match self.find(input, &keys, session.exact) {
-            Found::Nothing if session.conversation => {
-                match self.find_taken(input, digest, &keys)? {
-                    Found::Nothing => self.find_edited(input, digest, &keys, is_first)?,
-                    found => found,
-                }
-            }
-            Found::Call(step) => {
-                self.note_activity();
-                if session.conversation {
-                    self.adopt(step, &keys);
-                }
-                Found::Call(step)
-            }
-            found @ (Found::GivenAway(_) | Found::PerhapsUsed | Found::Nothing) => found,
-        };
+        let found = self.look_up(input, digest, &keys, &session, is_first)?;
         if let Some((claims, wire)) = self.claims().zip(digest.prompts) {
             claims.routes.entry(digest.route.clone()).or_insert(wire);
         }
         match found {
             Found::Call(step) => {
                 self.note_taken(input, digest, &keys, step);
-                if self.run.is_unreached(step) {
-                    let steps = Vec::from_iter(self.run.address(step));
-                    self.apply(self.run.about(self.code, Event::CallsReused { steps }));
-                }
+                self.note_reached(step);
                 let record = self.run.record(self.workflow);
                 Some(self.answer(record.map_or(step, |record| record.answering(step))))
+            }
+            Found::Error(step) => {
+                self.note_reached(step);
+                Some(self.replay_error(input, step))
             }
             // The function runs again, with a key whose requests this actor sees from the first.
             Found::PerhapsUsed => Some(self.fence(input)),
@@ -240,6 +228,47 @@ impl Serving<'_> {
                 Some(self.hold_for_match(input, step))
             }
             Found::GivenAway(_) | Found::Nothing => self.call(input, digest, &keys, is_first),
+        }
+    }
+
+    /// Tries the rules of matching in their order; `None` if the request has to wait.
+    fn look_up(
+        &mut self,
+        input: &ProxyInput,
+        digest: &RequestDigest,
+        keys: &Keys,
+        session: &ProxySession,
+        is_first: bool,
+    ) -> Option<Found> {
+        let mut found = self.find(input, keys, session.exact);
+        if let Found::Call(step) = found {
+            self.note_activity();
+            if session.conversation {
+                self.adopt(step, keys);
+            }
+        } else if matches!(found, Found::Nothing) {
+            found = self.find_error(input, keys, session.exact)?;
+        }
+        if !session.conversation {
+            return Some(found);
+        }
+        if matches!(found, Found::Nothing) {
+            found = self.find_taken(input, digest, keys)?;
+        }
+        if matches!(found, Found::Nothing) {
+            found = self.find_edited(input, digest, keys, is_first)?;
+        }
+        if matches!(found, Found::Nothing) {
+            found = self.find_edited_error(input, digest, keys)?;
+        }
+        Some(found)
+    }
+
+    /// Notes that the replay of an evaluation uses a call of its source.
+    fn note_reached(&mut self, step: StepIndex) {
+        if self.run.is_unreached(step) {
+            let steps = Vec::from_iter(self.run.address(step));
+            self.apply(self.run.about(self.code, Event::CallsReused { steps }));
         }
     }
 
@@ -313,6 +342,7 @@ impl Serving<'_> {
         };
         Some(match allowance {
             Ok(allowance) if self.run.hold(step).is_none() => {
+                self.note_sent(step, input, digest, allowance.limit.is_some());
                 self.start(step, input, allowance);
                 self.claim(input, keys, step);
                 self.answer(step)
@@ -321,14 +351,17 @@ impl Serving<'_> {
         })
     }
 
-    fn answer(&self, step: StepIndex) -> ProxyAnswer {
-        let Some(address) = self.run.address(step) else {
-            return ENDED;
-        };
-        let call = ProxiedCall {
+    fn proxied_call(&self, step: StepIndex) -> Option<ProxiedCall> {
+        Some(ProxiedCall {
             step,
             attempt: self.run.last_attempt(step),
-            address,
+            address: self.run.address(step)?,
+        })
+    }
+
+    fn answer(&self, step: StepIndex) -> ProxyAnswer {
+        let Some(call) = self.proxied_call(step) else {
+            return ENDED;
         };
         match self.run.recorded_answer(step).cloned() {
             Some(answer) => ProxyAnswer::Recorded { call, answer },

@@ -41,6 +41,8 @@ struct Branch {
     awaits: Option<Call>,
     /// Its request, while that has no answer.
     asking: Option<Asking>,
+    /// Whether that request goes to the second model.
+    is_falling_back: bool,
     /// The last answer of its model, on which its next call depends.
     said: Option<String>,
 }
@@ -59,6 +61,7 @@ impl Branch {
             body_of,
             awaits: None,
             asking: None,
+            is_falling_back: false,
             said: None,
         }
     }
@@ -259,13 +262,17 @@ impl Function {
         }
     }
 
-    /// The label and the caller of a request that is to be sent, under this ticket.
-    pub(super) fn next_request(&mut self, ticket: u64) -> Option<(String, Option<Arc<str>>)> {
+    /// The label and the caller of a request that is to be sent under this ticket, and whether it is a fallback.
+    pub(super) fn next_request(&mut self, ticket: u64) -> Option<(String, Option<Arc<str>>, bool)> {
         let position = self.unsent(self.is_deferring);
         let branch = &mut self.branches[position.filter(|_| !self.has_raised)?];
         branch.asking = Some(Asking::Sent(ticket));
         let parent = branch.body_of.as_ref().map(|start| start.id.clone());
-        Some((branch.ops.last()?.label.clone(), parent))
+        Some((
+            branch.ops.last()?.label.clone(),
+            parent,
+            branch.is_falling_back,
+        ))
     }
 
     /// Continues the branch that has sent this ticket with the answer of its model, or lets it wait on.
@@ -280,9 +287,19 @@ impl Function {
             branch.ops.pop();
             self.ended
                 .extend(branch.body_of.is_none().then(|| said.clone()));
-            branch.said = Some(said);
+            (branch.said, branch.is_falling_back) = (Some(said), false);
             self.run();
             self.end_if_done();
+        }
+    }
+
+    /// Lets the requests of which `has_failed` holds be sent again, to the second model if the program has one.
+    pub(super) fn fall_back(&mut self, has_failed: impl Fn(&Asking) -> bool) {
+        for branch in &mut self.branches {
+            if branch.asking.as_ref().is_some_and(&has_failed) {
+                branch.asking = Some(Asking::Unsent);
+                branch.is_falling_back = self.rules.models.is_some_and(|it| it.has_fallback);
+            }
         }
     }
 

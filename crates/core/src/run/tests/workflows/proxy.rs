@@ -3,7 +3,9 @@
 mod budgets;
 mod conversation;
 mod failures;
+mod fallbacks;
 mod matching;
+mod outages;
 mod paying;
 mod questions;
 mod storage;
@@ -110,6 +112,25 @@ pub(super) fn error(status: u16) -> Outcome {
     }))
 }
 
+/// The response of a provider that is down.
+fn down() -> Outcome {
+    Outcome::Forwarded(Arc::new(Forwarded {
+        answer: stored(529, "busy"),
+        result: Err(ModelFailure {
+            error: ToolError::transient("busy"),
+            is_billed: false,
+        }),
+    }))
+}
+
+/// The same request to the second model.
+fn of_second(digest: RequestDigest) -> RequestDigest {
+    RequestDigest {
+        model: "backup".into(),
+        ..digest
+    }
+}
+
 /// The body of a recorded answer.
 pub(super) fn body(flow: &Flow, answer: &Json) -> String {
     StoredAnswer::read(&flow.bench.store.read(answer))
@@ -212,6 +233,13 @@ impl Flow {
     fn ask(&mut self, digest: RequestDigest, text: &str) -> String {
         let request = self.request(digest);
         self.exchange(&request, reply(text))
+    }
+
+    /// Sends a request that must reach the provider, which ends it so.
+    #[track_caller]
+    fn meet(&mut self, digest: RequestDigest, outcome: Outcome) {
+        let request = self.request(digest);
+        assert_eq!(self.exchange(&request, outcome), "new");
     }
 
     fn spent(&self, kind: BudgetKind) -> Option<u64> {

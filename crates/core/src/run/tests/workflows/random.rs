@@ -657,6 +657,7 @@ fn with_models(seed: u64, has_clock_rule: bool, obeys_limit: bool) -> Rules {
             has_clock_rule,
             obeys_limit,
             edits: None,
+            has_fallback: false,
         }),
         ..rules(seed)
     }
@@ -684,6 +685,23 @@ fn programs_with_edited_prompts_pay_no_answer_twice() {
     }
     let mut by_clock = (0..30).map(|seed| with_edits(seed, false));
     assert!(by_clock.any(|rules| run(rules) == Some(Wrong::PaidTwice)));
+}
+
+fn with_fallback(mut rules: Rules) -> Rules {
+    rules.models.as_mut().unwrap().has_fallback = true;
+    rules
+}
+
+#[test]
+#[ignore = "slow"]
+fn programs_with_a_fallback_pay_no_answer_twice() {
+    let plain = (0..10).map(|seed| with_models(seed, true, true));
+    for rules in plain
+        .chain((0..20).map(|seed| with_edits(seed, true)))
+        .map(with_fallback)
+    {
+        assert_eq!(run(rules), None, "{rules:?}");
+    }
 }
 
 #[test]
@@ -733,6 +751,15 @@ mod long {
     #[ignore = "long: takes minutes"]
     fn many_programs_with_models() {
         for rules in (20..400).map(|seed| with_models(seed, true, true)) {
+            assert_eq!(run(rules), None, "{rules:?}");
+        }
+    }
+
+    #[test]
+    #[ignore = "long: takes minutes"]
+    fn many_programs_with_a_fallback() {
+        let both = |seed| [with_models(seed, true, true), with_edits(seed, true)];
+        for rules in (10..200).flat_map(both).map(with_fallback) {
             assert_eq!(run(rules), None, "{rules:?}");
         }
     }

@@ -47,6 +47,10 @@ impl Run {
         {
             record.ignored = ignored.iter().cloned().collect();
         }
+        if let Some(workflow) = self.parent_of(code).filter(|_| !resumes) {
+            // It may wake up days later, in another outage.
+            self.restart_outages(workflow, Option::is_none);
+        }
         self.change(code, |state| {
             state.history = Default::default();
             state.status = StepStatus::Waiting;

@@ -13,6 +13,7 @@ use crate::json::Json;
 use crate::run::state::proxy::{Occasion, Proxy, RecordedRequest, plain_name};
 use crate::run::state::workflows::Stage;
 use crate::run::{Phase, Run, StepStatus};
+use crate::time::Timestamp;
 use crate::tool::ErrorKind;
 
 impl Run {
@@ -22,7 +23,7 @@ impl Run {
         self.facts.workflows.unrecorded.iter()
     }
 
-    fn used_proxy_mut(&mut self, workflow: StepIndex) -> Option<&mut Proxy> {
+    pub(super) fn used_proxy_mut(&mut self, workflow: StepIndex) -> Option<&mut Proxy> {
         self.record_mut(workflow)?.proxy.as_deref_mut()
     }
 
@@ -98,13 +99,18 @@ impl Run {
             return;
         };
         let (name, caller) = (call.id.clone(), call.parent.clone());
-        let asked = self.occasion(workflow, caller.as_deref());
+        let (asked, sent) = (self.occasion(workflow, caller.as_deref()), self.seq);
         let versions = vec![self.present_version(workflow)];
         let Some(proxy) = self.proxy_mut(workflow) else {
             return;
         };
         if let Some(request) = proxy.requests.get_mut(&step) {
-            (request.asked, request.id) = (asked, id);
+            request.tries = 1 + if request.asked == asked {
+                request.tries
+            } else {
+                0
+            };
+            (request.asked, request.sent, request.id) = (asked, sent, id);
             (request.versions, request.is_of_failure) = (versions, false);
             request.is_inherited = false;
         } else if let Some(terms) = terms.cloned() {
@@ -120,6 +126,8 @@ impl Run {
             let request = RecordedRequest {
                 terms,
                 asked,
+                sent,
+                tries: 1,
                 id,
                 versions,
                 is_of_failure: false,
@@ -150,10 +158,11 @@ impl Run {
 
     /// The fold of the retry of a failed run, which is meant to try the new prompt, as a fork is.
     pub(in crate::run) fn inherit_own_requests(&mut self) {
-        if self.phase == Phase::Cancelled {
-            return;
-        }
         for workflow in Vec::from_iter(self.facts.workflows.all.keys().copied()) {
+            self.restart_outages(workflow, |_| true);
+            if self.phase == Phase::Cancelled {
+                continue;
+            }
             let proxy = self.used_proxy_mut(workflow).into_iter();
             for request in proxy.flat_map(|proxy| proxy.requests.values_mut()) {
                 request.is_inherited = true;
@@ -181,8 +190,7 @@ impl Run {
 
     /// Notes the requests that this failed attempt of a function or of a local call has sent.
     fn note_failed_attempt(&mut self, workflow: StepIndex, ended: StepIndex) {
-        let call = self.recorded_call(ended).filter(|_| !self.is_code(ended));
-        let caller = call.map(|call| call.id.clone());
+        let caller = self.as_caller(ended);
         let (opened, attempt) = self.occasion(workflow, caller.as_deref());
         let Some(proxy) = self.used_proxy_mut(workflow).filter(|_| opened != Seq(0)) else {
             return;
@@ -236,6 +244,7 @@ impl Run {
         &mut self,
         workflow: StepIndex,
         step: StepIndex,
+        at: Timestamp,
     ) -> Option<Stage> {
         let (stage, seq) = (self.stage_of(step), self.seq);
         let record = self.record_mut(workflow)?;
@@ -262,6 +271,7 @@ impl Run {
         }
         proxy.unread.extend(is_refused.then_some(step));
         self.index_answer(workflow, step);
+        self.track_provider_error(workflow, step, before, at);
         was_held.then_some(stage)
     }
 
@@ -296,6 +306,9 @@ impl Run {
             self.index_answer(workflow, *step);
         }
         if has_failed && !is_cancelled {
+            for step in self.suspected_errors(workflow, &self.as_caller(ended)) {
+                self.forget_error(workflow, step);
+            }
             self.note_failed_attempt(workflow, ended);
         }
         if let Some(proxy) = self.used_proxy_mut(workflow).filter(|_| is_code) {

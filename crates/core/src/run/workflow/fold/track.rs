@@ -205,7 +205,7 @@ impl Run {
     /// Notes the stage of a call, and tells its function if that has changed.
     pub(in crate::run) fn restage(&mut self, workflow: StepIndex, step: StepIndex, at: Timestamp) {
         if self.is_proxied(step) {
-            if let Some(stage) = self.restage_proxied(workflow, step) {
+            if let Some(stage) = self.restage_proxied(workflow, step, at) {
                 self.wake(workflow, step, stage, at);
             }
             return;

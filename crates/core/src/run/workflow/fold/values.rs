@@ -39,6 +39,7 @@ impl Run {
                 usage.changes.push((seq, matches!(note, Note::Used(_))));
             }
             Some(Ok(Note::Asks(call))) => _ = record.subjects.asking.insert(call),
+            Some(Ok(Note::ErrorFollowed(error))) => _ = self.follow_error(workflow, error),
             Some(Ok(note)) => return self.follow_note(workflow, note, at).unwrap_or_default(),
             Some(Err(_)) | None => {
                 let slot = Slot::Value(record.values.len());
@@ -46,12 +47,14 @@ impl Run {
                 record.changes.insert((seq, slot));
             }
         }
-        record.values.push(DrawnValue {
-            id: id.clone(),
-            parent: parent.cloned(),
-            value: value.clone(),
-            seq,
-        });
+        if let Some(record) = self.record_mut(workflow) {
+            record.values.push(DrawnValue {
+                id: id.clone(),
+                parent: parent.cloned(),
+                value: value.clone(),
+                seq,
+            });
+        }
     }
 
     /// The fold of a note that concerns only this run.
@@ -79,11 +82,19 @@ impl Run {
                 self.keep_maker(workflow, call);
                 self.announce(workflow, call, Stage::Open, at);
             }
+            Note::ErrorForgotten(call) => {
+                let call = record.any_call(&call)?;
+                self.forget_error(workflow, call);
+            }
             Note::CalledBy(caller) => {
                 self.facts.workflows.caller = Some(caller);
                 self.follow_caller(workflow);
             }
-            Note::Ahead { .. } | Note::Asks(_) | Note::Used(_) | Note::Unused(_) => {}
+            Note::Ahead { .. }
+            | Note::Asks(_)
+            | Note::Used(_)
+            | Note::Unused(_)
+            | Note::ErrorFollowed(_) => {}
         }
         Some(())
     }

@@ -34,7 +34,7 @@ enum Fit {
 
 impl Run {
     /// Whether the present attempt of a function may take the answer of this call for another prompt.
-    fn is_of_other_version(&self, workflow: StepIndex, step: StepIndex) -> bool {
+    pub(super) fn is_of_other_version(&self, workflow: StepIndex, step: StepIndex) -> bool {
         let found = self.record(workflow).zip(self.proxy(workflow));
         found.is_some_and(|(record, proxy)| {
             proxy.requests.get(&step).is_some_and(|request| {
@@ -214,8 +214,8 @@ impl Serving<'_> {
             !is_claimed || occasions.iter().any(|asked| *asked != request.asked)
         });
         let (mut fitting, mut unfit, mut oldest) = (None, HashSet::new(), None);
-        for (step, RecordedRequest { terms, .. }) in calls {
-            let request = terms.clocked.unwrap_or(terms.exact);
+        for (step, recorded) in calls {
+            let (request, terms) = (recorded.identity(), &recorded.terms);
             if unfit.contains(&request) {
                 continue;
             }

@@ -34,6 +34,8 @@ pub(super) struct Keys {
 /// What the record has for a request.
 pub(super) enum Found {
     Call(StepIndex),
+    /// This call has failed, and its caller went on after that.
+    Error(StepIndex),
     /// A call fits, but another actor may have given it to an earlier request of this run of the function.
     PerhapsUsed,
     /// It is the request of this call, or may stand for it, but the answer has gone to one with another prompt.

@@ -21,7 +21,7 @@ pub(super) struct Allowance {
     estimate: TokenUsage,
     reserved_usd: Option<Usd>,
     /// As [`Forwarding::limit`].
-    limit: Option<u64>,
+    pub(super) limit: Option<u64>,
     is_shortened: bool,
 }
 

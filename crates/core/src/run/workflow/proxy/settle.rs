@@ -5,7 +5,7 @@
 //! | an answer | completes | gets it |
 //! | an error that is about the request | fails, with the response as the data of its error | gets it |
 //! | an answer that a budget has cut off | fails, and the function is fenced | starts the next attempt |
-//! | any other, or none | fails | starts the next attempt |
+//! | any other, or none | fails | starts the next attempt, unless the caller [went on](super::fallback) |
 
 use crate::budget::{BudgetKind, OnExhausted};
 use crate::event::{ErrorDetail, Event, Settlement};
@@ -49,6 +49,11 @@ impl Run {
             if !end.is_billed && error.kind == ErrorKind::Budget);
         if let Some(mut end) = end {
             end.failure = result.as_ref().err().map(|(error, _)| error.kind);
+            let sent = self.live.requests.sent.get(&step);
+            let is_limited = result.is_ok() && sent.is_some_and(|sent| sent.is_limited);
+            decision
+                .events
+                .extend(self.warnings_of_answer(step, &end, is_limited));
             decision.note(self.about(step, Event::ModelSettled(Box::new(end))));
         }
         let (error, detail) = match result {
@@ -115,11 +120,19 @@ impl Run {
             let calls = answer.reply.calls.clone();
             self.live.requests.tool_calls.insert(*step, calls);
         }
+        if let Outcome::Forwarded(forwarded) = outcome
+            && forwarded.answer.status >= 300
+            && forwarded.answer.body.len() <= limits::PROXY_NOTED_ERROR_BYTES
+            && let Some(sent) = self.live.requests.sent.get_mut(step)
+        {
+            sent.response = Some(forwarded.answer.clone());
+        }
         Some(*step)
     }
 
-    /// Fences the function if a budget has just failed this call. Its next attempt meets that budget before a request.
-    pub(in crate::run) fn fence_after(
+    /// What follows from the end of a call. An answer follows the errors before it. If a budget has failed the call, the
+    /// function is fenced, and its next attempt meets that budget before a request.
+    pub(in crate::run) fn after_proxied(
         &mut self,
         step: StepIndex,
         now: Timestamp,
@@ -138,7 +151,12 @@ impl Run {
         let Some(code) = self.record_around(step).and_then(|record| record.code) else {
             return;
         };
-        if is_meant {
+        if self.status_of(step) == Some(StepStatus::Completed) {
+            if let Some(mut serving) = self.serving(code, now, limits, decision, turn) {
+                serving.follow_errors_by_answer(step);
+            }
+            self.live.requests.sent.remove(&step);
+        } else if is_meant {
             let callers = Vec::from_iter(self.callers(step));
             if let Some(mut serving) = self.serving(code, now, limits, decision, turn) {
                 serving.close(&callers);

@@ -1,0 +1,33 @@
+//! How long a step waits for a provider of models that is down, by the option `outage` of a workflow around it.
+
+use std::time::Duration;
+
+use crate::ids::StepIndex;
+use crate::limits::{LONGEST_OUTAGE_PAUSE, SHORTEST_OUTAGE_PAUSE};
+use crate::retry;
+use crate::run::Run;
+use crate::time::Timestamp;
+
+impl Run {
+    /// The pause before a step tries again, in an outage that began at `since`; `None` if it waits no longer.
+    ///
+    /// The pause grows with the length of the outage, so no count of attempts has to survive a crash.
+    pub(in crate::run) fn pause_in_outage(
+        &self,
+        step: StepIndex,
+        since: Timestamp,
+        now: Timestamp,
+    ) -> Option<Duration> {
+        // An evaluation reports the failure instead.
+        let catalog = self.live.catalog.get().filter(|_| !self.is_replay())?;
+        let around = self.outward_steps(step);
+        let mut workflows = around.filter(|step| self.executor(*step).keeps_a_record());
+        let longest = workflows.find_map(|step| catalog.outage(self.tool(step)?.as_str()))?;
+        let lasted = now.since(since);
+        let left = longest.checked_sub(lasted).filter(|left| !left.is_zero())?;
+        let pause = (lasted / 2).clamp(SHORTEST_OUTAGE_PAUSE, LONGEST_OUTAGE_PAUSE);
+        // Runs that met the outage together come back one after the other.
+        let seed = self.seed(step, self.definition(step)?, self.last_attempt(step));
+        Some(retry::scale(pause, 1.0 - retry::fraction(seed) / 4.0).min(left))
+    }
+}

@@ -1,0 +1,83 @@
+//! The errors of providers that are not about the request, such as a 500 or a refused connection.
+//!
+//! ```text
+//!   a request fails ──> open ─┬─ its caller goes on ──> followed: a replay gets the error again
+//!                             └─ otherwise a replay sends the request anew
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::proxy::{Occasion, RecordedRequest};
+use crate::ids::StepIndex;
+use crate::json::Json;
+use crate::proxy::StoredAnswer;
+use crate::time::Timestamp;
+
+/// The errors that one caller has got: a function, or a local call in it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(in crate::run) struct ProviderErrors {
+    /// The failed calls that a replay would send anew.
+    pub(in crate::run) open: BTreeSet<(Occasion, StepIndex)>,
+    /// The failed calls whose errors a replay gets again.
+    pub(in crate::run) followed: BTreeMap<StepIndex, Followed>,
+    /// All failed calls under [`RequestTerms::masked`](crate::event::RequestTerms::masked).
+    pub(in crate::run) by_hash: BTreeSet<(u128, StepIndex)>,
+    /// When an outage first hit each request that is neither answered nor followed, by the
+    /// [identity](super::proxy::RecordedRequest::identity) of that request.
+    pub(in crate::run) failing_since: BTreeMap<u128, Timestamp>,
+}
+
+/// An error after which its caller went on. It is stored in a note as it stands here.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(in crate::run) struct FollowedError {
+    /// The id of the failed call.
+    pub(in crate::run) call: Arc<str>,
+    /// How many times in a row the client sent the request.
+    pub(in crate::run) tries: u32,
+    /// What a replay gets.
+    pub(in crate::run) response: StoredAnswer,
+    /// Whether another model answered in its place, which proves that the caller handled the error.
+    pub(in crate::run) has_stand_in: bool,
+}
+
+/// A followed error in the fold.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::run) struct Followed {
+    pub(in crate::run) error: Arc<FollowedError>,
+    /// Its entry of [`ProviderErrors::failing_since`], which returns there if the error is forgotten.
+    pub(in crate::run) failing_since: Option<Timestamp>,
+}
+
+/// What only the live actor knows of a call that runs or has failed.
+#[derive(Clone, Debug, Default)]
+pub(in crate::run) struct SentRequest {
+    /// Its first message that is no instruction.
+    pub(in crate::run) first_message: Option<Json>,
+    /// Whether Crane has put a limit of the answer into the request.
+    pub(in crate::run) is_limited: bool,
+    /// The tries that the record answered with the error, before the request was sent anew.
+    pub(in crate::run) replayed_tries: u32,
+    /// The provider's error response, if it is short enough for a note.
+    pub(in crate::run) response: Option<StoredAnswer>,
+}
+
+impl ProviderErrors {
+    /// The open errors of one occasion.
+    pub(in crate::run) fn open_on(
+        &self,
+        occasion: Occasion,
+    ) -> impl DoubleEndedIterator<Item = StepIndex> {
+        let found = (self.open).range((occasion, StepIndex(0))..=(occasion, StepIndex(u32::MAX)));
+        found.map(|(_, step)| *step)
+    }
+
+    /// Removes the error of a call, because its request is sent again or was answered.
+    pub(in crate::run) fn remove(&mut self, step: StepIndex, request: &RecordedRequest) {
+        self.open.remove(&(request.asked, step));
+        self.followed.remove(&step);
+        self.by_hash.remove(&(request.terms.masked, step));
+    }
+}

@@ -1,0 +1,149 @@
+//! The fold of the [errors of providers](crate::run::state::provider_errors).
+
+use std::sync::Arc;
+
+use crate::ids::{Seq, StepIndex};
+use crate::run::state::provider_errors::{Followed, FollowedError, ProviderErrors};
+use crate::run::state::proxy::Caller;
+use crate::run::state::workflows::Stage;
+use crate::run::{Run, StepStatus};
+use crate::time::Timestamp;
+use crate::tool::ErrorKind;
+
+impl Run {
+    /// The errors of a function, or of the local call with this id.
+    pub(in crate::run) fn provider_errors(
+        &self,
+        workflow: StepIndex,
+        caller: &Caller,
+    ) -> Option<&ProviderErrors> {
+        self.proxy(workflow)?.errors.get(caller)
+    }
+
+    /// The caller of the requests that a function or a local call sends itself.
+    pub(in crate::run) fn as_caller(&self, step: StepIndex) -> Caller {
+        let call = self.recorded_call(step).filter(|_| !self.is_code(step));
+        call.map(|call| call.id.clone())
+    }
+
+    /// Follows a proxied call from one stage to the next.
+    pub(super) fn track_provider_error(
+        &mut self,
+        workflow: StepIndex,
+        step: StepIndex,
+        before: Stage,
+        at: Timestamp,
+    ) -> Option<()> {
+        let caller = self.recorded_call(step)?.parent.clone();
+        let state = self.step(step)?;
+        let (status, kind) = (state.status, state.error.as_ref().map(|error| error.kind));
+        // A refusal by a budget fences the function, so no code ever handles it.
+        let is_open = status == StepStatus::Failed
+            && kind != Some(ErrorKind::Budget)
+            && !self.can_answer(step)
+            && !self.is_kept(step);
+        let proxy = self.used_proxy_mut(workflow)?;
+        let (requests, errors) = (&proxy.requests, proxy.errors.entry(caller).or_default());
+        let request = requests.get(&step)?;
+        let masked = request.terms.masked;
+        if before == Stage::Ended {
+            errors.remove(step, request);
+        }
+        if is_open {
+            errors.open.insert((request.asked, step));
+            errors.by_hash.insert((masked, step));
+            if kind.is_some_and(ErrorKind::is_outage) {
+                errors.failing_since.entry(request.identity()).or_insert(at);
+            }
+        } else if status == StepStatus::Completed {
+            // An equal request with a newer time in its prompt is another call, and its answer ends the error too.
+            errors.failing_since.remove(&request.identity());
+            let earlier = errors.by_hash.range((masked, StepIndex(0))..(masked, step));
+            for failed in Vec::from_iter(earlier.map(|(_, failed)| *failed)) {
+                if let Some(equal) = requests
+                    .get(&failed)
+                    .filter(|it| it.identity() == request.identity())
+                {
+                    errors.remove(failed, equal);
+                }
+            }
+        }
+        Some(())
+    }
+
+    /// The fold of the note that a caller went on after an error. A fork also has the notes of calls that it has not kept.
+    pub(super) fn follow_error(
+        &mut self,
+        workflow: StepIndex,
+        error: Arc<FollowedError>,
+    ) -> Option<()> {
+        let step = *self.proxy(workflow)?.ids.get(&error.call)?;
+        let has_failed = self.status_of(step) == Some(StepStatus::Failed);
+        let caller = self
+            .recorded_call(step)
+            .filter(|_| has_failed)?
+            .parent
+            .clone();
+        let proxy = self.used_proxy_mut(workflow)?;
+        let (request, errors) = (proxy.requests.get(&step)?, proxy.errors.entry(caller));
+        let errors = errors.or_default();
+        errors.open.remove(&(request.asked, step));
+        errors.by_hash.insert((request.terms.masked, step));
+        let failing_since = errors.failing_since.remove(&request.identity());
+        let followed = Followed {
+            error,
+            failing_since,
+        };
+        errors.followed.insert(step, followed);
+        Some(())
+    }
+
+    /// The followed errors that may be why a caller raises now: no other model stood in for them, and nothing has failed
+    /// since that would explain it better.
+    pub(in crate::run) fn suspected_errors(
+        &self,
+        workflow: StepIndex,
+        caller: &Caller,
+    ) -> Vec<StepIndex> {
+        let found = self
+            .record(workflow)
+            .zip(self.provider_errors(workflow, caller));
+        let Some((record, errors)) = found.filter(|(_, errors)| !errors.followed.is_empty()) else {
+            return Vec::new();
+        };
+        let is_unhandled = |step: &StepIndex| {
+            self.status_of(*step) == Some(StepStatus::Failed)
+                && !self.is_proxied(*step)
+                && !self.is_failure_handled(*step)
+                && (self.recorded_call(*step)).is_some_and(|call| call.parent == *caller)
+        };
+        let open = errors.open_on(self.occasion(workflow, caller.as_deref()));
+        let failures = open.chain(record.calls.keys().copied().filter(is_unhandled));
+        let ended = |step: StepIndex| record.calls.get(&step).map_or(Seq(0), |call| call.ended);
+        let latest = failures.map(ended).max();
+        let suspected = errors.followed.iter().filter(|(step, followed)| {
+            !followed.error.has_stand_in && Some(ended(**step)) > latest
+        });
+        suspected.map(|(step, _)| *step).collect()
+    }
+
+    /// The next attempt of its caller sends the request of this call anew.
+    pub(super) fn forget_error(&mut self, workflow: StepIndex, step: StepIndex) -> Option<()> {
+        let caller = self.recorded_call(step)?.parent.clone();
+        let proxy = self.used_proxy_mut(workflow)?;
+        let (request, errors) = (proxy.requests.get(&step)?, proxy.errors.get_mut(&caller)?);
+        let since = errors.followed.remove(&step)?.failing_since?;
+        errors.failing_since.insert(request.identity(), since);
+        Some(())
+    }
+
+    /// The next failure of a provider begins a new outage for the callers that are meant.
+    pub(super) fn restart_outages(&mut self, workflow: StepIndex, is_meant: fn(&Caller) -> bool) {
+        let proxy = self.used_proxy_mut(workflow).into_iter();
+        for (caller, errors) in proxy.flat_map(|proxy| &mut proxy.errors) {
+            if is_meant(caller) {
+                errors.failing_since.clear();
+            }
+        }
+    }
+}

@@ -1,0 +1,194 @@
+//! The end of a function or of a local call whose request to a model has failed. Frameworks swallow such errors, so a
+//! result may be incomplete although nothing was raised.
+//!
+//! ```text
+//!   it returns or raises ─┬─ an outage, within the workflow's `outage` ──> another attempt after a pause
+//!                         └─ otherwise it ends; if it returns, with `model_failed`
+//! ```
+
+use std::time::Duration;
+
+use super::entry::{Deciding, Dropped};
+use crate::event::{Event, Fact, Guard};
+use crate::ids::StepIndex;
+use crate::model::{AGENT, LLM};
+use crate::plan::Delivery;
+use crate::run::machine::report::bounded;
+use crate::run::state::notes::Note;
+use crate::run::{Phase, Run, StepStatus};
+use crate::time::Timestamp;
+use crate::tool::{ErrorKind, ToolError};
+use crate::warning::{Warning, WarningKind};
+
+/// An outage that a function or a local call waits for.
+struct Outage {
+    /// A call that it has failed.
+    failed: StepIndex,
+    /// The followed errors whose requests are sent anew too.
+    forgotten: Vec<StepIndex>,
+    pause: Duration,
+}
+
+impl Deciding<'_> {
+    /// Puts off the end of the function or of a local call while a provider is down. Returns whether it did.
+    pub(super) fn waits_for_provider(
+        &mut self,
+        ending: StepIndex,
+        has_raised: bool,
+    ) -> Result<bool, Dropped> {
+        let Some(outage) = (self.run).outage_for(self.workflow, ending, has_raised, self.now)
+        else {
+            return Ok(false);
+        };
+        for step in outage.forgotten {
+            let call = self.run.recorded_call(step).ok_or(Dropped)?;
+            self.note(&Note::ErrorForgotten(call.id.clone()))?;
+        }
+        let cause = self.run.final_error(outage.failed).ok_or(Dropped)?;
+        let message = format!(
+            "waits for the provider of {}, which is down: {}",
+            self.run.name_of(outage.failed),
+            cause.message
+        );
+        // An interrupted attempt is not the fault of its code, so `retry` does not count it.
+        let event = Event::StepAttemptFailed {
+            error: bounded(ToolError::new(ErrorKind::Interrupted, message)),
+            retry_at: self.now.after(outage.pause),
+            duration_us: self.attempt_time(ending),
+        };
+        self.apply(self.run.about(ending, event))?;
+        Ok(true)
+    }
+}
+
+impl Run {
+    fn final_error(&self, step: StepIndex) -> Option<&ToolError> {
+        let state = self.step(step).filter(|it| it.status == StepStatus::Failed);
+        state?.error.as_ref()
+    }
+
+    /// The outage because of which the end of a function or of a local call is not accepted yet.
+    fn outage_for(
+        &self,
+        workflow: StepIndex,
+        ending: StepIndex,
+        has_raised: bool,
+        now: Timestamp,
+    ) -> Option<Outage> {
+        let caller = self.as_caller(ending);
+        let errors = self.provider_errors(workflow, &caller)?;
+        let may_repeat = self.phase == Phase::Running
+            && !self.part_of(ending).is_stopped
+            && (self.is_code(ending) || self.delivery(ending) == Delivery::AtLeastOnce);
+        if !may_repeat {
+            return None;
+        }
+        let open = errors.open_on(self.occasion(workflow, caller.as_deref()));
+        let suspected = has_raised.then(|| self.suspected_errors(workflow, &caller));
+        let suspected = self.without_later_effect(workflow, suspected.unwrap_or_default());
+        let failed = (open.chain(suspected.iter().copied())).find(|step| {
+            self.final_error(*step)
+                .is_some_and(|it| it.kind.is_outage())
+        })?;
+        let of_suspected = suspected
+            .iter()
+            .filter_map(|it| errors.followed.get(it)?.failing_since);
+        let since = errors
+            .failing_since
+            .values()
+            .copied()
+            .chain(of_suspected)
+            .min();
+        let pause = self.pause_in_outage(ending, since.unwrap_or(now), now)?;
+        Some(Outage {
+            failed,
+            forgotten: suspected,
+            pause,
+        })
+    }
+
+    /// The failed calls behind which the function has made no at-most-once call.
+    fn without_later_effect(
+        &self,
+        workflow: StepIndex,
+        mut failed: Vec<StepIndex>,
+    ) -> Vec<StepIndex> {
+        if let Some(record) = self.record(workflow).filter(|_| !failed.is_empty()) {
+            let is_once = |step: StepIndex| {
+                self.recorded_call(step)
+                    .is_some_and(|it| it.guard == Guard::AtMostOnce)
+            };
+            let effect = record.calls.iter().rfind(|(step, _)| is_once(**step));
+            let effect = effect.map(|(_, call)| call.added);
+            failed.retain(|step| record.calls.get(step).map(|call| call.ended) > effect);
+        }
+        failed
+    }
+
+    /// The warning for a function or a local call that returns although its latest request to a model has failed.
+    pub(super) fn warning_of_failed_model(
+        &self,
+        workflow: StepIndex,
+        ending: StepIndex,
+    ) -> Option<Fact> {
+        let caller = self.as_caller(ending);
+        let occasion = self.occasion(workflow, caller.as_deref());
+        let errors = self.provider_errors(workflow, &caller);
+        let open = errors.and_then(|errors| errors.open_on(occasion).next_back());
+        let step = open.or_else(|| self.latest_model_call(workflow, ending))?;
+        let error = self.final_error(step)?;
+        let is_of_provider =
+            self.is_proxied(step) || error.kind.is_outage() || error.kind == ErrorKind::OutOfMoney;
+        if !is_of_provider || error.kind == ErrorKind::Budget {
+            return None;
+        }
+        let advice = match error.kind.is_outage() {
+            true => {
+                "raise that error, or let the workflow wait for its provider with the option outage=\"15m\""
+            }
+            false => "raise that error, unless the result is meant to do without the answer",
+        };
+        let message = format!(
+            "the code returned after its latest model request, {}, had failed, so its result may be incomplete; {advice}. \
+             The error was: {:.300}",
+            self.name_of(step),
+            error.message
+        );
+        let warning = Warning::new(WarningKind::ModelFailed, &message);
+        // A step and the function around it tell of one failure once.
+        let is_new = !self.facts.warnings.has(&warning);
+        is_new.then(|| self.warnings_of(ending, &[warning], None))?
+    }
+
+    /// The model call that a local call has sent last, or a function with all its local calls.
+    fn latest_model_call(&self, workflow: StepIndex, ending: StepIndex) -> Option<StepIndex> {
+        let (record, proxy) = (self.record(workflow)?, self.proxy(workflow));
+        let caller = self.as_caller(ending);
+        let sent = |step: StepIndex| {
+            let call = self.recorded_call(step)?;
+            let Some(request) = proxy.and_then(|proxy| proxy.requests.get(&step)) else {
+                let is_of_model =
+                    !self.is_local(step) && matches!(call.target.as_str(), LLM | AGENT);
+                return is_of_model.then_some(record.calls.get(&step)?.ended);
+            };
+            // An error of an earlier attempt that this one did not get again says nothing about this result.
+            let is_outdated = call.parent == caller
+                && !self.can_answer(step)
+                && !self.is_failure_handled(step)
+                && request.asked != self.occasion(workflow, caller.as_deref());
+            (!is_outdated).then_some(request.sent)
+        };
+        let with_time = |step: &StepIndex| Some((sent(*step)?, *step));
+        let latest = match &caller {
+            Some(_) => proxy?
+                .by_caller
+                .get(&caller)?
+                .iter()
+                .filter_map(with_time)
+                .max(),
+            None if self.facts.models.is_used() => record.calls.keys().filter_map(with_time).max(),
+            None => None,
+        };
+        latest.map(|(_, step)| step)
+    }
+}

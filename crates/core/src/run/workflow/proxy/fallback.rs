@@ -1,0 +1,303 @@
+//! A replay follows a fallback: it gets a provider's error again if its caller went on after that error.
+//!
+//! ```text
+//!   the caller gets the answer to another request ─┬─> a note with the error ──> a replay gets it, once for each try
+//!   the caller makes an at-most-once call ─────────┘
+//! ```
+
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use super::edit::Divided;
+use super::matching::{Found, Keys, agree, under};
+use super::{ENDED, Serving};
+use crate::ids::StepIndex;
+use crate::limits::PROXY_CANDIDATES;
+use crate::proxy::{ProxyAnswer, ProxyInput, RequestDigest, StoredAnswer};
+use crate::run::state::notes::Note;
+use crate::run::state::provider_errors::{FollowedError, SentRequest};
+use crate::run::state::proxy::{Caller, RecordedRequest};
+use crate::run::{Phase, Run, StepStatus};
+use crate::tool::{ErrorKind, ToolError};
+
+impl Run {
+    fn request_of(&self, step: StepIndex) -> Option<&RecordedRequest> {
+        self.proxy_around(step)?.requests.get(&step)
+    }
+
+    /// Whether a call asked, after the failure of another one, what that had asked: with the same messages, or of another model with the same first
+    /// words. Messages of different wires can only be compared by their text.
+    fn stands_in_for(&self, step: StepIndex, failed: StepIndex) -> bool {
+        let messages =
+            |step| self.request_link(step, self.request_of(step)?.messages().checked_sub(1)?);
+        let model = |step| Some(&self.facts.models.request(step)?.model);
+        let first_words = |step| {
+            let message = self.live.requests.sent.get(&step)?.first_message.as_ref()?;
+            longest_text(&message.to_value()).map(str::to_owned)
+        };
+        let times = self.request_of(step).zip(self.call_state(failed));
+        times.is_some_and(|(request, failed)| request.sent > failed.ended)
+            && (messages(step).is_some_and(|own| Some(own) == messages(failed))
+                || model(step) != model(failed)
+                    && first_words(step).is_some_and(|own| Some(own) == first_words(failed)))
+    }
+
+    /// The call that runs or has answered in place of a failed one, if it came soon after.
+    fn stand_in_of(&self, failed: StepIndex) -> Option<StepIndex> {
+        let caller = &self.recorded_call(failed)?.parent;
+        let calls = self.proxy_around(failed)?.by_caller.get(caller)?;
+        let later = calls
+            .iter()
+            .skip(calls.partition_point(|step| *step <= failed));
+        let mut later = later.copied().take(PROXY_CANDIDATES);
+        later.find(|step| {
+            matches!(
+                self.status_of(*step),
+                Some(StepStatus::Running | StepStatus::Completed)
+            ) && self.stands_in_for(*step, failed)
+        })
+    }
+
+    /// The error of a failed call as a note keeps it.
+    fn error_to_follow(&self, step: StepIndex, has_stand_in: bool) -> Option<FollowedError> {
+        let (sent, error) = (
+            self.live.requests.sent.get(&step),
+            self.step(step)?.error.as_ref()?,
+        );
+        let response = sent.and_then(|sent| sent.response.clone());
+        Some(FollowedError {
+            call: self.recorded_call(step)?.id.clone(),
+            tries: self.request_of(step)?.tries + sent.map_or(0, |sent| sent.replayed_tries),
+            response: response.unwrap_or_else(|| response_for(error)),
+            has_stand_in,
+        })
+    }
+}
+
+/// The longest text in a message, apart from the words that say what its parts are.
+fn longest_text(value: &Value) -> Option<&str> {
+    let by_length = |text: &&str| text.len();
+    match value {
+        Value::String(text) => Some(text),
+        Value::Array(items) => items.iter().filter_map(longest_text).max_by_key(by_length),
+        Value::Object(members) => (members.iter())
+            .filter(|(name, _)| !matches!(name.as_str(), "role" | "type"))
+            .filter_map(|(_, member)| longest_text(member))
+            .max_by_key(by_length),
+        Value::Null | Value::Bool(_) | Value::Number(_) => None,
+    }
+}
+
+/// A response for a failure that has none to keep, in a form that the clients of all wires read.
+fn response_for(error: &ToolError) -> StoredAnswer {
+    let status = match error.kind {
+        ErrorKind::RateLimited => 429,
+        _ => 502,
+    };
+    let detail = json!({ "type": "api_error", "code": status, "message": error.message });
+    StoredAnswer {
+        status,
+        content_type: "application/json".to_owned(),
+        encoding: None,
+        body: json!({ "type": "error", "error": detail }).to_string(),
+    }
+}
+
+impl Serving<'_> {
+    /// Keeps what the events of a new attempt do not have.
+    pub(super) fn note_sent(
+        &mut self,
+        step: StepIndex,
+        input: &ProxyInput,
+        digest: &RequestDigest,
+        is_limited: bool,
+    ) {
+        let mut messages = digest.messages.iter().map(|message| &message.json);
+        let first =
+            (digest.prompts).and_then(|wire| messages.find(|it| wire.instruction(it).is_none()));
+        let sent = SentRequest {
+            first_message: first.cloned(),
+            is_limited,
+            replayed_tries: self.replayed_tries(input, step),
+            response: None,
+        };
+        self.run.live.requests.sent.insert(step, sent);
+    }
+
+    fn replayed_tries(&self, input: &ProxyInput, step: StepIndex) -> u32 {
+        let claims = self.claims_of(input);
+        claims.map_or(0, |own| {
+            own.replayed_errors.get(&step).map_or(0, |tries| *tries)
+        })
+    }
+
+    fn note_followed(&mut self, errors: Vec<FollowedError>) {
+        if self.run.phase == Phase::Running && !self.run.part_of(self.code).is_stopped {
+            for error in errors {
+                let note = Note::ErrorFollowed(Arc::new(error));
+                self.apply(self.run.noted(self.workflow, &note));
+            }
+        }
+    }
+
+    /// Notes the errors that the answer of this call follows.
+    pub(super) fn follow_errors_by_answer(&mut self, step: StepIndex) -> Option<()> {
+        let run = &*self.run;
+        let caller = &run.recorded_call(step)?.parent;
+        let (errors, asked) = (
+            run.provider_errors(self.workflow, caller)?,
+            run.request_of(step)?.asked,
+        );
+        let is_got = asked == run.occasion(self.workflow, caller.as_deref())
+            && (run.callers(step).next())
+                .is_none_or(|it| run.status_of(it) == Some(StepStatus::Running));
+        let open = errors
+            .open_on(asked)
+            .filter_map(|it| run.error_to_follow(it, run.stands_in_for(step, it)));
+        // The answer of a fallback counts also if it came too late for its caller, or a replay would pay for another.
+        let open = open.filter(|error| is_got || error.has_stand_in);
+        // The answer of another branch may have come before that of the fallback.
+        let recent = errors.followed.iter().rev().take(PROXY_CANDIDATES);
+        let replaced = recent.filter(|(failed, followed)| {
+            !followed.error.has_stand_in && run.stands_in_for(step, **failed)
+        });
+        let replaced = replaced.map(|(_, followed)| FollowedError {
+            has_stand_in: true,
+            ..FollowedError::clone(&followed.error)
+        });
+        self.note_followed(open.chain(replaced).collect());
+        Some(())
+    }
+
+    /// Notes the errors that an at-most-once call follows: those of its function, and of the local calls around it.
+    pub(in crate::run::workflow) fn follow_errors_by_effect(&mut self, step: StepIndex) {
+        let run = &*self.run;
+        let callers = run.callers(step).map(|it| run.as_caller(it)).chain([None]);
+        let open = callers.filter_map(|caller| {
+            let errors = run.provider_errors(self.workflow, &caller)?;
+            Some(errors.open_on(run.occasion(self.workflow, caller.as_deref())))
+        });
+        let errors = open
+            .flatten()
+            .filter_map(|it| run.error_to_follow(it, false));
+        self.note_followed(errors.collect());
+    }
+
+    /// Finds the followed error of an earlier occasion for a request that has no answer; `None` if the request has to
+    /// wait, since its fallback of that occasion is still running.
+    pub(super) fn find_error(
+        &mut self,
+        input: &ProxyInput,
+        keys: &Keys,
+        is_exact: bool,
+    ) -> Option<Found> {
+        let run = &*self.run;
+        let Some(errors) = run.provider_errors(self.workflow, &input.parent) else {
+            return Some(Found::Nothing);
+        };
+        let is_equal = |step: &StepIndex| {
+            run.request_of(*step)
+                .is_some_and(|it| it.terms.exact == keys.exact)
+        };
+        let fits = |step: &StepIndex| {
+            !is_equal(step) && agree(&run.request_times(*step), &keys.times, is_exact)
+        };
+        let alike = || under(&errors.by_hash, keys.masked);
+        let fitting = alike()
+            .filter(is_equal)
+            .chain(alike().take(PROXY_CANDIDATES).filter(fits));
+        let fitting =
+            Vec::from_iter(fitting.filter(|step| self.is_of_earlier_occasion(input, *step)));
+        // A fallback has no note if it was answered after the workflow had stopped, or under an earlier release.
+        let mut unnoted = Vec::new();
+        for failed in fitting
+            .iter()
+            .filter(|it| !errors.followed.contains_key(it))
+        {
+            match run
+                .stand_in_of(*failed)
+                .and_then(|step| run.status_of(step))
+            {
+                Some(StepStatus::Running) => return None,
+                Some(_) => unnoted.extend(run.error_to_follow(*failed, true)),
+                None => {}
+            }
+        }
+        self.note_followed(unnoted);
+        Some(self.next_error(input, &fitting))
+    }
+
+    fn is_of_earlier_occasion(&self, input: &ProxyInput, step: StepIndex) -> bool {
+        let present = self.run.occasion(self.workflow, input.parent.as_deref());
+        (self.run.request_of(step)).is_some_and(|request| request.asked != present)
+    }
+
+    /// Finds the followed error that another code version got for this request with another prompt. The answer of its
+    /// fallback is kept across the edit, and the replay must get to that. `None` if a payload has to be loaded first.
+    pub(super) fn find_edited_error(
+        &mut self,
+        input: &ProxyInput,
+        digest: &RequestDigest,
+        keys: &Keys,
+    ) -> Option<Found> {
+        let (run, workflow) = (&*self.run, self.workflow);
+        let errors = run
+            .provider_errors(workflow, &input.parent)
+            .filter(|_| !run.is_replay());
+        let followed = errors.into_iter().flat_map(|errors| errors.followed.keys());
+        let similar = followed.filter_map(|step| Some((*step, run.request_of(*step)?)));
+        let similar = Vec::from_iter(similar.filter(|(step, request)| {
+            request.messages() == keys.links.len() && run.is_of_other_version(workflow, *step)
+        }));
+        let Some(new) = similar.first().and_then(|_| Divided::of(digest, keys)) else {
+            return Some(Found::Nothing);
+        };
+        let edited = similar
+            .iter()
+            .filter(|(step, it)| new.edit_of(run, *step, &it.terms).is_some());
+        let found = self.next_error(input, &Vec::from_iter(edited.map(|(step, _)| *step)));
+        let is_loaded = (self.run).commit(self.decision, self.now, self.limits, self.turn);
+        is_loaded.then_some(found)
+    }
+
+    /// The first of these followed errors that this occasion has not used up.
+    fn next_error(&self, input: &ProxyInput, steps: &[StepIndex]) -> Found {
+        let error = |step: StepIndex| self.followed_error(&input.parent, step);
+        let has_tries_left = |step: &&StepIndex| {
+            error(**step).is_some_and(|it| self.replayed_tries(input, **step) < it.tries)
+        };
+        // A client may try more often than it did, for example because it has no long `Retry-After` to give up on.
+        let is_retried =
+            |step: &&StepIndex| input.is_retry && error(**step).is_some_and(|it| it.has_stand_in);
+        let claims = self.run.live.requests.claims.get(&self.workflow);
+        match (steps.iter().find(has_tries_left)).or_else(|| steps.iter().find(is_retried)) {
+            Some(_) if !claims.is_some_and(|claims| claims.is_complete) => Found::PerhapsUsed,
+            Some(step) => Found::Error(*step),
+            None => Found::Nothing,
+        }
+    }
+
+    fn followed_error(&self, caller: &Caller, step: StepIndex) -> Option<&FollowedError> {
+        let errors = self.run.provider_errors(self.workflow, caller)?;
+        Some(&errors.followed.get(&step)?.error)
+    }
+
+    /// Gives a request the followed error of this call.
+    pub(super) fn replay_error(&mut self, input: &ProxyInput, step: StepIndex) -> ProxyAnswer {
+        self.note_activity();
+        self.with_claims(input, |_, claims, _| {
+            *claims.replayed_errors.entry(step).or_default() += 1
+        });
+        if let Some(claims) = self.claims() {
+            claims.is_needed = true;
+        }
+        let found = self
+            .proxied_call(step)
+            .zip(self.followed_error(&input.parent, step));
+        found.map_or(ENDED, |(call, error)| ProxyAnswer::Recorded {
+            call,
+            answer: error.response.to_json(),
+        })
+    }
+}
