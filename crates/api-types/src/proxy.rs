@@ -20,6 +20,10 @@ pub struct ProxyProvider {
     /// The headers, in lower case, that its entries take from the caller. Send credentials only in these.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub forward_headers: Vec<String>,
+    /// What the proxy takes for it and older nodes refuse: the routes `responses/compact` and `interactions`, and the
+    /// version `v1beta1`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accepts: Vec<String>,
 }
 
 /// Opens the model proxy for one run of a function. It ends the key of an earlier one.

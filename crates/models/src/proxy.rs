@@ -10,12 +10,14 @@
 //! ```
 
 pub(crate) mod answer;
+pub(crate) mod api;
 mod blocks;
 mod canonical;
 mod conversation;
 mod digest;
 pub(crate) mod edits;
 mod ids;
+mod interactions;
 pub(crate) mod media;
 mod packing;
 mod prefix;
@@ -29,8 +31,11 @@ use crane_core::model::{Conversation, Reply};
 use crane_core::proxy::{Exchange, StoredAnswer};
 use serde_json::Value;
 
+use api::Api;
 use digest::Messages;
 use prefix::KnownPrefix;
+#[doc(hidden)]
+pub use route::announced;
 use route::{Kind, Route};
 pub use route::{error_body, error_event, family, is_route, passes, passing_query};
 
@@ -73,6 +78,9 @@ impl Wires for ProviderWires {
 /// The request whose messages are those that were `read`, followed by those in `json`.
 fn parsed(request: ProxyRequest, json: Value, read: Messages) -> Result<ParsedRequest, String> {
     let route = Route::required(&request.path)?;
+    if route.api == Api::Interactions && !json["agent"].is_null() {
+        return Err("agent is not supported; name a model, or send the request to the provider itself in a step".to_owned());
+    }
     let named = route.model.or(json["model"].as_str());
     let model = named
         .filter(|name| (1..=crane_core::limits::MODEL_NAME_BYTES).contains(&name.len()))
@@ -80,7 +88,9 @@ fn parsed(request: ProxyRequest, json: Value, read: Messages) -> Result<ParsedRe
         .to_owned();
     let digest = match route.kind {
         Kind::TokenCount => None,
-        Kind::Answer | Kind::Embeddings => Some(digest::of(&route, &request, &model, &json, read)?),
+        Kind::Answer | Kind::Compaction | Kind::Embeddings => {
+            Some(digest::of(&route, &request, &model, &json, read)?)
+        }
     };
     Ok(ParsedRequest {
         request,

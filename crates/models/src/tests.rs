@@ -6,7 +6,11 @@ mod digests;
 mod files;
 mod formats;
 mod forwarding;
+mod interactions;
 mod prefixes;
+mod rules;
+mod stale;
+mod timeouts;
 
 use std::time::Duration;
 
@@ -58,6 +62,26 @@ async fn ask(provider: Provider, request: &ModelRequest) -> Result<Completion, M
         .await?;
     assert_eq!(streamed, completion.reply.text);
     Ok(completion)
+}
+
+/// Asks as the runtime does: again after each refusal from which the model has learned.
+async fn insist(
+    model: &HttpModel,
+    request: &ModelRequest,
+    key: &str,
+) -> Result<Completion, ModelFailure> {
+    let context = ModelContext {
+        key: Some(key),
+        ..ModelContext::default()
+    };
+    for _ in 0..=crane_core::limits::MODEL_RESENDS {
+        let lessons = model.lessons();
+        let result = model.complete(request, context, &mut |_| {}).await;
+        if result.is_ok() || model.lessons() == lessons {
+            return result;
+        }
+    }
+    panic!("the model learns without end");
 }
 
 /// Adds an answer and the results of its calls, as a run does.

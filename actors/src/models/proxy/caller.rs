@@ -5,6 +5,7 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use crane_core::limits;
 use crane_core::warning::{Warning, WarningKind};
@@ -17,11 +18,18 @@ use crate::ports::wires::{Headers, ProxyRequest};
 
 /// The headers in which clients send keys.
 const KEYS: [&str; 4] = ["authorization", "api-key", "x-api-key", "x-goog-api-key"];
-/// Those that choose the project or the organization of a key.
-const ACCOUNTS: [&str; 3] = [
-    "openai-project",
-    "openai-organization",
-    "x-goog-user-project",
+/// Those that decide to whom a request is attributed, each with what the provider may do without it.
+const ATTRIBUTIONS: [(&str, &str); 7] = [
+    (
+        "anthropic-user-profile-id",
+        "attribute the request to another user",
+    ),
+    ("anthropic-workspace-id", "bill another account"),
+    ("openai-organization", "bill another account"),
+    ("openai-project", "bill another account"),
+    ("x-goog-user-project", "bill another account"),
+    ("x-vertex-ai-llm-request-type", "bill other capacity"),
+    ("x-vertex-ai-llm-shared-request-type", "bill other capacity"),
 ];
 /// What SDKs give to a client that insists on a key.
 const PLACEHOLDER: &str = "crane-adds-the-key";
@@ -36,9 +44,11 @@ pub(crate) struct CallerHeaders {
     pub(crate) after: Option<String>,
     /// The tools that work only on the function's own state, and so need no step; with commas between.
     pub(crate) state_tools: Option<String>,
+    /// How long it waits for an answer; zero if it does not say.
+    pub(crate) timeout: Duration,
     /// The fingerprint of its key, unless that is the placeholder.
     key: Option<String>,
-    /// Those that some entry forwards, and the [`ACCOUNTS`].
+    /// Those that some entry forwards, and the [`ATTRIBUTIONS`].
     values: Headers,
 }
 
@@ -63,7 +73,8 @@ impl CallerHeaders {
             value => Ok(value),
         };
         let mut values = Headers::new();
-        for name in forwarded.iter().map(String::as_str).chain(ACCOUNTS) {
+        let attributions = ATTRIBUTIONS.map(|(name, _)| name);
+        for name in forwarded.iter().map(String::as_str).chain(attributions) {
             if let Some(value) = limited(name, limits::PROXY_HEADER_BYTES)?
                 && !value.contains(PLACEHOLDER)
                 && values.iter().all(|(known, _)| known != name)
@@ -77,6 +88,7 @@ impl CallerHeaders {
         Ok(Self {
             after: limited("x-crane-after", limits::CALL_ID_BYTES)?,
             state_tools: limited("x-crane-state-tools", limits::PROXY_HEADER_BYTES)?,
+            timeout: super::patience::of_client(header),
             key: key.filter(|key| !placeholders.contains(key)),
             values,
         })
@@ -122,13 +134,13 @@ impl ReplacedKeys {
             };
             model.forward_headers().contains(header) || own.iter().any(is_own)
         };
-        let accounts = caller.values.iter();
-        let accounts = accounts.filter(|(header, _)| ACCOUNTS.contains(&header.as_str()));
-        let dropped = accounts.filter(|header| !is_kept(header)).map(|(header, _)| {
-            format!(
-                "the model proxy has dropped the header {header} of a client, so the provider may bill another \
-                 account; give [models.{name}] a full entry with it in forward_headers, or remove it from the client"
-            )
+        let dropped = caller.values.iter().filter(|header| !is_kept(header));
+        let dropped = dropped.filter_map(|(header, _)| {
+            let (_, risk) = ATTRIBUTIONS.iter().find(|(known, _)| known == header)?;
+            Some(format!(
+                "the model proxy has dropped the header {header} of a client, so the provider may {risk}; give \
+                 [models.{name}] a full entry with it in forward_headers, or remove it from the client"
+            ))
         });
         let replaced = self.is_other_key(name, model, caller).then(|| {
             format!(

@@ -9,18 +9,19 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
+use super::api::Api;
+use super::interactions;
 use super::route::{Kind, Route};
 use crate::failure::{self, broken};
 use crate::frames::{Content, Frames};
 use crate::parts::join;
-use crate::provider::Wire;
 use crate::wire::draft::{Draft, count, list, string};
 use crate::wire::grounds::GroundsReader;
 
 /// The answer to one request while it arrives.
 #[derive(Debug)]
 pub(crate) struct Answer {
-    wire: Wire,
+    api: Api,
     kind: Kind,
     /// Whether only Crane has asked for the usage.
     pub(crate) hides_usage: bool,
@@ -50,13 +51,13 @@ struct Embeddings {
 impl Answer {
     pub(crate) fn new(route: &Route<'_>) -> Self {
         Self {
-            wire: route.wire,
+            api: route.api,
             kind: route.kind,
             hides_usage: false,
             grounds: None,
             frames: match route.kind {
                 Kind::Answer => Frames::default(),
-                Kind::Embeddings | Kind::TokenCount => Frames::whole(),
+                Kind::Compaction | Kind::Embeddings | Kind::TokenCount => Frames::whole(),
             },
             draft: Draft::default(),
             has_events: false,
@@ -94,7 +95,7 @@ impl Answer {
     /// All fragments of a piece. That has room for only one, so it is read again if it may have more.
     pub(crate) fn fragments(&self, piece: &Piece) -> Vec<Fragment> {
         match (self.most_fragments > 1).then(|| Content::of(&piece.bytes)) {
-            Some(Content::Json(event)) => fragments(self.wire, &event),
+            Some(Content::Json(event)) => fragments(self.api, &event),
             _ => Vec::from_iter(piece.fragment.clone()),
         }
     }
@@ -103,6 +104,10 @@ impl Answer {
         let mut piece = Piece::default();
         let content = match self.kind {
             Kind::Answer => Content::of(&frame),
+            Kind::Compaction => {
+                self.read_compaction(&frame);
+                Content::Nothing
+            }
             Kind::Embeddings => {
                 self.read_embeddings(&frame);
                 Content::Nothing
@@ -123,13 +128,13 @@ impl Answer {
                     return None;
                 }
                 piece.text = self.draft.text[shown..].to_owned();
-                let all = fragments(self.wire, &event);
+                let all = fragments(self.api, &event);
                 self.most_fragments = self.most_fragments.max(all.len());
                 piece.fragment = all.into_iter().next();
                 piece.is_last = self.ends_a_call(&event) || has_reason_to_stop(&event);
             }
             Content::Done => {
-                if self.has_events && self.wire == Wire::OpenAi {
+                if self.has_events && self.api == Api::Chat {
                     self.draft.stop.get_or_insert_default();
                 }
                 self.draft.is_over = true;
@@ -146,22 +151,34 @@ impl Answer {
             return Err(failure::of_event(&event["error"]));
         }
         self.has_events = true;
-        let read = self.wire.format().read;
         let first = (event["choices"].get(0)).or_else(|| event["candidates"].get(0));
         if first.is_some_and(|choice| count(&choice["index"]) > 0) {
             self.has_others = true;
             let usage = json!({"usage": event["usage"], "usageMetadata": event["usageMetadata"]});
-            return read(&mut self.draft, &usage);
+            return self.api.read(&mut self.draft, &usage);
         }
-        match (read(&mut self.draft, event), self.wire) {
+        match (self.api.read(&mut self.draft, event), self.api) {
             // These wires fail only for their reasons to stop.
-            (Err(_), Wire::Anthropic | Wire::Gemini) => self.draft.stop = Some(StopReason::End),
+            (Err(_), Api::Messages | Api::GenerateContent) => {
+                self.draft.stop = Some(StopReason::End)
+            }
             (result, _) => result?,
         }
         if let Some(grounds) = &mut self.grounds {
-            grounds.read(self.wire, &self.draft, event);
+            match self.api {
+                Api::Interactions => grounds.read_interaction(&self.draft, event),
+                own => grounds.read(own.wire(), &self.draft, event),
+            }
         }
         self.draft.check_size()
+    }
+
+    /// Its output is the caller's own conversation, whose texts and calls are no reply.
+    fn read_compaction(&mut self, body: &[u8]) {
+        if let Content::Json(response) = Content::of(body) {
+            self.failure = self.read(&response).err();
+            self.draft.items.clear();
+        }
     }
 
     fn read_embeddings(&mut self, body: &[u8]) {
@@ -187,8 +204,8 @@ impl Answer {
             .values()
             .next_back()
             .unwrap_or(&Value::Null);
-        match self.wire {
-            Wire::OpenAi => {
+        match self.api {
+            Api::Chat => {
                 let pieces = list(&event["choices"][0]["delta"]["tool_calls"]);
                 let arguments = string(&last["arguments"]).trim_end();
                 pieces.len() > 1
@@ -196,14 +213,15 @@ impl Answer {
                         && arguments.ends_with('}')
                         && serde_json::from_str::<IgnoredAny>(arguments).is_ok())
             }
-            Wire::OpenAiResponses => {
+            Api::Responses => {
                 string(&event["type"]).ends_with(".done")
                     && matches!(string(&last["type"]), "function_call" | "custom_tool_call")
             }
-            Wire::Anthropic => event["type"] == "content_block_stop" && last["type"] == "tool_use",
-            Wire::Gemini => list(&event["candidates"][0]["content"]["parts"])
+            Api::Messages => event["type"] == "content_block_stop" && last["type"] == "tool_use",
+            Api::GenerateContent => list(&event["candidates"][0]["content"]["parts"])
                 .iter()
                 .any(|part| part["functionCall"].is_object()),
+            Api::Interactions => interactions::is_actionable(event),
         }
     }
 
@@ -220,13 +238,13 @@ impl Answer {
         if let Some(failure) = self.incomplete().or(self.failure) {
             return Err(failure);
         }
-        let parts = (self.wire.format().parts)(&self.draft);
+        let parts = self.api.parts(&self.draft);
         let mut reply = join(parts, String::new());
         reply.opaque = None;
         if let Some(grounds) = self.grounds {
             grounds.add_to(&mut reply);
         }
-        let ids = (self.draft.items.values()).filter_map(|item| call_id(self.wire, item));
+        let ids = (self.draft.items.values()).filter_map(|item| call_id(self.api, item));
         for (call, id) in reply.calls.iter_mut().zip(ids) {
             id.clone_into(&mut call.id);
         }
@@ -253,23 +271,24 @@ fn has_reason_to_stop(event: &Value) -> bool {
 }
 
 /// The provider's id of an item that is a call; empty if it has given none.
-fn call_id(wire: Wire, item: &Value) -> Option<&str> {
-    let (is_call, id) = match wire {
-        Wire::OpenAi => (true, &item["id"]),
-        Wire::OpenAiResponses => (item["type"] == "function_call", &item["call_id"]),
-        Wire::Anthropic => (item["type"] == "tool_use", &item["id"]),
-        Wire::Gemini => (
+fn call_id(api: Api, item: &Value) -> Option<&str> {
+    let (is_call, id) = match api {
+        Api::Chat => (true, &item["id"]),
+        Api::Responses => (item["type"] == "function_call", &item["call_id"]),
+        Api::Messages => (item["type"] == "tool_use", &item["id"]),
+        Api::GenerateContent => (
             item.get("functionCall").is_some(),
             &item["functionCall"]["id"],
         ),
+        Api::Interactions => (interactions::is_call(item), &item["id"]),
     };
     is_call.then(|| string(id))
 }
 
 /// The strings of an event that a client joins with those of others. OpenRouter sends its reasoning in two of them.
-fn fragments(wire: Wire, event: &Value) -> Vec<Fragment> {
-    let patterns: &[&str] = match wire {
-        Wire::OpenAi => &[
+fn fragments(api: Api, event: &Value) -> Vec<Fragment> {
+    let patterns: &[&str] = match api {
+        Api::Chat => &[
             "/choices/*/delta/content",
             "/choices/*/delta/tool_calls/*/function/arguments",
             "/choices/*/delta/reasoning_content",
@@ -280,9 +299,10 @@ fn fragments(wire: Wire, event: &Value) -> Vec<Fragment> {
             "/choices/*/delta/content/*/text",
             "/choices/*/delta/content/*/thinking/*/text",
         ],
-        Wire::OpenAiResponses => &["/delta"],
-        Wire::Anthropic => &["/delta/text", "/delta/partial_json", "/delta/thinking"],
-        Wire::Gemini => &["/candidates/*/content/parts/*/text"],
+        Api::Responses => &["/delta"],
+        Api::Messages => &["/delta/text", "/delta/partial_json", "/delta/thinking"],
+        Api::GenerateContent => &["/candidates/*/content/parts/*/text"],
+        Api::Interactions => &["/delta/text", "/delta/arguments", "/delta/content/text"],
     };
     let outer = count(&event["output_index"]).max(count(&event["index"]));
     let inner = count(&event["content_index"]).max(count(&event["summary_index"]));

@@ -5,9 +5,9 @@ use std::collections::{HashMap, VecDeque};
 
 use serde_json::Value;
 
+use super::api::Api;
 use super::media::Media;
 use super::spelling::member;
-use crate::provider::Wire;
 use crate::wire::draft::{list, string};
 
 /// Who has written a message.
@@ -51,19 +51,19 @@ pub(super) struct Returned<'a> {
 }
 
 /// The member of a request that has its messages.
-pub(super) fn messages_name(wire: Wire) -> &'static str {
-    match wire {
-        Wire::OpenAi | Wire::Anthropic => "messages",
-        Wire::OpenAiResponses => "input",
-        Wire::Gemini => "contents",
+pub(super) fn messages_name(api: Api) -> &'static str {
+    match api {
+        Api::Chat | Api::Messages => "messages",
+        Api::Responses | Api::Interactions => "input",
+        Api::GenerateContent => "contents",
     }
 }
 
 /// The member of a message that has its parts.
-pub(super) fn parts_name(wire: Wire) -> &'static str {
-    match wire {
-        Wire::OpenAi | Wire::OpenAiResponses | Wire::Anthropic => "content",
-        Wire::Gemini => "parts",
+pub(super) fn parts_name(api: Api) -> &'static str {
+    match api {
+        Api::Chat | Api::Responses | Api::Messages | Api::Interactions => "content",
+        Api::GenerateContent => "parts",
     }
 }
 
@@ -78,20 +78,22 @@ pub(super) fn items(value: &Value) -> &[Value] {
 
 pub(super) fn author(message: &Value) -> Author {
     match (string(&message["role"]), string(&message["type"])) {
-        ("system" | "developer", _) => Author::System,
-        ("tool" | "function", _) => Author::Tool,
-        ("user", _) | ("", "" | "message") => Author::User,
+        ("system" | "developer", _) | ("", "system_input") => Author::System,
+        ("tool" | "function", _) | ("", "function_result") => Author::Tool,
+        ("user", _) | ("", "" | "message" | "user_input") => Author::User,
+        // Interactions also takes the parts of one message in place of a conversation.
+        ("", "text" | "image" | "audio" | "video" | "document") => Author::User,
         ("", kind) if kind.ends_with("_output") => Author::Tool,
         _ => Author::Model,
     }
 }
 
 /// The blocks of a message, in their order.
-pub(super) fn of(wire: Wire, message: &Value) -> Vec<Block<'_>> {
+pub(super) fn of(api: Api, message: &Value) -> Vec<Block<'_>> {
     if let Some(block) = whole(message) {
         return vec![block];
     }
-    let mut blocks = of_content(&message[parts_name(wire)]);
+    let mut blocks = of_content(&message[parts_name(api)]);
     let calls = list(&message["tool_calls"]).iter().map(|call| {
         let tool = call.get("custom").unwrap_or(&call["function"]);
         (&call["id"], tool)
@@ -122,7 +124,7 @@ pub(super) fn whole(message: &Value) -> Option<Block<'_>> {
             name,
             content,
             files: &Value::Null,
-            is_error: false,
+            is_error: kind == "function_result" && message["is_error"] == true,
         })
     };
     if matches!(string(&message["role"]), "tool" | "function") && message["parts"].is_null() {
@@ -132,8 +134,13 @@ pub(super) fn whole(message: &Value) -> Option<Block<'_>> {
         let id = message.get("call_id").unwrap_or(&message["id"]);
         return Some(result(id, &message["output"]));
     }
-    // The calls of tools that the provider runs have no `call_id`.
-    if let Some((tool, id)) = kind.strip_suffix("_call").zip(message["call_id"].as_str()) {
+    if kind == "function_result" {
+        return Some(result(&message["call_id"], &message["result"]));
+    }
+    // The calls of tools that the provider runs have no `call_id`. In Interactions, a function's call has an `id`.
+    let own_id = message["id"].as_str().filter(|_| kind == "function_call");
+    let id = message["call_id"].as_str().or(own_id);
+    if let Some((tool, id)) = kind.strip_suffix("_call").zip(id) {
         let mut fields = ["arguments", "input", "action", "operation"].into_iter();
         return Some(Block::Call(Call {
             id,
@@ -141,8 +148,12 @@ pub(super) fn whole(message: &Value) -> Option<Block<'_>> {
             arguments: (fields.find_map(|field| message.get(field))).unwrap_or(&Value::Null),
         }));
     }
-    message
-        .as_str()
+    let text = if kind == "text" {
+        &message["text"]
+    } else {
+        message
+    };
+    text.as_str()
         .map(Block::Text)
         .or_else(|| Media::of(message).map(Block::File))
 }

@@ -7,17 +7,18 @@ use crane_core::json::Json;
 use crane_core::proxy::{Piece, WrittenTime, fingerprint};
 use serde_json::{Map, Value};
 
+use super::api::Api;
 use super::blocks::{self, Block, parts_name};
 use super::spelling::name_in;
 use super::times;
-use crate::provider::Wire;
 
 /// The members of a request that the model never reads.
 const IGNORED: [&str; 4] = ["metadata", "user", "safety_identifier", "prompt_cache_key"];
 /// Where a request names an earlier response, which is another one in each turn: to continue it, or for the
 /// statistics of the cache.
-const EARLIER: [(&str, &str); 4] = [
+const EARLIER: [(&str, &str); 5] = [
     ("", "previous_response_id"),
+    ("", "previous_interaction_id"),
     ("/thread", "previous_message_id"),
     ("/diagnostics", "previous_message_id"),
     ("/prompt_cache_options", "comparison_response_id"),
@@ -28,8 +29,11 @@ const MARKS: [&str; 2] = ["cache_control", "prompt_cache_breakpoint"];
 const MARKED: [&str; 4] = ["system", "tools", "content", "output"];
 
 /// All of a request but its messages, which are in the member `name`. It keeps the `leading` ones of the system.
-pub(super) fn head(body: &Value, name: &str, leading: Vec<Value>) -> Value {
-    let is_kept = |(key, _): &(&String, &Value)| *key != name && !IGNORED.contains(&key.as_str());
+pub(super) fn head(api: Api, body: &Value, name: &str, leading: Vec<Value>) -> Value {
+    // The hashes that are stored for `generateContent` include its labels.
+    let is_ignored =
+        |key: &str| IGNORED.contains(&key) || (api == Api::Interactions && key == "labels");
+    let is_kept = |(key, _): &(&String, &Value)| *key != name && !is_ignored(key);
     let members = body.as_object().into_iter().flatten().filter(is_kept);
     let mut head: Value = members
         .map(|(key, value)| (key.clone(), value.clone()))
@@ -58,9 +62,9 @@ pub(super) fn ends_row(message: &Value) -> bool {
 }
 
 /// Sorts the adjacent results inside of a message. `ids` has the numbers of the ids in earlier messages.
-pub(super) fn sort_parts(wire: Wire, message: &mut Value, ids: &mut HashMap<String, usize>) {
-    if let Some(Value::Array(parts)) = message.get_mut(parts_name(wire)) {
-        if wire == Wire::Gemini {
+pub(super) fn sort_parts(api: Api, message: &mut Value, ids: &mut HashMap<String, usize>) {
+    if let Some(Value::Array(parts)) = message.get_mut(parts_name(api)) {
+        if api == Api::GenerateContent {
             parts.iter_mut().for_each(|part| renumber(part, ids));
         }
         sort_results(parts, blocks::part);

@@ -5,11 +5,11 @@ use crane_core::proxy::{Exchange, StoredAnswer};
 use serde_json::Value;
 
 use super::answer::Answer;
+use super::api::Api;
 use super::blocks::{self, Author, Block, OpenCalls, Returned, items, messages_name};
 use super::packing;
 use super::route::{Kind, Route};
 use super::spelling::member;
-use crate::provider::Wire;
 use crate::wire::grounds::GroundsReader;
 
 /// The conversation of calls of which each continues the one before it.
@@ -23,11 +23,11 @@ pub(super) fn of(exchanges: &[Exchange]) -> Conversation {
         let Some(route) = Route::of(path) else {
             continue;
         };
-        transcript.instruct(route.wire, &exchange.head.to_value());
+        transcript.instruct(route.api, &exchange.head.to_value());
         for message in &exchange.messages {
             let message = message.to_value();
             match route.kind {
-                Kind::Answer => transcript.message(route.wire, &message),
+                Kind::Answer | Kind::Compaction => transcript.message(route.api, &message),
                 Kind::Embeddings | Kind::TokenCount => transcript.inputs(&message),
             }
         }
@@ -62,16 +62,16 @@ struct Transcript {
 }
 
 impl Transcript {
-    fn instruct(&mut self, wire: Wire, head: &Value) {
+    fn instruct(&mut self, api: Api, head: &Value) {
         let own = member(head, "systemInstruction");
         let contents = [
             &head["system"],
             &head["instructions"],
             own.get("parts").unwrap_or(own),
         ];
-        let leading = items(&head[messages_name(wire)]).iter();
+        let leading = items(&head[messages_name(api)]).iter();
         let blocks = (contents.into_iter().flat_map(blocks::of_content))
-            .chain(leading.flat_map(|message| blocks::of(wire, message)));
+            .chain(leading.flat_map(|message| blocks::of(api, message)));
         let text = joined(&Vec::from_iter(blocks), "\n\n");
         if !text.is_empty() {
             self.conversation.instructions = Some(text);
@@ -90,10 +90,10 @@ impl Transcript {
         self.conversation.messages.extend(messages);
     }
 
-    fn message(&mut self, wire: Wire, message: &Value) {
+    fn message(&mut self, api: Api, message: &Value) {
         let is_of_model = blocks::author(message) == Author::Model;
         let mut parts = Vec::new();
-        for block in blocks::of(wire, message) {
+        for block in blocks::of(api, message) {
             match block {
                 Block::Text("") => {}
                 Block::Text(text) if is_of_model => self.text_of_model(text),

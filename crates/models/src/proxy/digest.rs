@@ -10,12 +10,12 @@ use crane_core::proxy::{Piece, Prompts, RequestDigest, ToolResult};
 use serde_json::Value;
 
 use super::ProviderWires;
+use super::api::Api;
 use super::blocks::{self, Author, Block, OpenCalls, messages_name};
 use super::canonical::{self, piece};
 use super::edits;
 use super::route::{Kind, Route, passing_query};
 use super::spelling::member;
-use crate::provider::Wire;
 
 /// Bytes of text for each token, on the safe side.
 const TOKEN_BYTES: usize = 2;
@@ -32,19 +32,22 @@ pub(super) fn of(
     body: &Value,
     mut read: Messages,
 ) -> Result<RequestDigest, String> {
-    let (wire, is_answer) = (route.wire, route.kind == Kind::Answer);
-    let name = if is_answer {
-        messages_name(wire)
+    let (api, has_conversation) = (route.api, route.kind.has_conversation());
+    let name = if has_conversation {
+        messages_name(api)
     } else {
         "input"
     };
-    check(wire, is_answer, name, &body[name])?;
-    match is_answer {
-        true => read.add(wire, blocks::items(&body[name]).to_vec()),
+    check(api, has_conversation, name, &body[name])?;
+    match has_conversation {
+        true => read.add(api, blocks::items(&body[name]).to_vec()),
         // The texts to embed are data, whatever time is in them.
         false => read.pieces.push(piece(&body[name], false)),
     }
-    let head = piece(&canonical::head(body, name, read.leading), is_answer);
+    let head = piece(
+        &canonical::head(api, body, name, read.leading),
+        has_conversation,
+    );
     let (messages, tool_results, files) = (read.pieces, read.results, read.files);
     let bytes: usize = messages
         .iter()
@@ -54,42 +57,61 @@ pub(super) fn of(
     let is_given = |name: &&'static str| !member(body, name).is_null();
     let unseen = KEPT_ELSEWHERE.into_iter().filter(is_given).count() * limits::UNSEEN_INPUT_TOKENS;
     let input = bytes.saturating_sub(files.bytes).div_ceil(TOKEN_BYTES) + files.tokens + unseen;
-    let max_output = edits::own_limit(wire, body).filter(|_| is_answer);
-    let previous = body["previous_response_id"].as_str();
+    let (max_output, least_output) = output_range(route, body);
+    let previous = [
+        &body["previous_response_id"],
+        &body["previous_interaction_id"],
+        &body["thread"]["previous_message_id"],
+    ];
     Ok(RequestDigest {
         route: match passing_query(&request.query).as_str() {
             "" => request.path.as_str().into(),
             query => format!("{}?{query}", request.path).into(),
         },
         model: model.into(),
-        previous_response: previous
-            .or(body["thread"]["previous_message_id"].as_str())
-            .map(Into::into),
+        previous_response: previous.into_iter().find_map(Value::as_str).map(Into::into),
         head,
         messages,
         tool_results,
         input_tokens: input as u64,
         max_output,
-        least_output: match edits::thinking(wire, body) {
-            0 => 0,
-            budget => budget.saturating_add(1).min(max_output.unwrap_or(u64::MAX)),
-        },
-        answers: if is_answer {
-            edits::answers(wire, body)
+        least_output,
+        answers: if has_conversation {
+            edits::answers(api, body)
         } else {
             0
         },
-        prompts: is_answer.then_some::<&dyn Prompts>(&ProviderWires),
+        prompts: has_conversation.then_some::<&dyn Prompts>(&ProviderWires),
     })
 }
 
+/// The caller's limit of each answer, and the lowest limit that Crane may put in its place, in tokens.
+fn output_range(route: &Route<'_>, body: &Value) -> (Option<u64>, u64) {
+    let most = match route.kind {
+        Kind::Answer => edits::own_limit(route.api, body),
+        // No limit can be sent, so the budget must have room for a usual answer.
+        Kind::Compaction => {
+            return (
+                Some(limits::PROXY_ANSWER_TOKENS),
+                limits::PROXY_ANSWER_TOKENS,
+            );
+        }
+        Kind::Embeddings | Kind::TokenCount => None,
+    };
+    let least = match edits::thinking(route.api, body) {
+        0 => 0,
+        budget => budget.saturating_add(1).min(most.unwrap_or(u64::MAX)),
+    };
+    (most, least)
+}
+
 /// Refuses messages in a form that no provider takes.
-fn check(wire: Wire, is_answer: bool, name: &str, messages: &Value) -> Result<(), String> {
+fn check(api: Api, has_conversation: bool, name: &str, messages: &Value) -> Result<(), String> {
     let is_usable = match messages {
         Value::Array(_) => true,
-        Value::String(_) => !is_answer || wire == Wire::OpenAiResponses,
-        Value::Object(_) => is_answer && wire == Wire::Gemini,
-        Value::Null => wire == Wire::OpenAiResponses,
+        Value::String(_) => !has_conversation || matches!(api, Api::Responses | Api::Interactions),
+        Value::Object(_) => matches!(api, Api::GenerateContent | Api::Interactions),
+        Value::Null => matches!(api, Api::Responses | Api::Interactions),
         Value::Bool(_) | Value::Number(_) => false,
     };
     let kind = crane_core::json::kind(messages);
@@ -141,7 +163,7 @@ pub(super) struct Messages {
 
 impl Messages {
     /// Reads further messages. The last of the earlier ones must [end a row](canonical::ends_row).
-    pub(super) fn add(&mut self, wire: Wire, mut messages: Vec<Value>) {
+    pub(super) fn add(&mut self, api: Api, mut messages: Vec<Value>) {
         canonical::arrange(&mut messages);
         for mut message in messages {
             let author = blocks::author(&message);
@@ -150,8 +172,8 @@ impl Messages {
                 self.leading.push(message);
                 continue;
             }
-            self.read_blocks(wire, &message);
-            canonical::sort_parts(wire, &mut message, &mut self.ids);
+            self.read_blocks(api, &message);
+            canonical::sort_parts(api, &mut message, &mut self.ids);
             let is_prompt = matches!(author, Author::System | Author::User);
             self.pieces.push(piece(&message, is_prompt));
         }
@@ -165,11 +187,11 @@ impl Messages {
         texts.sum::<usize>() + items * ITEM_BYTES + self.other_bytes
     }
 
-    fn read_blocks(&mut self, wire: Wire, message: &Value) {
+    fn read_blocks(&mut self, api: Api, message: &Value) {
         if message["type"] == "item_reference" {
             self.files.tokens += limits::UNSEEN_ITEM_TOKENS;
         }
-        for block in blocks::of(wire, message) {
+        for block in blocks::of(api, message) {
             self.files.add(&block);
             match block {
                 Block::Call(call) => {

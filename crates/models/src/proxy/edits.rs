@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value, json};
 
+use super::api::Api;
 use super::blocks::{items, messages_name};
 use super::route::{Kind, Route};
 use super::spelling::{member, name_in};
-use crate::provider::{Provider, Wire};
+use crate::provider::Provider;
 
 /// The members that Crane sets in a request.
 #[derive(Debug)]
@@ -32,7 +33,7 @@ impl Edits {
         let mut edits = Self {
             added: json!({}),
             replaced: Map::new(),
-            messages: messages_name(route.wire),
+            messages: messages_name(route.api),
         };
         if route.model.is_none() && !provider.takes_any_model() {
             edits.set(body, "model", provider.model.as_str().into());
@@ -44,9 +45,9 @@ impl Edits {
             let options = with(&body["stream_options"], "include_usage", true.into());
             edits.set(body, "stream_options", options);
         }
-        let is_lower = |limit: &u64| own_limit(route.wire, body).is_none_or(|own| *limit < own);
+        let is_lower = |limit: &u64| own_limit(route.api, body).is_none_or(|own| *limit < own);
         if let Some(limit) = limit.filter(is_lower) {
-            edits.limit(route.wire, body, provider, limit);
+            edits.limit(route.api, body, provider, limit);
         }
         edits
     }
@@ -58,9 +59,9 @@ impl Edits {
         }
     }
 
-    fn limit(&mut self, wire: Wire, body: &Value, provider: &Provider, limit: u64) {
-        match wire {
-            Wire::OpenAi => {
+    fn limit(&mut self, api: Api, body: &Value, provider: &Provider, limit: u64) {
+        match api {
+            Api::Chat => {
                 let names = ["max_tokens", "max_completion_tokens"];
                 let usual = names[usize::from(provider.is_openai())];
                 let is_unset = names.iter().all(|name| body[name].is_null());
@@ -70,13 +71,21 @@ impl Edits {
                     }
                 }
             }
-            Wire::OpenAiResponses => self.set(body, "max_output_tokens", limit.into()),
-            Wire::Anthropic => self.set(body, "max_tokens", limit.into()),
-            Wire::Gemini => {
+            Api::Responses => self.set(body, "max_output_tokens", limit.into()),
+            Api::Messages => self.set(body, "max_tokens", limit.into()),
+            Api::GenerateContent => {
                 let name = name_in(body, "generationConfig");
                 let config = &body[name];
                 let limited = with(config, name_in(config, "maxOutputTokens"), limit.into());
                 self.set(body, name, limited);
+            }
+            Api::Interactions => {
+                let limited = with(
+                    &body["generation_config"],
+                    "max_output_tokens",
+                    limit.into(),
+                );
+                self.set(body, "generation_config", limited);
             }
         }
     }
@@ -129,29 +138,30 @@ fn with(object: &Value, name: &str, value: Value) -> Value {
 
 /// Whether the request is for a stream of Chat Completions without its usage. The other wires always report it.
 pub(crate) fn lacks_usage(route: &Route<'_>, body: &Value) -> bool {
-    route.wire == Wire::OpenAi
+    route.api == Api::Chat
         && body["stream"] == true
         && body["stream_options"]["include_usage"] != true
 }
 
 /// The caller's limit of each answer, in tokens; the higher one if it has written two.
-pub(crate) fn own_limit(wire: Wire, body: &Value) -> Option<u64> {
-    let limit = match wire {
-        Wire::OpenAi => whole(&body["max_tokens"]).max(whole(&body["max_completion_tokens"])),
-        Wire::OpenAiResponses => whole(&body["max_output_tokens"]),
-        Wire::Anthropic => whole(&body["max_tokens"]),
-        Wire::Gemini => whole(member(member(body, "generationConfig"), "maxOutputTokens")),
+pub(crate) fn own_limit(api: Api, body: &Value) -> Option<u64> {
+    let limit = match api {
+        Api::Chat => whole(&body["max_tokens"]).max(whole(&body["max_completion_tokens"])),
+        Api::Responses => whole(&body["max_output_tokens"]),
+        Api::Messages => whole(&body["max_tokens"]),
+        Api::GenerateContent => whole(member(member(body, "generationConfig"), "maxOutputTokens")),
+        Api::Interactions => whole(&body["generation_config"]["max_output_tokens"]),
     };
     // Some servers take 0 or -1 for no limit.
     limit.filter(|limit| *limit > 0)
 }
 
 /// The tokens that the caller grants the model for thinking; they count toward the limit.
-pub(crate) fn thinking(wire: Wire, body: &Value) -> u64 {
-    let budget = match wire {
-        Wire::OpenAi | Wire::OpenAiResponses => return 0,
-        Wire::Anthropic => &body["thinking"]["budget_tokens"],
-        Wire::Gemini => {
+pub(crate) fn thinking(api: Api, body: &Value) -> u64 {
+    let budget = match api {
+        Api::Chat | Api::Responses | Api::Interactions => return 0,
+        Api::Messages => &body["thinking"]["budget_tokens"],
+        Api::GenerateContent => {
             let config = member(member(body, "generationConfig"), "thinkingConfig");
             member(config, "thinkingBudget")
         }
@@ -160,11 +170,11 @@ pub(crate) fn thinking(wire: Wire, body: &Value) -> u64 {
 }
 
 /// How many answers the model writes, each up to the limit.
-pub(crate) fn answers(wire: Wire, body: &Value) -> u64 {
-    let answers = match wire {
-        Wire::OpenAi => whole(&body["n"]).max(whole(&body["best_of"])),
-        Wire::OpenAiResponses | Wire::Anthropic => None,
-        Wire::Gemini => whole(member(member(body, "generationConfig"), "candidateCount")),
+pub(crate) fn answers(api: Api, body: &Value) -> u64 {
+    let answers = match api {
+        Api::Chat => whole(&body["n"]).max(whole(&body["best_of"])),
+        Api::Responses | Api::Messages | Api::Interactions => None,
+        Api::GenerateContent => whole(member(member(body, "generationConfig"), "candidateCount")),
     };
     answers.unwrap_or(1).max(1)
 }

@@ -6,16 +6,16 @@ use crane_core::json::Json;
 use crane_core::proxy::Piece;
 use serde_json::Value;
 
+use super::api::Api;
 use super::blocks::{self, Author, Block};
 use super::canonical;
-use crate::provider::Wire;
 
 /// The members in which calls and results have them.
 const MEMBERS: [&str; 4] = ["id", "call_id", "tool_call_id", "tool_use_id"];
 
-pub(super) fn of_calls(wire: Wire, message: &Json) -> Vec<String> {
+pub(super) fn of_calls(api: Api, message: &Json) -> Vec<String> {
     let message = message.to_value();
-    let ids = blocks::of(wire, &message)
+    let ids = blocks::of(api, &message)
         .into_iter()
         .filter_map(|block| match block {
             Block::Call(call) => Some(call.id.to_owned()),
@@ -26,7 +26,7 @@ pub(super) fn of_calls(wire: Wire, message: &Json) -> Vec<String> {
 
 /// These messages with other ids. Results are sorted by their ids, so they may change places.
 pub(super) fn exchanged(
-    wire: Wire,
+    api: Api,
     pieces: &[Piece],
     others: &BTreeMap<String, String>,
 ) -> Vec<Piece> {
@@ -39,7 +39,7 @@ pub(super) fn exchanged(
     let unchanged: HashMap<_, _> = pieces.iter().map(|it| (it.json.as_str(), it)).collect();
     let mut numbers = HashMap::new();
     let read = |mut message: Value| {
-        canonical::sort_parts(wire, &mut message, &mut numbers);
+        canonical::sort_parts(api, &mut message, &mut numbers);
         let is_prompt = matches!(blocks::author(&message), Author::System | Author::User);
         let piece = canonical::piece(&message, is_prompt);
         unchanged

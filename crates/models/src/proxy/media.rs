@@ -34,6 +34,9 @@ impl<'a> Media<'a> {
             "input_file" => Self::document(part),
             "input_audio" => Self::inline("audio/*", &part["input_audio"]["data"]),
             "image_generation_call" => Self::inline(IMAGE, &part["result"]),
+            kind @ ("image" | "audio" | "video" | "document") if source.is_null() => {
+                Self::of_interaction(kind, part)?
+            }
             kind @ ("image" | "document") => Self {
                 name: string(&part["title"]),
                 ..match string(&source["type"]) {
@@ -56,6 +59,19 @@ impl<'a> Media<'a> {
             _ => return None,
         };
         Some(media)
+    }
+
+    fn of_interaction(kind: &str, part: &'a Value) -> Option<Self> {
+        let media_type = part["mime_type"].as_str().unwrap_or(match kind {
+            "image" => IMAGE,
+            "audio" => "audio/*",
+            "video" => "video/*",
+            _ => PDF,
+        });
+        match part["data"].is_string() {
+            true => Some(Self::inline(media_type, &part["data"])),
+            false => Some(Self::at(media_type, part["uri"].as_str()?)),
+        }
     }
 
     fn inline(media_type: &'a str, data: &'a Value) -> Self {

@@ -107,13 +107,13 @@ impl KnownPrefix {
             written.into()
         };
         self.segments.push(Segment { sent, written });
-        self.messages.add(route.wire, moved);
+        self.messages.add(route.api, moved);
     }
 
     /// Reads a request that begins with this prefix, which is empty for the first request of a conversation.
     pub(super) fn read(mut self, request: ProxyRequest) -> Result<Continued, String> {
         let route = Route::required(&request.path)?;
-        let (name, body) = (messages_name(route.wire), &request.body);
+        let (name, body) = (messages_name(route.api), &request.body);
         let rest = (!self.segments.is_empty()).then(|| self.read_rest(body, name));
         let (mut json, ends) = match rest.flatten() {
             Some(rest) => rest,

@@ -28,7 +28,7 @@ const INSTRUCTIONS: [&str; 6] = [
 const TOOLS: [&str; 3] = ["tools", "functions", "functiondeclarations"];
 /// The members that may force the call of one tool.
 const CHOICES: [&str; 3] = ["toolchoice", "functioncall", "toolconfig"];
-const SETTINGS: [&str; 22] = [
+const SETTINGS: [&str; 24] = [
     "effort",
     "frequencypenalty",
     "logitbias",
@@ -48,6 +48,8 @@ const SETTINGS: [&str; 22] = [
     "temperature",
     "thinking",
     "thinkingconfig",
+    "thinkinglevel",
+    "thinkingsummaries",
     "topk",
     "topp",
     "verbosity",
@@ -63,7 +65,9 @@ impl Prompts for ProviderWires {
     fn head(&self, head: &Json) -> Head {
         let mut head = head.to_value();
         let whole = piece(&head, true);
-        let choice = String::from_iter(named(&head, &CHOICES).map(Value::to_string));
+        // Interactions has the choice among its settings.
+        let choices = named(&head, &CHOICES).chain(named(&head["generation_config"], &CHOICES));
+        let choice = String::from_iter(choices.map(Value::to_string));
         let mut tools = BTreeMap::new();
         list_tools(&head, &choice, &mut tools);
         remove_prompt(&mut head);
@@ -88,7 +92,7 @@ impl Prompts for ProviderWires {
     }
 
     fn call_ids(&self, route: &str, message: &Json) -> Vec<String> {
-        stored_route(route).map_or_else(Vec::new, |route| ids::of_calls(route.wire, message))
+        stored_route(route).map_or_else(Vec::new, |route| ids::of_calls(route.api, message))
     }
 
     fn with_ids(
@@ -98,7 +102,7 @@ impl Prompts for ProviderWires {
         others: &BTreeMap<String, String>,
     ) -> Vec<Piece> {
         stored_route(route).map_or_else(Vec::new, |route| {
-            ids::exchanged(route.wire, messages, others)
+            ids::exchanged(route.api, messages, others)
         })
     }
 }
@@ -146,7 +150,10 @@ fn remove_prompt(head: &mut Value) {
         if MIXED.contains(&name.as_str())
             && let Value::Object(inner) = value
         {
-            inner.retain(|name, _| !SETTINGS.contains(&plain(name).as_str()));
+            inner.retain(|name, _| {
+                let name = plain(name);
+                !SETTINGS.contains(&name.as_str()) && !CHOICES.contains(&name.as_str())
+            });
             return !inner.is_empty();
         }
         let lists: [&[&str]; 4] = [&INSTRUCTIONS, &TOOLS, &CHOICES, &SETTINGS];

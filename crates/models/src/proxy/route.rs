@@ -3,10 +3,16 @@
 use serde_json::json;
 use url::Url;
 
+use super::api::Api;
 use crate::provider::{Provider, Wire};
 
 /// The headers of a caller that reach the provider. None of them chooses an account or opens one.
-const REQUEST_HEADERS: [&str; 3] = ["anthropic-version", "anthropic-beta", "openai-beta"];
+const REQUEST_HEADERS: [&str; 4] = [
+    "anthropic-version",
+    "anthropic-beta",
+    "api-revision",
+    "openai-beta",
+];
 /// The parameters that do, with their values.
 const PARAMETERS: [&str; 3] = ["alt=sse", "alt=json", "beta=true"];
 /// The headers of a provider that reach the caller. `location` is not among them, so nobody follows a redirect.
@@ -18,26 +24,40 @@ pub(crate) const RESPONSE_HEADERS: [&str; 6] = [
     "x-request-id",
     "request-id",
 ];
-const GEMINI_VERSIONS: [&str; 3] = ["v1", "v1beta", "v1alpha"];
+const GEMINI_VERSIONS: [&str; 4] = ["v1", "v1beta", "v1alpha", "v1beta1"];
+const VERTEX_VERSIONS: [&str; 2] = ["v1", "v1beta1"];
+/// How the URL of Gemini on Vertex AI ends. Interactions are beside it.
+const VERTEX_PUBLISHER: &str = "/publishers/google";
 const GEMINI_METHODS: [&str; 3] = ["generateContent", "streamGenerateContent", "countTokens"];
 
 /// What a request asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Answer,
+    /// A shorter form of a conversation, with which the caller continues. It takes no limit of its length.
+    Compaction,
     Embeddings,
     TokenCount,
+}
+
+impl Kind {
+    /// Whether a model reads the request as a conversation.
+    pub(super) fn has_conversation(self) -> bool {
+        matches!(self, Self::Answer | Self::Compaction)
+    }
 }
 
 /// A route, read from what follows the parent in an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Route<'a> {
+    /// That of its `api`.
     pub(crate) wire: Wire,
+    pub(crate) api: Api,
     pub(crate) kind: Kind,
     version: &'a str,
-    /// What follows the version; of Gemini only the method.
+    /// What follows the version; of `generateContent` only the method.
     tail: &'a str,
-    /// Only Gemini has the model in the path.
+    /// Only `generateContent` has the model in the path.
     pub(crate) model: Option<&'a str>,
 }
 
@@ -45,18 +65,23 @@ impl<'a> Route<'a> {
     pub(crate) fn of(path: &'a str) -> Option<Self> {
         let (family, rest) = path.split_once('/')?;
         let (version, tail) = rest.split_once('/')?;
-        let (wire, kind) = match (family, version, tail) {
-            ("openai", "v1", "chat/completions") => (Wire::OpenAi, Kind::Answer),
-            ("openai", "v1", "embeddings") => (Wire::OpenAi, Kind::Embeddings),
-            ("openai", "v1", "responses") => (Wire::OpenAiResponses, Kind::Answer),
-            ("openai", "v1", "responses/input_tokens") => (Wire::OpenAiResponses, Kind::TokenCount),
-            ("anthropic", "v1", "messages") => (Wire::Anthropic, Kind::Answer),
-            ("anthropic", "v1", "messages/count_tokens") => (Wire::Anthropic, Kind::TokenCount),
+        let (api, kind) = match (family, version, tail) {
+            ("openai", "v1", "chat/completions") => (Api::Chat, Kind::Answer),
+            ("openai", "v1", "embeddings") => (Api::Chat, Kind::Embeddings),
+            ("openai", "v1", "responses") => (Api::Responses, Kind::Answer),
+            ("openai", "v1", "responses/compact") => (Api::Responses, Kind::Compaction),
+            ("openai", "v1", "responses/input_tokens") => (Api::Responses, Kind::TokenCount),
+            ("anthropic", "v1", "messages") => (Api::Messages, Kind::Answer),
+            ("anthropic", "v1", "messages/count_tokens") => (Api::Messages, Kind::TokenCount),
+            ("gemini", _, "interactions") if GEMINI_VERSIONS.contains(&version) => {
+                (Api::Interactions, Kind::Answer)
+            }
             ("gemini", ..) => return Self::of_gemini(version, tail.strip_prefix("models/")?),
             _ => return None,
         };
         Some(Self {
-            wire,
+            wire: api.wire(),
+            api,
             kind,
             version,
             tail,
@@ -72,6 +97,7 @@ impl<'a> Route<'a> {
         let is_known = GEMINI_VERSIONS.contains(&version) && GEMINI_METHODS.contains(&method);
         (is_name && is_known).then_some(Self {
             wire: Wire::Gemini,
+            api: Api::GenerateContent,
             kind: match method {
                 "countTokens" => Kind::TokenCount,
                 _ => Kind::Answer,
@@ -86,8 +112,8 @@ impl<'a> Route<'a> {
     pub(crate) fn required(path: &'a str) -> Result<Self, String> {
         Self::of(path).ok_or_else(|| {
             format!(
-                "the model proxy has no route {path:.100}; it serves Chat Completions, Responses, embeddings, \
-                 Messages, generateContent and the counting of tokens"
+                "the model proxy has no route {path:.100}; it serves Chat Completions, Responses, compaction, \
+                 embeddings, Messages, generateContent, Interactions and the counting of tokens"
             )
         })
     }
@@ -95,21 +121,20 @@ impl<'a> Route<'a> {
     /// Where the request goes: below the URL of the entry, with the parameters of both.
     pub(crate) fn url(&self, provider: &Provider, query: &str) -> Url {
         let base = provider.url.path().trim_end_matches('/');
-        let path = match self.model {
-            None => format!("{base}/{}", self.tail),
-            Some(asked) => {
+        let path = match (self.api, self.model) {
+            (Api::Interactions, _) => {
+                let base = self.in_own_version(base);
+                format!("{}/{}", base.trim_end_matches(VERTEX_PUBLISHER), self.tail)
+            }
+            (_, None) => format!("{base}/{}", self.tail),
+            (_, Some(asked)) => {
                 let own = provider.model.trim_start_matches("models/");
                 let model = if provider.takes_any_model() {
                     asked
                 } else {
                     own
                 };
-                // Google serves its versions side by side, and the body is written for the one that the caller chose.
-                let base = match base.strip_suffix("/v1beta") {
-                    Some(root) => format!("{root}/{}", self.version),
-                    None => base.to_owned(),
-                };
-                format!("{base}/models/{model}:{}", self.tail)
+                format!("{}/models/{model}:{}", self.in_own_version(base), self.tail)
             }
         };
         let mut url = provider.url.clone();
@@ -121,11 +146,39 @@ impl<'a> Route<'a> {
         }
         url
     }
+
+    /// The path of an entry with the version of the request. Google serves its versions side by side, and the body is
+    /// written for the one that the caller chose.
+    fn in_own_version(&self, base: &str) -> String {
+        if let Some(root) = base.strip_suffix("/v1beta") {
+            return format!("{root}/{}", self.version);
+        }
+        let is_for_vertex =
+            base.ends_with(VERTEX_PUBLISHER) && VERTEX_VERSIONS.contains(&self.version);
+        let mut segments = Vec::from_iter(base.split('/'));
+        let place = segments.windows(2).rposition(|pair| {
+            VERTEX_VERSIONS.contains(&pair[0]) && matches!(pair[1], "projects" | "publishers")
+        });
+        if let Some(place) = place.filter(|_| is_for_vertex) {
+            segments[place] = self.version;
+        }
+        segments.join("/")
+    }
 }
 
 /// Whether the proxy serves this path, such as `openai/v1/chat/completions`.
 pub fn is_route(path: &str) -> bool {
     Route::of(path).is_some()
+}
+
+/// The routes and versions of a family of wires, given by its name, that older nodes refuse. An SDK sends such a request
+/// to the proxy only if the node announces them.
+pub fn announced(family: &str) -> &'static [&'static str] {
+    match family.parse() {
+        Ok(Wire::OpenAi | Wire::OpenAiResponses) => &["responses/compact"],
+        Ok(Wire::Gemini) => &["interactions", "v1beta1"],
+        Ok(Wire::Anthropic) | Err(_) => &[],
+    }
 }
 
 /// The family of wires that a path begins with, also if it is no route.
@@ -175,10 +228,15 @@ pub fn error_body(path: &str, status: u16, message: &str) -> String {
 /// The same error as the event that ends a stream.
 pub fn error_event(path: &str, status: u16, message: &str) -> String {
     let body = error_body(path, status, message);
-    match Route::of(path).map(|route| route.wire) {
-        Some(Wire::Anthropic) => format!("event: error\ndata: {body}\n\n"),
+    match Route::of(path).map(|route| route.api) {
+        Some(Api::Interactions) => {
+            let error = json!({"code": "api_error", "message": message});
+            let event = json!({"event_type": "error", "error": error});
+            format!("event: error\ndata: {event}\n\n")
+        }
+        Some(Api::Messages) => format!("event: error\ndata: {body}\n\n"),
         // Some clients read the members of the event, and others those of its `error`.
-        Some(Wire::OpenAiResponses) => {
+        Some(Api::Responses) => {
             let error = json!({"type": "api_error", "code": "server_error", "message": message, "param": null});
             let mut event = error.clone();
             event["type"] = "error".into();
@@ -186,6 +244,6 @@ pub fn error_event(path: &str, status: u16, message: &str) -> String {
             event["error"] = error;
             format!("event: error\ndata: {event}\n\n")
         }
-        Some(Wire::OpenAi | Wire::Gemini) | None => format!("data: {body}\n\n"),
+        Some(Api::Chat | Api::GenerateContent) | None => format!("data: {body}\n\n"),
     }
 }

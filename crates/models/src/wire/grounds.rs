@@ -38,6 +38,34 @@ impl GroundsReader {
             Wire::Anthropic => self.read_anthropic(event),
             Wire::Gemini => self.read_gemini(&event["candidates"][0]),
         }
+        self.note_text(draft);
+    }
+
+    /// Like [`GroundsReader::read`], for Gemini's Interactions.
+    pub(crate) fn read_interaction(&mut self, draft: &Draft, event: &Value) {
+        let delta = &event["delta"];
+        if delta["type"] == "thought_summary" {
+            self.think(string(&delta["content"]["text"]));
+        }
+        let mut annotated = vec![delta];
+        for step in list(&event["steps"]).iter().chain(event.get("step")) {
+            if step["type"] == "thought" {
+                self.is_new_block = true;
+                self.think(&text_of(&step["summary"]));
+            }
+            annotated.extend(list(&step["content"]));
+        }
+        for cited in annotated.iter().flat_map(|part| list(&part["annotations"])) {
+            match string(&cited["type"]) {
+                "url_citation" => self.cite(true, &cited["url"], &cited["title"]),
+                "place_citation" => self.cite(true, &cited["url"], &cited["name"]),
+                _ => self.cite(false, &cited["document_uri"], &cited["file_name"]),
+            }
+        }
+        self.note_text(draft);
+    }
+
+    fn note_text(&mut self, draft: &Draft) {
         let has_text = !draft.text.is_empty() || draft.stop.is_some();
         if has_text && !replace(&mut self.is_later, true) && !self.grounds.reasoning.is_empty() {
             // A filter holds back what may begin a secret. This releases that before the text is shown.

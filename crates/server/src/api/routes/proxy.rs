@@ -67,6 +67,7 @@ async fn get_providers(State(api): State<Api>) -> Result<Response, ApiError> {
             wire: wire.to_owned(),
             base_url,
             forward_headers: headers.into_iter().collect(),
+            accepts: Vec::from_iter(wires::announced(wire).iter().map(|it| (*it).to_owned())),
         });
     let providers = providers.collect();
     answer::json(StatusCode::OK, &ProxyProviders { providers })
@@ -125,6 +126,12 @@ async fn read(
     (token, parent, route): (&str, &str, &str),
     request: Request,
 ) -> Result<ProxyCall, Refused> {
+    let upgrade = text(request.headers(), header::UPGRADE.as_str());
+    if upgrade.is_some_and(|protocol| protocol.eq_ignore_ascii_case("websocket")) {
+        let message = "the model proxy takes no WebSockets; use the client's HTTP transport, or connect to the \
+                       provider itself in a step";
+        return Err(Refused::invalid(StatusCode::METHOD_NOT_ALLOWED, message));
+    }
     if !wires::is_route(route) {
         let message = format!(
             "the model proxy has no route {}; send this request to the provider itself",

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crane_actors::models::{ModelHeaders, ModelSettings};
 use crane_actors::secrets::{Secret, Source};
 use crane_core::model::ModelSpec;
-use crane_models::{Provider, Wire};
+use crane_models::{Additions, Provider, Wire};
 
 use super::super::reader::Reader;
 use super::super::secrets::Variables;
@@ -18,31 +18,74 @@ const SDK_FOLDER: &str = "attach";
 /// A shorter key is a placeholder such as `test` or `ollama`. As a secret, that word would vanish from all outputs.
 const SHORTEST_KEY: usize = 12;
 
-/// The variables that the official SDK of a provider reads.
+/// The variables that the clients of a provider read.
 struct Known {
     wire: Wire,
+    /// The usual variable of the key.
     key: &'static str,
+    /// Those that count without it, the strongest first.
+    other_keys: &'static [OtherKey],
     urls: &'static [&'static str],
     /// What the SDK adds to such a URL.
     version: &'static str,
+}
+
+/// A further variable in which some client looks for its key.
+struct OtherKey {
+    name: &'static str,
+    /// The header in which that client sends it, unless that is the wire's own.
+    header: Option<&'static str>,
+    /// A client that takes it even if the usual variable is set.
+    preferred_by: Option<&'static str>,
+}
+
+/// A key in the environment.
+struct Found<'v> {
+    variable: &'static str,
+    header: Option<&'static str>,
+    key: &'v str,
 }
 
 const KNOWN: [Known; 3] = [
     Known {
         wire: Wire::OpenAi,
         key: "OPENAI_API_KEY",
+        other_keys: &[],
         urls: &["OPENAI_BASE_URL", "OPENAI_API_BASE"],
         version: "",
     },
     Known {
         wire: Wire::Anthropic,
         key: "ANTHROPIC_API_KEY",
+        other_keys: &[OtherKey {
+            name: "ANTHROPIC_AUTH_TOKEN",
+            header: Some("authorization"),
+            preferred_by: None,
+        }],
         urls: &["ANTHROPIC_BASE_URL"],
         version: "/v1",
     },
     Known {
         wire: Wire::Gemini,
         key: "GEMINI_API_KEY",
+        other_keys: &[
+            OtherKey {
+                name: "GOOGLE_API_KEY",
+                header: None,
+                preferred_by: Some("google-genai"),
+            },
+            OtherKey {
+                name: "GOOGLE_GENERATIVE_AI_API_KEY",
+                header: None,
+                preferred_by: Some("the AI SDK"),
+            },
+            // Genkit reads it last.
+            OtherKey {
+                name: "GOOGLE_GENAI_API_KEY",
+                header: None,
+                preferred_by: None,
+            },
+        ],
         urls: &["GOOGLE_GEMINI_BASE_URL"],
         version: "/v1beta",
     },
@@ -73,7 +116,7 @@ pub(in crate::config) fn add(
     }
     let mut warnings = Vec::new();
     for known in &KNOWN {
-        let Some(key) = value(variables, known.key) else {
+        let Some(found) = known.find_key(variables) else {
             continue;
         };
         let provider = match known.provider(variables) {
@@ -84,17 +127,57 @@ pub(in crate::config) fn add(
             }
         };
         let mut others = config.models.values().map(|(_, other)| other);
-        if others.any(|other| other.takes_any_model() && other.is_same_service(&provider)) {
+        // Another variable may be meant for another service, so it takes no request away from an entry of the file.
+        let is_rival = |other: &Provider| match found.variable == known.key {
+            true => other.is_same_service(&provider),
+            false => other.wire.family() == known.wire,
+        };
+        if others.any(|other| other.takes_any_model() && is_rival(other)) {
             continue;
         }
+        warnings.extend(known.passed_over(&found, variables));
         let name = free(known.wire.as_str(), |name| config.models.contains_key(name));
-        let settings = known.settings(key, secrets);
+        let settings = known.settings(&found, secrets);
+        if let Some(header) = found.header.filter(|_| settings.key.is_some()) {
+            let additions = Additions {
+                key_header: Some(header.to_owned()),
+                ..Additions::default()
+            };
+            config.additions.insert(name.as_str().into(), additions);
+        }
         config.models.insert(name.into(), (settings, provider));
     }
     warnings
 }
 
 impl Known {
+    fn find_key<'v>(&self, variables: &'v Variables) -> Option<Found<'v>> {
+        let others = self.other_keys.iter().map(|it| (it.name, it.header));
+        let mut places = std::iter::once((self.key, None)).chain(others);
+        places.find_map(|(variable, header)| {
+            let key = value(variables, variable)?;
+            Some(Found {
+                variable,
+                header,
+                key,
+            })
+        })
+    }
+
+    /// The warning for another key that a client would take, and that may belong to another account.
+    fn passed_over(&self, found: &Found<'_>, variables: &Variables) -> Option<String> {
+        self.other_keys.iter().find_map(|other| {
+            let (client, key) = (other.preferred_by?, value(variables, other.name)?);
+            (key != found.key).then(|| {
+                format!(
+                    "models.from_env: the key in {} is used, but {client} would use the other one in {}; unset one \
+                     of them, or write an entry in [models]",
+                    found.variable, other.name
+                )
+            })
+        })
+    }
+
     fn provider(&self, variables: &Variables) -> Result<Provider, String> {
         let mut names = self.urls.iter().copied();
         let given = names.find_map(|name| Some((name, value(variables, name)?)));
@@ -110,7 +193,8 @@ impl Known {
         })
     }
 
-    fn settings(&self, key: &str, secrets: &mut BTreeMap<String, Secret>) -> ModelSettings {
+    fn settings(&self, found: &Found<'_>, secrets: &mut BTreeMap<String, Secret>) -> ModelSettings {
+        let key = found.key;
         let mut settings = ModelSettings {
             spec: ModelSpec {
                 context: None,
@@ -123,10 +207,13 @@ impl Known {
             tokens_per_minute: None,
         };
         if key.chars().count() < SHORTEST_KEY {
-            settings.headers.0.push(self.wire.key_header(None, key));
+            settings
+                .headers
+                .0
+                .push(self.wire.key_header(found.header, key));
             return settings;
         }
-        let name = free(self.key, |name| secrets.contains_key(name));
+        let name = free(found.variable, |name| secrets.contains_key(name));
         let secret = Secret {
             source: Source::Value(Ok(key.to_owned())),
             tools: Vec::new(),

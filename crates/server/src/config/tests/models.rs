@@ -126,6 +126,52 @@ fn the_file_counts_more_than_the_environment() {
 }
 
 #[test]
+fn a_key_is_found_in_the_variables_of_other_clients() {
+    const ORDER: [&str; 4] = [
+        "GEMINI_API_KEY",
+        "GOOGLE_API_KEY",
+        "GOOGLE_GENERATIVE_AI_API_KEY",
+        "GOOGLE_GENAI_API_KEY",
+    ];
+    for first in 0..ORDER.len() {
+        let keys = Vec::from_iter(ORDER[first..].iter().map(|name| (*name, *name)));
+        let loaded = read("[models]\nfrom_env = true", &keys, &[]).unwrap();
+        let key = &loaded.config.models.models["gemini"].0.key;
+        assert_eq!(key.as_deref(), Some(ORDER[first]));
+        let warned = loaded.warnings.iter().filter(|it| it.contains("would use"));
+        assert_eq!(warned.count(), usize::from(first < 2), "{first}");
+    }
+    let equal = [
+        KEYS[0],
+        (ORDER[0], "the-very-same-key"),
+        (ORDER[1], "the-very-same-key"),
+    ];
+    let warnings = read("", &equal, &[]).unwrap().warnings;
+    assert!(warnings.iter().all(|it| !it.contains("would use")));
+    // An entry of the file keeps the requests for all other models.
+    let own = "[models.own]\nwire = \"gemini\"\nurl = \"http://127.0.0.1:1/v1\"\nmodel = \"*\"";
+    assert_eq!(names(own, &[KEYS[0], (ORDER[1], "key")]), ["own"]);
+    assert_eq!(names(own, &[KEYS[0], (ORDER[0], "key")]), ["gemini", "own"]);
+}
+
+#[test]
+fn the_token_of_anthropic_is_sent_as_its_client_sends_it() {
+    let models = |keys: &[(&str, &str)]| {
+        let loaded = read("[models]\nfrom_env = true", keys, &[]).unwrap();
+        loaded.config.models
+    };
+    let token = ("ANTHROPIC_AUTH_TOKEN", "a-token-of-a-gateway");
+    let header = &models(&[token]).additions["anthropic"].key_header;
+    assert_eq!(header.as_deref(), Some("authorization"));
+    let short = &models(&[(token.0, "test")]).models["anthropic"].0.headers.0;
+    assert_eq!(
+        *short,
+        [("authorization".to_owned(), "Bearer test".to_owned())]
+    );
+    assert!(models(&[token, KEYS[2]]).additions.is_empty());
+}
+
+#[test]
 fn a_command_on_the_data_of_an_sdk_has_the_models_of_its_node() {
     let data = tempfile::tempdir().unwrap();
     let count = |purpose| {
