@@ -33,6 +33,9 @@ export const KINDS = [
   'repeated_effect',
   'abandoned_effect',
   'hidden_answer',
+  'model_failed',
+  'answer_cut',
+  'over_budget',
 ] as const
 
 /** The kind of a warning of a run. */

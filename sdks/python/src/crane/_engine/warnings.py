@@ -39,6 +39,9 @@ Kind = Literal[
     "repeated_effect",
     "abandoned_effect",
     "hidden_answer",
+    "model_failed",
+    "answer_cut",
+    "over_budget",
 ]
 
 standing: list[str] = []
