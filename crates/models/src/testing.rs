@@ -9,11 +9,13 @@
 //! ```
 //!
 //! Like a real provider it refuses a history with an unanswered call, with arguments that are not an
-//! object, or with a lost or foreign signature. [`FakeProvider::refusals`] lists such requests.
+//! object, or with a lost or foreign signature. [`FakeProvider::refusals`] lists such requests. It also has
+//! the rules of the real model whose name is asked for, and for an invented name those that current models share.
 
 mod history;
 mod parse;
 mod render;
+mod rules;
 mod script;
 mod server;
 
@@ -26,6 +28,8 @@ use tokio::net::TcpSocket;
 use tokio::sync::oneshot;
 
 use crate::{Provider, Wire};
+#[doc(hidden)]
+pub use rules::Rule;
 pub use script::{Asked, Hold, ProviderFault, Scripted};
 use server::Server;
 
@@ -98,6 +102,18 @@ impl FakeProvider {
     /// Why requests were refused for their history.
     pub fn refusals(&self) -> Vec<String> {
         self.server.log().refusals.clone()
+    }
+
+    /// From now on all its models have this rule as well, and think by default if they speak Anthropic's wire.
+    #[doc(hidden)]
+    pub fn enforce(&self, rule: &'static Rule) {
+        self.server.log().enforced.push(rule);
+    }
+
+    /// The name of the rule for each request that has broken one.
+    #[doc(hidden)]
+    pub fn broken_rules(&self) -> Vec<&'static str> {
+        self.server.log().broken_rules.clone()
     }
 
     /// From now on requests are only counted, which keeps the memory of benchmarks small.

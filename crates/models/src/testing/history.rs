@@ -33,6 +33,17 @@ impl Signed {
         }
     }
 
+    /// Lets the answers in a conversation come back without their signatures, since these were refused.
+    pub(super) fn release(&mut self, asked: &Asked) {
+        let mut hash = DefaultHasher::new();
+        for message in &asked.request.messages {
+            if matches!(message, Message::Assistant(_)) {
+                self.0.insert(hash.finish(), None);
+            }
+            add(message, &mut hash);
+        }
+    }
+
     /// The hash of the conversation, or why it is refused.
     pub(super) fn check(&self, asked: &Asked) -> Result<u64, String> {
         let request = &asked.request;
@@ -52,11 +63,8 @@ impl Signed {
                 "a call has no result",
             )?;
             match message {
-                Message::User(text) => {
-                    require(!text.trim().is_empty(), "empty message")?;
-                    text.hash(&mut hash);
-                }
-                Message::Parts(parts) => parts.len().hash(&mut hash),
+                Message::User(text) => require(!text.trim().is_empty(), "empty message")?,
+                Message::Parts(_) => {}
                 Message::Assistant(reply) => {
                     self.check_reply(asked, reply, hash.finish())?;
                     for call in &reply.calls {
@@ -69,9 +77,9 @@ impl Signed {
                 }
                 Message::Tool(result) => {
                     require(open.pop_front() == Some(&result.id), "a result has no call")?;
-                    result.id.hash(&mut hash);
                 }
             }
+            add(message, &mut hash);
         }
         require(open.is_empty(), "a call has no result")?;
         Ok(hash.finish())
@@ -109,6 +117,16 @@ impl Signed {
             .iter()
             .all(|call| serde_json::from_str::<Extra>(&call.arguments).is_ok());
         require(are_objects, "arguments must be an object")
+    }
+}
+
+/// Adds a message to the hash of its conversation.
+fn add(message: &Message, hash: &mut DefaultHasher) {
+    match message {
+        Message::User(text) => text.hash(hash),
+        Message::Parts(parts) => parts.len().hash(hash),
+        Message::Assistant(_) => {}
+        Message::Tool(result) => result.id.hash(hash),
     }
 }
 

@@ -83,14 +83,9 @@ impl Parsed {
     }
 
     fn responses(&mut self, body: &Value) {
-        let items = list(&body["input"]);
-        for (place, item) in items.iter().enumerate() {
-            let is_followed = items
-                .get(place + 1)
-                .is_some_and(|next| next["id"].is_string());
+        for item in list(&body["input"]) {
             match string(&item["type"]) {
-                "reasoning" if is_followed => self.sign(&item["encrypted_content"]),
-                "reasoning" => self.sign(&json!("reasoning without its following item")),
+                "reasoning" => self.sign(&item["encrypted_content"]),
                 "function_call" => {
                     self.call(&item["call_id"], &item["name"], string(&item["arguments"]))
                 }

@@ -47,7 +47,9 @@ pub(super) fn answer(asked: &Asked, answer: &Scripted) -> Rendered {
         id: format!("response-{}", asked.number),
         model: format!("{}-1", asked.model),
         text,
-        signature: signer(asked) + answer.reasoning.as_deref().unwrap_or_default(),
+        signature: signer(asked)
+            + &answer.binding
+            + answer.reasoning.as_deref().unwrap_or_default(),
         usage: (!answer.has(&ProviderFault::NoUsage)).then_some(answer.usage.unwrap_or(counted)),
     };
     let mut out = Rendered::default();

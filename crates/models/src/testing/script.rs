@@ -157,6 +157,8 @@ pub struct Scripted {
     pub(super) pieces: Vec<String>,
     pub(super) calls: Vec<(String, String)>,
     pub(super) reasoning: Option<String>,
+    /// What the provider binds that reasoning to.
+    pub(super) binding: String,
     pub(super) usage: Option<TokenUsage>,
     pub(super) cache_write: u64,
     pub(super) stop: StopReason,

@@ -10,6 +10,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use super::history::Signed;
+use super::rules::{self, Rule};
 use super::script::{Asked, ProviderFault, Scripted};
 use super::{parse, render};
 use crate::Wire;
@@ -23,6 +24,8 @@ pub(super) struct Log {
     pub(super) count: usize,
     pub(super) requests: Vec<Arc<Asked>>,
     pub(super) refusals: Vec<String>,
+    pub(super) enforced: Vec<&'static Rule>,
+    pub(super) broken_rules: Vec<&'static str>,
     pub(super) only_counts: bool,
     signed: Signed,
 }
@@ -63,13 +66,19 @@ impl Server {
         let mut connection = BufStream::new(stream);
         loop {
             match self.receive(&mut connection).await? {
-                Some(asked) => respond(&mut connection, &asked, &self.decide(&asked)).await?,
+                Some((asked, json)) => {
+                    let answer = self.decide(&asked, &json);
+                    respond(&mut connection, &asked, &answer).await?;
+                }
                 None => document(&mut connection, 404, "", &json!({"error": "not found"})).await?,
             }
         }
     }
 
-    async fn receive(&self, connection: &mut Connection) -> io::Result<Option<Arc<Asked>>> {
+    async fn receive(
+        &self,
+        connection: &mut Connection,
+    ) -> io::Result<Option<(Arc<Asked>, Value)>> {
         let mut head = String::new();
         while !head.ends_with("\r\n\r\n") {
             if connection.read_line(&mut head).await? == 0 {
@@ -89,33 +98,59 @@ impl Server {
         let json = serde_json::from_str(&body).unwrap_or_default();
         let route = parse::route(head.split(' ').nth(1).unwrap_or_default(), &json);
         Ok(route.map(|(wire, model)| {
-            Arc::new(Asked {
+            let asked = Asked {
                 number: self.log().count,
                 request: parse::request(wire, &json),
                 wire,
                 model,
                 body,
                 headers,
-            })
+            };
+            (Arc::new(asked), json)
         }))
     }
 
-    fn decide(&self, asked: &Arc<Asked>) -> Scripted {
-        let checked = self.log().signed.check(asked);
-        let answer = match &checked {
-            Ok(_) => self.script.lock().unwrap_or_else(PoisonError::into_inner)(asked),
-            Err(problem) => Scripted::fault(ProviderFault::Status(400, problem.clone())),
+    fn decide(&self, asked: &Arc<Asked>, body: &Value) -> Scripted {
+        let broken = Rule::broken_by(asked, body, &self.log().enforced);
+        let answer = match broken {
+            Some(rule) => self.refuse(rule, asked, body),
+            None => self.answer(asked, body),
         };
         let mut log = self.log();
-        match checked {
-            Ok(conversation) => log.signed.note(conversation, asked, &answer),
-            Err(problem) => log.refusals.push(problem),
-        }
         log.count += 1;
         if !log.only_counts {
             log.requests.push(asked.clone());
         }
         self.arrived.notify_all();
+        answer
+    }
+
+    fn refuse(&self, rule: &Rule, asked: &Asked, body: &Value) -> Scripted {
+        let mut log = self.log();
+        log.broken_rules.push(rule.name);
+        if Rule::costs_reasoning(asked, body) {
+            log.signed.release(asked);
+        }
+        Scripted::fault(ProviderFault::Status(400, rule.refusal(asked, body)))
+    }
+
+    fn answer(&self, asked: &Asked, body: &Value) -> Scripted {
+        let checked = self.log().signed.check(asked);
+        let mut answer = match &checked {
+            Ok(_) => self.script.lock().unwrap_or_else(PoisonError::into_inner)(asked),
+            Err(problem) => Scripted::fault(ProviderFault::Status(400, problem.clone())),
+        };
+        let mut log = self.log();
+        if rules::thinks(asked, body, !log.enforced.is_empty()) {
+            answer.reasoning.get_or_insert_default();
+        }
+        if answer.reasoning.is_some() {
+            answer.binding = rules::binding(asked, body, usize::MAX);
+        }
+        match checked {
+            Ok(conversation) => log.signed.note(conversation, asked, &answer),
+            Err(problem) => log.refusals.push(problem),
+        }
         answer
     }
 }
