@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use super::ledger::LabelReservation;
 use super::outage;
 use super::reasoning::ReasoningWriter;
+use super::scripted;
 use crate::admission::Request;
 use crate::admission::caps::Lender;
 use crate::models::files;
@@ -91,12 +92,13 @@ async fn admit_and_send(
             "unknown model \"{name}\"; add [models.{name}] to the configuration of every node"
         ))
     })?;
-    let credentials = services.secrets.credentials(&entry.settings).await;
+    let settings = scripted::settings(services, &entry, Some(name), how.origin);
+    let credentials = services.secrets.credentials(&settings).await;
     let credentials = credentials.map_err(|error| named(name, &error))?;
     let (mut how, mut took, mut resends) = (*how, Duration::ZERO, 0);
     loop {
         let (permit, mut reservation) =
-            admit_and_reserve(services, term, &entry, call, &how).await?;
+            admit_and_reserve(services, term, &entry, call, &how, entry.model.timeout()).await?;
         // Not before the permit, or every call in the queue would have its files in memory.
         let loaded = match files::load(services, call, how.labels).await {
             Ok(loaded) if loaded.is_none() || term.is_none_or(ShardTerm::may_call) => loaded,
@@ -152,13 +154,14 @@ pub(super) fn report(
 }
 
 /// Waits for a permit, and only then reserves from the budgets of labels: a crash in the queue leaves no reservation.
-/// A call that does not fit into them holds no permit and uses up no rate.
+/// A call that does not fit into them holds no permit and uses up no rate. Its request may take `timeout`.
 pub(super) async fn admit_and_reserve(
     services: &Services,
     term: Option<&ShardTerm>,
     entry: &ModelEntry,
     call: &ModelCall,
     how: &Calling<'_>,
+    timeout: Duration,
 ) -> Result<(CallPermit, LabelReservation), Refused> {
     let (ledger, clock, price) = (&services.ledger, &services.clock, entry.price.as_ref());
     let share = services.admission.share(how.labels, how.priority);
@@ -187,7 +190,7 @@ pub(super) async fn admit_and_reserve(
             (services.sleeping).add(how.origin, gate, refused, clock.now());
         })?;
         let reserved = ledger
-            .reserve(call, price, paying, how.origin, entry.model.timeout())
+            .reserve(call, price, paying, how.origin, timeout)
             .await;
         // The write may have taken longer than the lease lasts.
         let unused = match reserved {
@@ -276,6 +279,15 @@ pub(super) fn named(model: &str, error: &ToolError) -> ToolError {
     let message = &error.message[..error.message.floor_char_boundary(limits::ERROR_BYTES / 4)];
     ToolError {
         message: format!("model {model}: {message}").into(),
+        ..*error
+    }
+}
+
+/// The error as it was before it got the name of its model, whose words say nothing about its cause.
+pub(crate) fn unnamed(model: &str, error: &ToolError) -> ToolError {
+    let message = error.message.strip_prefix(&format!("model {model}: "));
+    ToolError {
+        message: message.unwrap_or(&error.message).to_owned().into(),
         ..*error
     }
 }

@@ -11,6 +11,7 @@ use crane_core::tool::{ErrorKind, ToolError};
 use tokio::time::Instant;
 
 use super::call::{Calling, admit_and_reserve, named, report};
+use super::scripted;
 use crate::models::proxy::caller::own_secrets;
 use crate::models::proxy::calls::ProxyWork;
 use crate::models::proxy::relay::{Relayed, relay};
@@ -56,9 +57,11 @@ async fn admit_and_relay(
     let (name, secrets) = (&call.model, &services.secrets);
     let entry = services.tools.model(name);
     let entry = entry.ok_or_else(|| ToolError::permanent(format!("unknown model \"{name}\"")))?;
-    let credentials = secrets.credentials(&entry.settings).await;
+    let settings = scripted::settings(services, &entry, None, how.origin);
+    let credentials = secrets.credentials(&settings).await;
     let credentials = credentials.map_err(|error| named(name, &error))?;
-    let (permit, mut reservation) = admit_and_reserve(services, term, &entry, call, how).await?;
+    let (permit, mut reservation) =
+        admit_and_reserve(services, term, &entry, call, how, work.request.timeout).await?;
     reservation.spend();
     let (counted, mut begun) = (entry.metrics.begin(), Some(Instant::now()));
     let mut first_token = || {

@@ -18,6 +18,7 @@ mod hiding;
 pub(crate) mod live;
 pub(crate) mod messages;
 pub(crate) mod order;
+mod patience;
 pub(crate) mod prefixes;
 mod readers;
 pub(crate) mod relay;

@@ -27,6 +27,11 @@ pub trait Model: fmt::Debug + Send + Sync + 'static {
         limits::MODEL_REQUEST_TIME
     }
 
+    /// The same for a request of the model proxy whose client waits so long.
+    fn timeout_for(&self, _client: Duration) -> Duration {
+        self.timeout()
+    }
+
     /// The tiers that replace the price in its [`ModelSpec`] for large requests. They have no effect without that price.
     fn price_tiers(&self) -> &[PriceTier] {
         &[]
@@ -36,6 +41,16 @@ pub trait Model: fmt::Debug + Send + Sync + 'static {
     /// request is refused, the caller sends that request again.
     fn lessons(&self) -> u64 {
         0
+    }
+
+    /// What it sends differently for this request because of those lessons, in words for a person.
+    fn adaptations(&self, _request: &ModelRequest) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// What its user can do about an error of [`Model::complete`], given the names of the `headers` in its entry.
+    fn advice(&self, _error: &ToolError, _headers: &[&str]) -> Option<Advice> {
+        None
     }
 
     /// The headers, in lower case, whose values a caller of the model proxy passes on in place of those of the model.
@@ -86,6 +101,17 @@ pub trait Model: fmt::Debug + Send + Sync + 'static {
             })
         })
     }
+}
+
+/// Why a request to a model failed, and what to change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Advice {
+    /// The likely cause.
+    pub cause: String,
+    /// The setting of the model's entry, such as `wire` or `body.top_p`, if one helps.
+    pub setting: Option<String>,
+    /// What to do.
+    pub change: String,
 }
 
 /// Where a model is.

@@ -115,6 +115,9 @@ impl Work {
 
     /// The longest time of the call.
     pub(super) fn timeout(&self, services: &Services) -> Duration {
+        if let Some(work) = &self.proxied {
+            return work.request.timeout;
+        }
         let declared = match &self.start.model {
             Some(call) => services
                 .tools

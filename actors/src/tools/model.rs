@@ -27,17 +27,29 @@ pub(crate) struct ModelEntry {
     pub(crate) metrics: ModelMetrics,
 }
 
-/// Declares the permits and the breaker of the model of this name and timeout. No catalog lists it.
-pub(crate) struct ModelGate(pub(crate) Arc<str>, pub(crate) Duration);
+/// Declares the permits and the breaker of a model. No catalog lists it.
+pub(crate) struct ModelGate {
+    pub(crate) name: Arc<str>,
+    pub(crate) timeout: Duration,
+    /// How long a request may take if a client of the proxy waits for it.
+    pub(crate) longest: Duration,
+    /// Whether a testing kit writes its answers.
+    pub(crate) is_scripted: bool,
+}
 
 impl Tool for ModelGate {
     fn spec(&self) -> ToolSpec {
-        let name = format!("{GATE_PREFIX}{}", self.0);
+        let name = format!("{GATE_PREFIX}{}", self.name);
         let mut spec = ToolSpec::new(&name, "A language model", Value::Bool(false));
         spec.concurrency = limits::MODEL_PERMITS;
-        spec.timeout = self.1;
-        spec.breaker.slow_call = spec.timeout;
+        spec.timeout = self.timeout;
+        spec.breaker.slow_call = self.longest;
         spec.breaker.permit_deadline = spec.timeout;
+        if self.is_scripted {
+            // An open breaker would hold the next test, and all other names that the stand-in answers for.
+            spec.breaker.consecutive_failures = 0;
+            spec.breaker.minimum_calls = u32::MAX;
+        }
         spec
     }
 

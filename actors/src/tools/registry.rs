@@ -102,11 +102,15 @@ impl ToolSet {
     /// # Errors
     /// As [`ToolSet::new`].
     pub fn with_models(mut self, options: &ModelOptions) -> Result<Self, Error> {
+        let is_scripted = options.models.contains_key(Models::STAND_IN);
         for (name, (settings, model)) in &options.models {
-            let gate = compile(
-                Arc::new(ModelGate(name.clone(), model.timeout())),
-                &Self::default(),
-            )?;
+            let gate = ModelGate {
+                name: name.clone(),
+                timeout: model.timeout(),
+                longest: model.timeout_for(std::time::Duration::MAX),
+                is_scripted,
+            };
+            let gate = compile(Arc::new(gate), &Self::default())?;
             gate.gates
                 .limit_per_minute(settings.requests_per_minute, settings.tokens_per_minute);
             let base = settings.spec.price;
@@ -124,6 +128,12 @@ impl ToolSet {
         }
         self.models.default.clone_from(&options.default);
         Ok(self)
+    }
+
+    /// The model of this name, or else the stand-in of a testing kit.
+    fn model(&self, name: &str) -> Option<&Arc<ModelEntry>> {
+        let stand_in = || self.model_entries.get(Models::STAND_IN);
+        self.model_entries.get(name).or_else(stand_in)
     }
 
     /// All that has a gate and an actor: groups, other tools, and models.
@@ -205,7 +215,7 @@ impl ToolCatalog for ToolSet {
     }
 
     fn price(&self, model: &str) -> Option<TieredPrice> {
-        self.model_entries.get(model)?.price.clone()
+        self.model(model)?.price.clone()
     }
 
     fn check_data(&self, schema: &Value, data: &Value) -> Vec<(String, String)> {
@@ -278,7 +288,7 @@ impl Registry {
     }
 
     pub(crate) fn model(&self, name: &str) -> Option<Arc<ModelEntry>> {
-        self.0.borrow().model_entries.get(name).cloned()
+        self.0.borrow().model(name).cloned()
     }
 
     /// The tool or the gate of a model with this name.

@@ -204,9 +204,14 @@ impl TaskService {
             )
         };
         let answer = StoredAnswer::read(&whole).ok_or_else(unreadable)?;
+        let mut headers = vec![("content-type".to_owned(), answer.content_type.clone())];
+        if !StoredAnswer::is_recorded(answer.status) {
+            // The client has slept between its tries when the error was new, and need not do so in each replay.
+            headers.push(("retry-after-ms".to_owned(), "1".to_owned()));
+        }
         let head = ResponseHead {
             status: answer.status,
-            headers: vec![("content-type".to_owned(), answer.content_type.clone())],
+            headers,
         };
         let body = request.wires.unpack(&answer).ok_or_else(unreadable)?;
         Ok(LiveResponse::whole(head, body, &services.memory))
@@ -290,6 +295,7 @@ fn read(
     }
     let held = HeldRequest {
         parsed,
+        timeout: entry.model.timeout_for(caller.timeout),
         wires,
         prefixes: hold,
         _charge: is_large(size).then(|| services.memory.charge(REQUEST_COPIES * size)),

@@ -24,6 +24,12 @@ const DEFAULTS: [&str; 3] = ["store", "include", "cache_control"];
 /// What providers refuse in a request without tools.
 const FOR_TOOLS: [&str; 3] = ["tool_choice", "parallel_tool_calls", "toolConfig"];
 
+/// The settings of Chat Completions that Responses has in a group, with that group and their name in it.
+const MOVED: [(&str, &str, &str); 2] = [
+    ("reasoning_effort", "reasoning", "effort"),
+    ("verbosity", "text", "verbosity"),
+];
+
 /// The additions of one model.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Additions {
@@ -97,6 +103,25 @@ impl Additions {
             return Err(format!("cannot set {name}; {advice}"));
         }
         Ok(())
+    }
+
+    /// The same additions for Responses, if they were written for Chat Completions.
+    pub(crate) fn for_responses(&self) -> Self {
+        let mut moved = self.clone();
+        for (old, group, name) in MOVED {
+            if let Some(value) = moved.body.shift_remove(old)
+                && let Value::Object(group) = moved.body.entry(group).or_insert(Map::new().into())
+            {
+                group.entry(name).or_insert(value);
+            }
+        }
+        // A named tool is not wrapped there.
+        if let Some(Value::Object(choice)) = moved.body.get_mut("tool_choice")
+            && let Some(Value::Object(function)) = choice.shift_remove("function")
+        {
+            choice.extend(function);
+        }
+        moved
     }
 
     /// Adds the body to a request that a wire has written.

@@ -6,22 +6,24 @@ use std::error::Error;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use crane_actors::models::{Model, ModelContext, ModelLocation, OnText};
+use crane_actors::models::{Advice, Model, ModelContext, ModelLocation, OnText};
 use crane_actors::proxy::{ParsedRequest, ProxyResponse};
 use crane_core::limits;
-use crane_core::model::{Completion, ModelFailure, ModelRequest};
-use crane_core::tool::ErrorKind;
+use crane_core::model::{Completion, ModelFailure, ModelRequest, PriceTier};
+use crane_core::tool::{ErrorKind, ToolError};
 use futures_util::future::BoxFuture;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Client, RequestBuilder, Response};
+use serde_json::Value;
 use tokio::time::timeout;
 use url::Url;
 
 use crate::additions::Additions;
 use crate::decoder::Decoder;
 use crate::differences::{Form, Lesson, Lessons};
-use crate::failure::{self, billed, broken, free};
+use crate::failure::{self, Words, billed, broken, free};
 use crate::provider::{Provider, Wire};
+use crate::stale::StaleReasoning;
 use crate::wire::files;
 use crate::wire::grounds::GroundsReader;
 
@@ -30,7 +32,7 @@ use crate::wire::grounds::GroundsReader;
 pub struct Timeouts {
     /// From its start to the end of the answer.
     pub total: Duration,
-    /// Without a byte from the provider, also before the first one.
+    /// Without a byte of a stream, also before the first one.
     pub silence: Duration,
 }
 
@@ -43,6 +45,24 @@ impl Default for Timeouts {
     }
 }
 
+/// What the client waits for, which decides how long the provider may be silent.
+#[derive(Clone, Copy, Debug)]
+enum Awaited {
+    /// More of an answer that is streamed.
+    Stream,
+    /// An answer that comes whole, so that the provider is silent for as long as it works.
+    Document,
+    /// What follows once the outcome is known.
+    Trailer,
+}
+
+impl Awaited {
+    /// The same, unless the answer `is_whole` already.
+    fn unless_whole(self, is_whole: bool) -> Self {
+        if is_whole { Self::Trailer } else { self }
+    }
+}
+
 /// A model that is reached over HTTP.
 #[derive(Debug)]
 pub struct HttpModel {
@@ -50,7 +70,9 @@ pub struct HttpModel {
     timeouts: Timeouts,
     additions: Additions,
     forward_headers: Vec<String>,
+    price_tiers: Vec<PriceTier>,
     lessons: Mutex<Lessons>,
+    stale: StaleReasoning,
     /// Made at the first call, since it reads the system's certificates.
     client: OnceLock<Result<Client, String>>,
 }
@@ -63,7 +85,9 @@ impl HttpModel {
             timeouts: Timeouts::default(),
             additions: Additions::default(),
             forward_headers: Vec::new(),
+            price_tiers: Vec::new(),
             lessons: Mutex::default(),
+            stale: StaleReasoning::default(),
             client: OnceLock::new(),
         }
     }
@@ -85,6 +109,15 @@ impl HttpModel {
     pub fn with_forward_headers(self, forward_headers: Vec<String>) -> Self {
         Self {
             forward_headers,
+            ..self
+        }
+    }
+
+    /// The same client, whose model has these tiers in its price.
+    #[must_use]
+    pub fn with_price_tiers(self, price_tiers: Vec<PriceTier>) -> Self {
+        Self {
+            price_tiers,
             ..self
         }
     }
@@ -127,11 +160,23 @@ impl HttpModel {
             let message = "model = \"*\" serves only the model proxy; for a step, add an entry with the provider's name of a model";
             return Err(free(ErrorKind::Permanent, message));
         }
-        files::check(self.provider.wire, request)?;
+        let provider = form.provider(&self.provider, request);
+        files::check(provider.wire, request)?;
+        let post = self.post(provider.endpoint(), &[], context)?;
+        Ok(post.json(&self.body(request, form)))
+    }
+
+    fn body(&self, request: &ModelRequest, form: &Form) -> Value {
+        let wire = form.provider(&self.provider, request).wire;
         let mut body = form.body(&self.provider, request);
-        self.additions.merge_into(&mut body);
-        let post = self.post(self.provider.endpoint(), &[], context)?;
-        Ok(post.json(&body))
+        match wire == self.provider.wire {
+            true => self.additions.merge_into(&mut body),
+            false => self.additions.for_responses().merge_into(&mut body),
+        }
+        if self.stale.concerns(wire, &body, None) {
+            self.stale.leave_out(wire, &mut body);
+        }
+        body
     }
 
     /// A request with the headers of the model, which count more than those that a caller has `passed`, unless the model
@@ -173,15 +218,16 @@ impl HttpModel {
         })
     }
 
-    /// Waits for the next bytes of the provider; less long if the outcome `is_known` without them.
+    /// Waits for the next bytes of the provider.
     async fn receive<T>(
         &self,
         next: impl Future<Output = reqwest::Result<T>>,
-        is_known: bool,
+        awaited: Awaited,
     ) -> Result<T, ModelFailure> {
-        let silence = match is_known {
-            true => self.timeouts.silence.min(limits::MODEL_TRAILER),
-            false => self.timeouts.silence,
+        let silence = match awaited {
+            Awaited::Stream => self.timeouts.silence,
+            Awaited::Document => Duration::MAX,
+            Awaited::Trailer => self.timeouts.silence.min(limits::MODEL_TRAILER),
         };
         match timeout(silence, next).await {
             Ok(Ok(received)) => Ok(received),
@@ -212,22 +258,42 @@ impl HttpModel {
     ) -> ModelFailure {
         let body = self.error_body(&mut response).await;
         let (status, body) = (response.status().as_u16(), String::from_utf8_lossy(&body));
-        let failure = failure::of_response(status, response.headers(), &body, context.now);
+        let mut failure = failure::of_response(status, response.headers(), &body, context.now);
+        let wire = form.provider(&self.provider, request).wire;
         if matches!(
             (status, failure.error.kind),
             (400 | 404 | 422 | 500, ErrorKind::Permanent)
-        ) && let Some(lesson) = form.lesson(&self.provider, request, &body)
+        ) && !self.learn_stale(wire, &body, || self.body(request, form))
+            && let Some(lesson) = form.lesson(&self.provider, request, &body)
         {
             self.learn(lesson);
         }
+        if wire != self.provider.wire && failure.error.kind == ErrorKind::Permanent {
+            let why = "this request went to Responses, since the model has refused tools on Chat Completions";
+            failure.error.message = format!("{}; {why}", failure.error.message).into();
+        }
         failure
+    }
+
+    /// Learns from a refusal for stale reasoning, and returns whether the `sent` body has any to leave out.
+    fn learn_stale(&self, wire: Wire, refusal: &str, sent: impl FnOnce() -> Value) -> bool {
+        let words = Words::of(refusal);
+        let has_learned =
+            StaleReasoning::is_cause_of(&words) && self.stale.learn(wire, &sent(), &words);
+        if has_learned {
+            tracing::info!(
+                model = self.provider.model,
+                "provider has refused earlier reasoning and gets the conversation without it"
+            );
+        }
+        has_learned
     }
 
     /// The body of a response that is not a success, as far as it is worth reading.
     async fn error_body(&self, response: &mut Response) -> Vec<u8> {
         let mut body = Vec::new();
         while body.len() < limits::MODEL_ERROR_BYTES
-            && let Ok(Some(bytes)) = self.receive(response.chunk(), true).await
+            && let Ok(Some(bytes)) = self.receive(response.chunk(), Awaited::Trailer).await
         {
             body.extend_from_slice(&bytes);
         }
@@ -261,8 +327,19 @@ impl Model for HttpModel {
         self.timeouts.total
     }
 
+    fn timeout_for(&self, client: Duration) -> Duration {
+        match self.timeouts.total == Timeouts::default().total {
+            true => client.clamp(self.timeouts.total, limits::MODEL_LONGEST_REQUEST),
+            false => self.timeouts.total,
+        }
+    }
+
     fn forward_headers(&self) -> &[String] {
         &self.forward_headers
+    }
+
+    fn price_tiers(&self) -> &[PriceTier] {
+        &self.price_tiers
     }
 
     fn forwards_earlier_messages(&self) -> bool {
@@ -270,7 +347,21 @@ impl Model for HttpModel {
     }
 
     fn lessons(&self) -> u64 {
-        self.learned().count
+        self.learned().count + self.stale.refusals()
+    }
+
+    fn adaptations(&self, request: &ModelRequest) -> Vec<String> {
+        let form = self.learned().form(request);
+        let mut changes = form.changes(&self.provider, request);
+        let whole = form.body(&self.provider, request);
+        let (wire, mut sent) = (form.provider(&self.provider, request).wire, whole.clone());
+        self.stale.leave_out(wire, &mut sent);
+        changes.extend((sent != whole).then_some("the history without its stale reasoning"));
+        changes.into_iter().map(str::to_owned).collect()
+    }
+
+    fn advice(&self, error: &ToolError, headers: &[&str]) -> Option<Advice> {
+        Some(crate::advice::about(error, &self.additions.body, headers))
     }
 
     fn forward<'a>(
@@ -288,7 +379,7 @@ impl Model for HttpModel {
         context: ModelContext<'a>,
         on_text: OnText<'a>,
     ) -> BoxFuture<'a, Result<Completion, ModelFailure>> {
-        Box::pin(self.ask(request, context, Decoder::new(&self.provider, on_text)))
+        Box::pin(self.ask(request, context, on_text, None))
     }
 
     fn complete_with_grounds<'a>(
@@ -298,9 +389,7 @@ impl Model for HttpModel {
         on_text: OnText<'a>,
         on_reasoning: OnText<'a>,
     ) -> BoxFuture<'a, Result<Completion, ModelFailure>> {
-        let mut decoder = Decoder::new(&self.provider, on_text);
-        decoder.grounds = Some((GroundsReader::default(), on_reasoning));
-        Box::pin(self.ask(request, context, decoder))
+        Box::pin(self.ask(request, context, on_text, Some(on_reasoning)))
     }
 }
 
@@ -309,17 +398,26 @@ impl HttpModel {
         &'a self,
         request: &'a ModelRequest,
         context: ModelContext<'a>,
-        mut decoder: Decoder<'a>,
+        on_text: OnText<'a>,
+        on_reasoning: Option<OnText<'a>>,
     ) -> Result<Completion, ModelFailure> {
         let form = self.learned().form(request);
         let sent = self.request(request, &form, context)?.send();
-        let mut response = self.receive(sent, false).await?;
+        let mut response = self.receive(sent, Awaited::Stream).await?;
         if !response.status().is_success() {
             return Err(self.refusal(response, request, &form, context).await);
         }
+        let provider = form.provider(&self.provider, request);
+        let mut decoder = Decoder::new(&provider, on_text);
+        if let Some(on_reasoning) = on_reasoning {
+            decoder.grounds = Some((GroundsReader::default(), on_reasoning));
+        }
         while !decoder.draft.is_over {
             let is_whole = decoder.draft.stop.is_some();
-            match self.receive(response.chunk(), is_whole).await {
+            match self
+                .receive(response.chunk(), Awaited::Stream.unless_whole(is_whole))
+                .await
+            {
                 Ok(Some(bytes)) => decoder.feed(&bytes)?,
                 Err(failure) if !is_whole => return Err(failure),
                 // A whole answer is paid for, so it counts also if the connection breaks behind it.

@@ -18,11 +18,12 @@ use crane_core::model::{FileContent, ModelRequest};
 use serde_json::Value;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+use crate::failure::Words;
 use crate::provider::{Provider, Wire};
 use crate::wire::{files, settings};
 use known::{Change, KNOWN, Scope};
 
-/// A difference that a model has shown: its row, and the hash of the schema or the images if it holds only for these.
+/// A difference that a model has shown: its row, and the hash of what a request must have if it holds only for some.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Lesson {
     row: usize,
@@ -35,6 +36,10 @@ impl Lesson {
         let only_for = match KNOWN[row].scope {
             Scope::All => None,
             Scope::SameSchema => request.schema.as_ref().map(hash),
+            Scope::SameReasoning => {
+                let level = request.reasoning.map_or("", |level| level.as_str());
+                Some(xxh3_64(level.as_bytes()))
+            }
             Scope::SameImages => {
                 files::of_results(request).fold(None, |hash, file| match &file.content {
                     FileContent::Base64(data) => {
@@ -101,8 +106,26 @@ impl Lessons {
 pub(crate) struct Form(Vec<usize>);
 
 impl Form {
+    /// The provider with the wire that the request takes in this form.
+    pub(crate) fn provider<'p>(
+        &self,
+        own: &'p Provider,
+        request: &ModelRequest,
+    ) -> Cow<'p, Provider> {
+        let mut provider = Cow::Borrowed(own);
+        for row in &self.0 {
+            if let Change::WireForTools(wire) = KNOWN[*row].change
+                && !request.tools.is_empty()
+            {
+                provider.to_mut().wire = wire;
+            }
+        }
+        provider
+    }
+
     /// The body of the request in this form.
     pub(crate) fn body(&self, provider: &Provider, request: &ModelRequest) -> Value {
+        let provider = self.provider(provider, request);
         let changes = || self.0.iter().map(|row| &KNOWN[*row].change);
         let mut request = Cow::Borrowed(request);
         for change in changes() {
@@ -110,16 +133,23 @@ impl Form {
                 change(request.to_mut());
             }
         }
-        let mut body = (provider.wire.format().body)(provider, &request);
+        let mut body = (provider.wire.format().body)(&provider, &request);
         settings::add(provider.wire, &request, &mut body);
         for change in changes() {
             match change {
-                Change::Request(_) => {}
+                Change::Request(_) | Change::WireForTools(_) => {}
                 Change::Body(change) => change(&mut body),
                 Change::Setting(change) => change(&mut body, &request),
             }
         }
         body
+    }
+
+    /// The names of its rows that make this request another one.
+    pub(crate) fn changes(&self, provider: &Provider, request: &ModelRequest) -> Vec<&'static str> {
+        let with_first = |rows: usize| Self(self.0[..rows].to_vec()).body(provider, request);
+        let places = (0..self.0.len()).filter(|place| with_first(*place) != with_first(place + 1));
+        places.map(|place| KNOWN[self.0[place]].name).collect()
     }
 
     /// These members of a body in this form.
@@ -154,38 +184,20 @@ impl Form {
         request: &ModelRequest,
         refusal: &str,
     ) -> Option<Lesson> {
-        let row = self.row(provider.wire, refusal, |form| form.body(provider, request))?;
+        let wire = self.provider(provider, request).wire;
+        let row = self.row(wire, refusal, |form| form.body(provider, request))?;
         Some(Lesson::new(row, request))
     }
 
     /// The first row that has the words of a refusal, and changes what is `sent`.
     fn row(&self, wire: Wire, refusal: &str, sent: impl Fn(&Self) -> Value) -> Option<usize> {
-        let mut said = String::new();
-        match crane_core::json::parse(refusal) {
-            Ok(json) => own_words(&json, &mut said),
-            Err(_) => said.push_str(refusal),
-        }
-        let said = said.to_lowercase();
-        let has_one = |phrases: &&[&str]| phrases.iter().any(|phrase| said.contains(phrase));
+        let said = Words::of(refusal);
         let helps = |row: usize| {
             let changed = Self([&self.0[..], &[row]].concat());
             !self.0.contains(&row) && sent(&changed) != sent(self)
         };
         KNOWN.iter().enumerate().position(|(row, known)| {
-            known.wires.contains(&wire) && known.signs.iter().all(has_one) && helps(row)
+            known.wires.contains(&wire) && said.have(known.signs) && helps(row)
         })
-    }
-}
-
-/// Collects the strings of an error, without the parts of the request that validators quote.
-fn own_words(error: &Value, words: &mut String) {
-    match error {
-        Value::String(text) => words.extend([text, "\n"]),
-        Value::Array(items) => items.iter().for_each(|item| own_words(item, words)),
-        Value::Object(members) => members
-            .iter()
-            .filter(|(name, _)| *name != "input")
-            .for_each(|(_, member)| own_words(member, words)),
-        Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }
 }

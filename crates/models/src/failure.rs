@@ -67,6 +67,46 @@ const INVALID: &[&str] = &[
     "data_residency",
 ];
 
+/// What a provider says in a refusal, in lower case, without the parts of the request that validators quote.
+#[derive(Debug)]
+pub(crate) struct Words(String);
+
+impl Words {
+    pub(crate) fn of(body: &str) -> Self {
+        let mut said = String::new();
+        match crane_core::json::parse(body) {
+            Ok(json) => own_words(&json, &mut said),
+            Err(_) => said.push_str(body),
+        }
+        Self(said.to_lowercase())
+    }
+
+    /// Whether they have a phrase of each list.
+    pub(crate) fn have(&self, signs: &[&[&str]]) -> bool {
+        let has_one = |phrases: &&[&str]| phrases.iter().any(|phrase| self.0.contains(phrase));
+        signs.iter().all(has_one)
+    }
+
+    /// The number that directly follows the first place of this text.
+    pub(crate) fn number_after(&self, text: &str) -> Option<usize> {
+        let (_, rest) = self.0.split_once(text)?;
+        let digits = rest.split(|next: char| !next.is_ascii_digit()).next()?;
+        digits.parse().ok()
+    }
+}
+
+fn own_words(error: &Value, words: &mut String) {
+    match error {
+        Value::String(text) => words.extend([text, "\n"]),
+        Value::Array(items) => items.iter().for_each(|item| own_words(item, words)),
+        Value::Object(members) => members
+            .iter()
+            .filter(|(name, _)| *name != "input")
+            .for_each(|(_, member)| own_words(member, words)),
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
+}
+
 /// A failure of a request on which the provider may have worked.
 pub(crate) fn billed(kind: ErrorKind, message: impl Into<String>) -> ModelFailure {
     ModelFailure {

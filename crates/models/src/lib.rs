@@ -3,7 +3,7 @@
 //! ```text
 //!   ModelRequest ── wire: body ──> client: POST ──> decoder: events ── wire: read ──> Draft ──> Completion
 //!                                     └── an error, also inside of a stream ── failure ──> ModelFailure
-//!                                     └── a refusal ── differences ──> the form of later requests
+//!                                     └── a refusal ── differences, stale ──> the form of later requests
 //! ```
 //!
 //! The [`proxy`] passes on requests that other programs have written.
@@ -12,6 +12,7 @@
 //! conversation gives the same bytes until the provider refuses them, so that its prompt cache is hit.
 
 mod additions;
+mod advice;
 mod client;
 mod decoder;
 mod differences;
@@ -21,6 +22,7 @@ mod parts;
 mod provider;
 pub mod proxy;
 mod schema;
+mod stale;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 mod wire;

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crane_core::proxy::ProxyAnswer;
 use crane_core::run::{Effect, StartStep};
@@ -20,6 +21,8 @@ use crate::support::memory::Charge;
 #[derive(Debug)]
 pub(crate) struct HeldRequest {
     pub(crate) parsed: ParsedRequest,
+    /// Its longest time, by its model and its client.
+    pub(crate) timeout: Duration,
     pub(crate) wires: Arc<dyn Wires>,
     pub(crate) prefixes: Option<Arc<PrefixHold>>,
     pub(crate) _charge: Option<Charge>,

@@ -23,7 +23,7 @@ pub(crate) struct Relayed {
     pub(crate) result: Result<Completion, ModelFailure>,
 }
 
-/// Relays a request within the timeout of its model. The secrets of the node are hidden in all that readers get, and in
+/// Relays a request within its timeout. The secrets of the node are hidden in all that readers get, and in
 /// nothing else. Those that the caller has forwarded are hidden everywhere, since nobody else knows them.
 ///
 /// # Errors
@@ -48,7 +48,7 @@ pub(crate) async fn relay(
             on_text,
             reasoning,
         );
-        return within(model.timeout(), copied).await;
+        return within(work.request.timeout, copied).await;
     };
     let mut filter = secrets.text_filter();
     let mut on_piece = |piece: &str| match filter.push(piece) {
@@ -64,7 +64,7 @@ pub(crate) async fn relay(
         &mut on_piece,
         reasoning,
     );
-    let mut relayed = Box::pin(within(model.timeout(), copied)).await;
+    let mut relayed = Box::pin(within(work.request.timeout, copied)).await;
     match relayed.as_mut().map(|relayed| &mut relayed.result) {
         Ok(Ok(completion)) => {
             if !filter.rest().is_empty() {

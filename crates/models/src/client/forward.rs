@@ -9,19 +9,23 @@ use crane_core::tool::ErrorKind;
 use crane_core::{Timestamp, limits};
 use futures_util::future::BoxFuture;
 use reqwest::Response;
+use serde_json::Value;
 use tokio::time::timeout;
 
-use super::HttpModel;
-use crate::failure::{self, check_size, free};
+use super::{Awaited, HttpModel};
+use crate::failure::{self, Words, check_size, free};
+use crate::provider::Wire;
 use crate::proxy::answer::Answer;
 use crate::proxy::edits::{Edits, lacks_usage};
 use crate::proxy::route::{RESPONSE_HEADERS, Route, passes};
+use crate::stale::StaleReasoning;
 
 /// A response with the status of a success.
 struct Success<'a> {
     model: &'a HttpModel,
     response: Response,
     answer: Answer,
+    awaited: Awaited,
     ready: VecDeque<Piece>,
     received: usize,
     has_ended: bool,
@@ -54,13 +58,19 @@ impl HttpModel {
         passed.retain(|(name, _)| passes(name) || self.forward_headers.contains(name));
         passed.push(("content-type".to_owned(), "application/json".to_owned()));
         let edits = Edits::new(&route, body, &self.provider, max_output);
+        let is_stream = body["stream"] == true || request.path.ends_with("streamGenerateContent");
+        let awaited = if is_stream {
+            Awaited::Stream
+        } else {
+            Awaited::Document
+        };
         let mut resends = 0;
         loop {
             let form = self.learned().general_form();
             let post = self.post(route.url(&self.provider, &request.query), &passed, context)?;
-            let sent =
-                post.body(edits.write(body, &parsed.earlier_messages, &form.changed(&edits.added)));
-            let response = self.receive(sent.send(), false).await?;
+            let (added, refusals) = (form.changed(&edits.added), self.stale.refusals());
+            let write = || self.write(route.wire, parsed, &edits, &added);
+            let response = self.receive(post.body(write()).send(), awaited).await?;
             if response.status().is_success() {
                 let mut answer = Answer::new(&route);
                 answer.hides_usage = lacks_usage(&route, body);
@@ -68,21 +78,47 @@ impl HttpModel {
                     model: self,
                     response,
                     answer,
+                    awaited,
                     ready: VecDeque::new(),
                     received: 0,
                     has_ended: false,
                 }));
             }
             let refusal = self.read_refusal(response, context.now).await;
-            // The caller cannot mend what Crane has added, and must not get that refusal for its record.
+            // The caller cannot mend what Crane has added or replayed, and must not get that refusal for its record.
             let said = String::from_utf8_lossy(refusal.body.as_deref().unwrap_or_default());
             let is_invalid = matches!(refusal.response.status().as_u16(), 400 | 422);
-            match form.lesson_about(route.wire, &edits.added, &said) {
-                Some(lesson) if is_invalid && resends < limits::MODEL_RESENDS => self.learn(lesson),
-                _ => return Ok(Box::new(refusal)),
+            if !is_invalid || resends == limits::MODEL_RESENDS {
+                return Ok(Box::new(refusal));
+            }
+            let sent = || serde_json::from_slice(&write()).unwrap_or_default();
+            // An equal request may have been refused first, and then nothing is left to learn.
+            let is_known = || {
+                self.stale.refusals() != refusals && StaleReasoning::is_cause_of(&Words::of(&said))
+            };
+            if !self.learn_stale(route.wire, &said, sent) && !is_known() {
+                match form.lesson_about(route.wire, &edits.added, &said) {
+                    Some(lesson) => self.learn(lesson),
+                    None => return Ok(Box::new(refusal)),
+                }
             }
             resends += 1;
         }
+    }
+
+    /// The bytes of a request, with its edits and without the reasoning that the provider has refused.
+    fn write(&self, wire: Wire, parsed: &ParsedRequest, edits: &Edits, added: &Value) -> Vec<u8> {
+        let (body, earlier) = (&parsed.json, &parsed.earlier_messages);
+        let bytes = edits.write(body, earlier, added);
+        if self
+            .stale
+            .concerns(wire, body, earlier.first().map(|json| &**json))
+            && let Ok(mut whole) = serde_json::from_slice::<Value>(&bytes)
+        {
+            self.stale.leave_out(wire, &mut whole);
+            return whole.to_string().into_bytes();
+        }
+        bytes
     }
 
     async fn read_refusal(&self, mut response: Response, now: Timestamp) -> Refusal {
@@ -104,7 +140,11 @@ impl Success<'_> {
             true => {
                 Ok((timeout(limits::MODEL_LINGER, next).await.ok()).and_then(|next| next.ok()?))
             }
-            false => self.model.receive(next, is_whole).await,
+            false => {
+                self.model
+                    .receive(next, self.awaited.unless_whole(is_whole))
+                    .await
+            }
         };
         match received {
             Ok(Some(bytes)) => {

@@ -7,6 +7,9 @@ use crate::schema;
 use crate::wire::files;
 use crate::wire::gemini::FOREIGN_CALL;
 
+/// The lowest limit of an answer that Responses takes, in tokens.
+const LEAST_OUTPUT: u64 = 16;
+
 pub(super) fn schema_into_prompt(request: &mut ModelRequest) {
     request.instructions = schema::instructions(request, false);
     request.schema = None;
@@ -88,6 +91,22 @@ pub(super) fn reason_least(body: &mut Value, _: &ModelRequest) {
 pub(super) fn think_adaptively(body: &mut Value, request: &ModelRequest) {
     if let Some(level) = request.reasoning.filter(|level| *level != Reasoning::Off) {
         set_effort(body, level);
+    }
+}
+
+/// Asks for one of the two levels that Gemma has.
+pub(super) fn think_by_level(body: &mut Value, request: &ModelRequest) {
+    let level = match request.reasoning {
+        None => return,
+        Some(Reasoning::Off) => "MINIMAL",
+        Some(_) => "HIGH",
+    };
+    body["generationConfig"]["thinkingConfig"] = json!({"thinkingLevel": level});
+}
+
+pub(super) fn allow_least_output(body: &mut Value) {
+    if let Some(limit) = body["max_output_tokens"].as_u64() {
+        body["max_output_tokens"] = limit.max(LEAST_OUTPUT).into();
     }
 }
 

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::changes;
 use crate::provider::Wire;
-use crate::wire::files;
+use crate::wire::{files, settings};
 
 /// A way in which some providers differ from the wire that they offer.
 pub(super) struct Difference {
@@ -23,6 +23,8 @@ pub(super) enum Scope {
     All,
     /// Those with the schema of the refused one.
     SameSchema,
+    /// Those that ask for as much reasoning as the refused one.
+    SameReasoning,
     /// Those whose results have the images of the refused one.
     SameImages,
 }
@@ -33,6 +35,8 @@ pub(super) enum Change {
     Body(fn(&mut Value)),
     /// Of the body, by what the request asks for.
     Setting(fn(&mut Value, &ModelRequest)),
+    /// A request with tools takes this wire, at the same URL.
+    WireForTools(Wire),
 }
 
 /// How providers report that they do not take a field.
@@ -86,6 +90,17 @@ const EFFORT: &[&str] = &["reasoning_effort", "reasoning.effort"];
 
 /// Of several rows that fit a refusal, the first is learned.
 pub(super) const KNOWN: &[Difference] = &[
+    // OpenAI's current models, which take tools on Chat Completions only while they do not reason.
+    Difference {
+        name: "Responses for requests with tools",
+        wires: &[Wire::OpenAi],
+        signs: &[
+            &["tool"],
+            &["/responses", "responses api", "responses endpoint"],
+        ],
+        scope: Scope::SameReasoning,
+        change: Change::WireForTools(Wire::OpenAiResponses),
+    },
     // Anthropic limits unions and optional properties; others have limits of their own.
     Difference {
         name: "this schema in the system prompt",
@@ -226,11 +241,28 @@ pub(super) const KNOWN: &[Difference] = &[
         signs: &[&[
             "'none'",
             "thinking.type.disabled",
+            "between_tools",
             "budget 0",
             "thinking_budget to 0",
         ]],
         scope: Scope::All,
         change: Change::Setting(changes::reason_least),
+    },
+    // Gemini 3.5 Flash-Lite, which does not say what is invalid.
+    Difference {
+        name: "the least thinking in place of none",
+        wires: &[Wire::Gemini],
+        signs: &[&["request contains an invalid argument"]],
+        scope: Scope::All,
+        change: Change::Setting(changes::reason_least),
+    },
+    // Gemma 4.
+    Difference {
+        name: "a level of thinking in place of a budget",
+        wires: &[Wire::Gemini],
+        signs: &[&["thinking budget", "thinking_budget"], NOT_TAKEN],
+        scope: Scope::All,
+        change: Change::Setting(changes::think_by_level),
     },
     // Models that never reason.
     Difference {
@@ -249,5 +281,21 @@ pub(super) const KNOWN: &[Difference] = &[
         signs: &[&["thinking.type.enabled", "budget_tokens"], NOT_TAKEN],
         scope: Scope::All,
         change: Change::Setting(changes::think_adaptively),
+    },
+    // Anthropic's older models, for a turn that another model has begun.
+    Difference {
+        name: "no thinking in a turn that began without it",
+        wires: &[Wire::Anthropic],
+        signs: &[&["must start with a thinking block"]],
+        scope: Scope::All,
+        change: Change::Body(settings::think_from_next_turn),
+    },
+    // OpenAI.
+    Difference {
+        name: "at least 16 tokens of output",
+        wires: &[Wire::OpenAiResponses],
+        signs: &[&["max_output_tokens"], &["below minimum"]],
+        scope: Scope::All,
+        change: Change::Body(changes::allow_least_output),
     },
 ];

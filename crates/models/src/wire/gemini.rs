@@ -90,6 +90,8 @@ fn answer(parts: Vec<Part>) -> Vec<Value> {
             let call = json!({"id": call.id, "name": call.name, "args": arguments(&call)});
             Some(with(json!({"functionCall": call}), extra))
         }
+        // Vertex AI reports steps of its own as bare signatures, and refuses them when they come back.
+        Part::Other(Value::Object(part)) if part.keys().all(|name| name == SIGNATURE) => None,
         Part::Other(part) => Some(part),
     });
     parts.collect()

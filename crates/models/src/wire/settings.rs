@@ -3,6 +3,7 @@
 use crane_core::model::{ModelRequest, Reasoning};
 use serde_json::{Value, json};
 
+use super::draft::{list, string};
 use crate::provider::Wire;
 
 /// The smallest budget for thinking that Anthropic takes, in tokens.
@@ -36,6 +37,25 @@ pub(crate) fn add(wire: Wire, request: &ModelRequest, body: &mut Value) {
         Wire::Anthropic if body["thinking"]["type"] == "enabled" => {}
         Wire::Anthropic => body["temperature"] = temperature.min(1.0).into(),
         Wire::Gemini => body["generationConfig"]["temperature"] = temperature.into(),
+    }
+}
+
+/// Takes Anthropic's budget for thinking out of a body whose present turn has begun without thinking, since the
+/// answers from one question to the next must all have the same mode.
+pub(crate) fn think_from_next_turn(body: &mut Value) {
+    let is_result = |block: &Value| block["type"] == "tool_result";
+    let continues = |message: &&Value| {
+        message["role"] != "user" || list(&message["content"]).iter().any(is_result)
+    };
+    let turn = list(&body["messages"]).iter().rev().take_while(continues);
+    let first = turn.filter(|message| message["role"] == "assistant").last();
+    let lacks_thinking =
+        first.is_some_and(|first| !string(&first["content"][0]["type"]).ends_with("thinking"));
+    if lacks_thinking
+        && body["thinking"]["type"] == "enabled"
+        && let Some(members) = body.as_object_mut()
+    {
+        members.shift_remove("thinking");
     }
 }
 
