@@ -258,7 +258,8 @@ impl Serving<'_> {
         if matches!(found, Found::Nothing) {
             found = self.find_edited(input, digest, keys, is_first)?;
         }
-        if matches!(found, Found::Nothing) {
+        // A request further back in the line has not yet looked for an answer to another prompt.
+        if matches!(found, Found::Nothing) && is_first {
             found = self.find_edited_error(input, digest, keys)?;
         }
         Some(found)

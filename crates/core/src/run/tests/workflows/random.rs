@@ -519,6 +519,9 @@ fn run(rules: Rules) -> Option<Wrong> {
     if world.flow.bench.run.result.is_some() && world.has_message_twice() {
         return Some(Wrong::DeliveredTwice);
     } else if world.has_edits() {
+        if world.wrong.is_some() {
+            eprintln!("{}", world.flow.story());
+        }
         return world.wrong;
     } else if rules.has_versions {
         return world

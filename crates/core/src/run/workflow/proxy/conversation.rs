@@ -171,14 +171,14 @@ impl Serving<'_> {
     /// The calls that have as many messages as a request, and the same ones up to its first instruction among them. Those
     /// without an answer count, too, unless a later version has asked again in their place. Inherited ones do not.
     fn similar_calls(&self, input: &ProxyInput, new: &Divided<'_>) -> Option<Vec<Similar<'_>>> {
-        let (run, last_equal) = (&*self.run, new.leading().checked_sub(1)?);
+        let run = &*self.run;
         let (proxy, links) = (run.proxy(self.workflow)?, &new.keys.links);
         let calls = proxy.by_caller.get(&input.parent)?.iter();
         let calls = calls.filter_map(|step| Some((*step, proxy.requests.get(step)?)));
         let mut calls = Vec::from_iter(calls.filter(|(step, request)| {
             !request.is_inherited
                 && request.messages() == links.len()
-                && run.request_link(*step, last_equal) == links.get(last_equal).copied()
+                && new.begins_like(run, *step)
         }));
         let (first, answered) = *calls.iter().find(|(step, _)| run.can_answer(*step))?;
         calls.retain(|(step, it)| {

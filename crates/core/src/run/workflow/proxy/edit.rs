@@ -93,12 +93,19 @@ impl<'r> Divided<'r> {
     }
 
     /// How many messages come before the first instruction among them.
-    pub(super) fn leading(&self) -> usize {
+    fn leading(&self) -> usize {
         let messages = self.is_prompt.iter().skip(1);
         messages.take_while(|is_prompt| !**is_prompt).count()
     }
 
-    /// The edit that turns the request of a call with as many messages into this one.
+    /// Whether the request of a call has the same messages up to the first instruction among them, and at least one.
+    pub(super) fn begins_like(&self, run: &Run, step: StepIndex) -> bool {
+        let last = self.leading().checked_sub(1);
+        last.is_some_and(|last| run.request_link(step, last) == self.keys.links.get(last).copied())
+    }
+
+    /// The edit that turns the request of a call into this one. That request has as many messages, and
+    /// [begins like it](Self::begins_like).
     pub(super) fn edit_of(&self, run: &Run, step: StepIndex, terms: &RequestTerms) -> Option<Edit> {
         let links = run.request_links(step);
         let changed = self.changed_instructions(&links)?;

@@ -43,19 +43,21 @@ impl Run {
                     && first_words(step).is_some_and(|own| Some(own) == first_words(failed)))
     }
 
-    /// The call that runs or has answered in place of a failed one, if it came soon after.
+    /// The call that runs or has answered in place of a failed one, if it came soon after on the same occasion.
     fn stand_in_of(&self, failed: StepIndex) -> Option<StepIndex> {
         let caller = &self.recorded_call(failed)?.parent;
         let calls = self.proxy_around(failed)?.by_caller.get(caller)?;
         let later = calls
             .iter()
             .skip(calls.partition_point(|step| *step <= failed));
+        let occasion = |step| self.request_of(step).map(|request| request.asked);
         let mut later = later.copied().take(PROXY_CANDIDATES);
         later.find(|step| {
             matches!(
                 self.status_of(*step),
                 Some(StepStatus::Running | StepStatus::Completed)
-            ) && self.stands_in_for(*step, failed)
+            ) && occasion(*step) == occasion(failed)
+                && self.stands_in_for(*step, failed)
         })
     }
 
@@ -184,8 +186,7 @@ impl Serving<'_> {
         self.note_followed(errors.collect());
     }
 
-    /// Finds the followed error of an earlier occasion for a request that has no answer; `None` if the request has to
-    /// wait, since its fallback of that occasion is still running.
+    /// Finds the error that a request without an answer got on an earlier occasion; `None` if the request has to wait.
     pub(super) fn find_error(
         &mut self,
         input: &ProxyInput,
@@ -207,34 +208,11 @@ impl Serving<'_> {
         let fitting = alike()
             .filter(is_equal)
             .chain(alike().take(PROXY_CANDIDATES).filter(fits));
-        let fitting =
-            Vec::from_iter(fitting.filter(|step| self.is_of_earlier_occasion(input, *step)));
-        // A fallback has no note if it was answered after the workflow had stopped, or under an earlier release.
-        let mut unnoted = Vec::new();
-        for failed in fitting
-            .iter()
-            .filter(|it| !errors.followed.contains_key(it))
-        {
-            match run
-                .stand_in_of(*failed)
-                .and_then(|step| run.status_of(step))
-            {
-                Some(StepStatus::Running) => return None,
-                Some(_) => unnoted.extend(run.error_to_follow(*failed, true)),
-                None => {}
-            }
-        }
-        self.note_followed(unnoted);
-        Some(self.next_error(input, &fitting))
+        self.error_among(input, fitting.collect())
     }
 
-    fn is_of_earlier_occasion(&self, input: &ProxyInput, step: StepIndex) -> bool {
-        let present = self.run.occasion(self.workflow, input.parent.as_deref());
-        (self.run.request_of(step)).is_some_and(|request| request.asked != present)
-    }
-
-    /// Finds the followed error that another code version got for this request with another prompt. The answer of its
-    /// fallback is kept across the edit, and the replay must get to that. `None` if a payload has to be loaded first.
+    /// Finds the error that another code version got for this request with another prompt. The answer of its fallback is
+    /// kept across the edit, and the replay must get to that. `None` if the request has to wait.
     pub(super) fn find_edited_error(
         &mut self,
         input: &ProxyInput,
@@ -245,20 +223,41 @@ impl Serving<'_> {
         let errors = run
             .provider_errors(workflow, &input.parent)
             .filter(|_| !run.is_replay());
-        let followed = errors.into_iter().flat_map(|errors| errors.followed.keys());
-        let similar = followed.filter_map(|step| Some((*step, run.request_of(*step)?)));
+        let failed = errors.into_iter().flat_map(|errors| &errors.by_hash);
+        let similar = failed.filter_map(|(_, step)| Some((*step, run.request_of(*step)?)));
         let similar = Vec::from_iter(similar.filter(|(step, request)| {
             request.messages() == keys.links.len() && run.is_of_other_version(workflow, *step)
         }));
         let Some(new) = similar.first().and_then(|_| Divided::of(digest, keys)) else {
             return Some(Found::Nothing);
         };
-        let edited = similar
-            .iter()
-            .filter(|(step, it)| new.edit_of(run, *step, &it.terms).is_some());
-        let found = self.next_error(input, &Vec::from_iter(edited.map(|(step, _)| *step)));
+        let edited = similar.iter().filter(|(step, request)| {
+            new.begins_like(run, *step) && new.edit_of(run, *step, &request.terms).is_some()
+        });
+        let edited = edited.map(|(step, _)| *step).collect();
+        // If a payload is missing, this asks for it.
         let is_loaded = (self.run).commit(self.decision, self.now, self.limits, self.turn);
-        is_loaded.then_some(found)
+        is_loaded.then(|| self.error_among(input, edited))?
+    }
+
+    /// The error that a request gets from the failed calls that fit it; `None` while the fallback of one still runs.
+    fn error_among(&mut self, input: &ProxyInput, mut failed: Vec<StepIndex>) -> Option<Found> {
+        let run = &*self.run;
+        let present = run.occasion(self.workflow, input.parent.as_deref());
+        failed.retain(|step| run.request_of(*step).is_some_and(|it| it.asked != present));
+        // A fallback has no note if it was answered after the workflow had stopped, or under an earlier release.
+        let mut unnoted = Vec::new();
+        for step in &failed {
+            let followed = self.followed_error(&input.parent, *step);
+            let stand_in = followed.is_none().then(|| run.stand_in_of(*step));
+            match stand_in.flatten().and_then(|it| run.status_of(it)) {
+                Some(StepStatus::Running) => return None,
+                Some(_) => unnoted.extend(run.error_to_follow(*step, true)),
+                None => {}
+            }
+        }
+        self.note_followed(unnoted);
+        Some(self.next_error(input, &failed))
     }
 
     /// The first of these followed errors that this occasion has not used up.
