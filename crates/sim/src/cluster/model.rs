@@ -1,6 +1,6 @@
 //! A model that counts its requests. Each answer has a number of its own, and says how long the conversation was.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use crane_actors::models::{
@@ -12,6 +12,7 @@ use crane_core::model::{
     Completion, Message, ModelFailure, ModelRequest, ModelSpec, Price, TokenUsage,
 };
 use crane_core::money::Usd;
+use crane_core::tool::ToolError;
 use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 
@@ -25,6 +26,15 @@ const MAX_OUTPUT: u64 = 1_000;
 const OUTPUT: u64 = 500;
 
 static PROMPTS: Global<Vec<String>> = Global::new();
+static RECOVERED: Global<BTreeSet<String>> = Global::new();
+
+/// A proxied request with this member fails as in an outage, until the model has [recovered](recover) for its prompt.
+pub(crate) const UNSTEADY: &str = "seed";
+
+/// Lets the unsteady requests with this prompt be answered from now on.
+pub(crate) fn recover(prompt: &str) {
+    RECOVERED.with(|prompts| prompts.insert(prompt.to_owned()));
+}
 
 /// How many requests had this prompt.
 pub(crate) fn requests(prompt: &str) -> usize {
@@ -121,12 +131,15 @@ impl Model for Provider {
         _: ModelContext<'a>,
     ) -> BoxFuture<'a, Result<Box<dyn ProxyResponse + 'a>, ModelFailure>> {
         Box::pin(async move {
-            let completion = answer(
-                request.json["messages"][0]["content"]
-                    .as_str()
-                    .unwrap_or_default(),
-                1,
-            );
+            let prompt = request.json["messages"][0]["content"].as_str();
+            let prompt = prompt.unwrap_or_default();
+            if request.json.get(UNSTEADY).is_some() && !RECOVERED.with(|all| all.contains(prompt)) {
+                return Err(ModelFailure {
+                    error: ToolError::transient("the model is down"),
+                    is_billed: false,
+                });
+            }
+            let completion = answer(prompt, 1);
             let words = completion.reply.text.split_inclusive(' ');
             let mut pieces = VecDeque::from_iter(words.map(|word| chunk(word, &Value::Null)));
             pieces.push_back(chunk("", &json!("stop")));

@@ -1,5 +1,6 @@
 //! A workflow that asks a model through the proxy (sdks/proxy-protocol.md). An answer that it has seen whole is the one
-//! that every replay gets, and is not paid for again.
+//! that every replay gets, and is not paid for again. That also holds for the answer of a fallback, once the first
+//! choice works again.
 
 use std::collections::BTreeMap;
 
@@ -36,6 +37,7 @@ async fn research(attempt: &mut Attempt) -> Option<()> {
     let Some(answer) = ask(run, &key, text(&attempt.task["task"])).await else {
         return attempt.send(json!({ "suspend": true })).await.map(drop);
     };
+    model::recover(&run.to_string());
     if let Some(first) = ANSWERS.with(|answers| answers.insert(run, answer.clone())) {
         ensure!(
             first == answer,
@@ -56,16 +58,24 @@ async fn ask(run: RunId, key: &str, task: &str) -> Option<String> {
         "proxy/{key}.{}/-/openai/v1/chat/completions",
         BASE64_URL_SAFE_NO_PAD.encode(task)
     );
-    let body =
-        json!({ "model": "m", "stream": true, "messages": [{ "role": "user", "content": run }] });
-    let request = Request::post(path, body)
-        .header("x-crane-request", key)
-        .patience(30_000)
-        .allow(&[402]);
+    let request = |is_unsteady: bool| {
+        let messages = [json!({ "role": "user", "content": run })];
+        let mut body = json!({ "model": "m", "stream": true, "messages": messages });
+        if is_unsteady {
+            body[model::UNSTEADY] = json!(1);
+        }
+        Request::post(&path, body)
+            .header("x-crane-request", format!("{key}{}", u8::from(is_unsteady)))
+            .patience(30_000)
+            .allow(&[402, 502])
+    };
+    let mut is_unsteady = run.to_bytes()[15].is_multiple_of(3);
     loop {
-        let (mut stream, mut answer) = (request.stream().await, String::new());
-        if stream.status == 402 {
-            return None;
+        let (mut stream, mut answer) = (request(is_unsteady).stream().await, String::new());
+        match stream.status {
+            402 => return None,
+            502 => is_unsteady = false,
+            _ => {}
         }
         while let Some(event) = stream.event().await {
             if event.data == "[DONE]" {
