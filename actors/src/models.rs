@@ -17,6 +17,7 @@ mod outage;
 pub(crate) mod planning;
 pub(crate) mod proxy;
 mod reasoning;
+mod scripted;
 pub(crate) mod services;
 
 pub use crate::ports::model::{

@@ -68,6 +68,17 @@ pub struct Models {
     pub default: Vec<Arc<str>>,
 }
 
+impl Models {
+    /// The name of the entry that answers for all names without one. Only the node of a testing kit has it.
+    pub const STAND_IN: &str = "*";
+
+    /// The model that a step gets for this name.
+    pub(crate) fn spec(&self, name: &str) -> Option<&ModelSpec> {
+        let stand_in = || self.specs.get(Self::STAND_IN);
+        self.specs.get(name).or_else(stand_in)
+    }
+}
+
 /// The price of a million tokens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Price {

@@ -86,7 +86,11 @@ impl Config {
             .get(KIT_VARIABLE)
             .filter(|token| !token.is_empty());
         config.api.tokens.kit = kit.map(|token| TokenHash::of(token.as_bytes()));
+        let configured: Vec<_> = config.models.models.keys().cloned().collect();
         let unusable = models::environment::add(&mut reader, &variables, purpose, &mut config);
+        if kit.is_some() {
+            models::scripted::redirect(&mut reader, &configured, &mut config.models);
+        }
         warnings.extend(unusable);
         warnings.extend(unusable_proxy);
         let unusable = standard.unusable.into_iter();

@@ -2,6 +2,7 @@
 
 mod additions;
 pub(super) mod environment;
+pub(super) mod scripted;
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

@@ -144,10 +144,10 @@ impl Run {
             return Ok(None);
         };
         let candidates = self.candidates(step, &task, None, now)?;
-        let specs = &self.catalog()?.models().specs;
+        let models = self.catalog()?.models();
         let chosen = candidates
             .first()
-            .and_then(|first| specs.get_key_value(&first.model));
+            .and_then(|first| Some((&first.model, models.spec(&first.model)?)));
         let (model, spec) =
             chosen.ok_or_else(|| ToolError::permanent("all models of the step have failed"))?;
         let prompter = Prompter {
