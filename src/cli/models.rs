@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use crane_api_types::{LanguageModel, ModelPrompt, ModelTrial};
+use crane_api_types::{LanguageModel, ModelPrice, ModelPrompt, ModelTrial, PricedModel};
 use crane_client::Client;
 use crane_core::money::Usd;
 
@@ -83,7 +83,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
 async fn list(arguments: List) -> Result<u8, Failure> {
     let target = arguments.place.find()?;
     let (models, option) = (
-        target.call(Access::Inspect, Client::models).await?,
+        target.call(Access::Inspect, Client::priced_models).await?,
         target.option(),
     );
     match arguments.output {
@@ -91,11 +91,14 @@ async fn list(arguments: List) -> Result<u8, Failure> {
         Format::Table if models.is_empty() => output::note(model_view::NO_MODELS),
         Format::Table => {
             output::print(&table(&models))?;
-            for hint in models.iter().filter_map(|model| pause_hint(model, &option)) {
+            for hint in models
+                .iter()
+                .filter_map(|one| pause_hint(&one.model, &option))
+            {
                 output::note(&hint);
             }
         }
-        Format::Ids => print_lines(models.into_iter().map(|model| model.name))?,
+        Format::Ids => print_lines(models.into_iter().map(|one| one.model.name))?,
     }
     Ok(0)
 }
@@ -111,7 +114,16 @@ pub(super) fn pause_hint(model: &LanguageModel, option: &str) -> Option<String> 
     ))
 }
 
-fn table(models: &[LanguageModel]) -> String {
+/// The rates of input and output, and those of each tier.
+fn prices(priced: &PricedModel) -> Option<String> {
+    let rates = |price: &ModelPrice| format!("{}/{}", dollars(price.input), dollars(price.output));
+    let base = rates(priced.model.price.as_ref()?);
+    Some(priced.price_tiers.iter().fold(base, |text, tier| {
+        format!("{text}, {} above {} tokens", rates(&tier.price), tier.above)
+    }))
+}
+
+fn table(models: &[PricedModel]) -> String {
     let mut table = Table::new([
         "NAME",
         "BREAKER",
@@ -122,11 +134,8 @@ fn table(models: &[LanguageModel]) -> String {
         "PRICE IN/OUT",
         "URL",
     ]);
-    for model in models {
-        let price = model
-            .price
-            .as_ref()
-            .map(|price| format!("{}/{}", dollars(price.input), dollars(price.output)));
+    for priced in models {
+        let (model, price) = (&priced.model, prices(priced));
         table.row([
             model.name.clone() + if model.default { " (default)" } else { "" },
             model.breaker.state.as_str().to_owned(),
@@ -141,6 +150,7 @@ fn table(models: &[LanguageModel]) -> String {
     table.remove_if_empty("PAUSED UNTIL");
     let failing = models
         .iter()
+        .map(|priced| &priced.model)
         .filter(|model| model.breaker.failures_in_a_row > 0);
     let errors = failing.filter_map(|model| model.last_error.as_ref());
     errors.fold(table.render(), |text, error| {

@@ -10,6 +10,7 @@ mod conversations;
 mod crashes;
 mod examples;
 mod forks;
+mod prices;
 mod providers;
 
 use crane_models::Wire;

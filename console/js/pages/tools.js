@@ -152,15 +152,20 @@ function workflowRow(tool) {
   ];
 }
 
+const rates = (price) => `${dollars(price.input)} in · ${dollars(price.output)} out`;
+
 function modelRow(model, refresh) {
-  const { name, price } = model;
+  const { name, price, price_tiers: tiers = [] } = model;
   const schema = { properties: { prompt: { type: "string", default: "Hello!" } } };
   return [
     name,
     [h("b", {}, name), note(line(model.model, model.wire, model.default && "default"))],
     health(model),
     load(model),
-    price ? `${dollars(price.input)} in · ${dollars(price.output)} out` : "no price",
+    [
+      price ? rates(price) : "no price",
+      tiers.map((tier) => note(`${rates(tier.price)} above ${number(tier.above)} input tokens`)),
+    ],
     h(
       ".row.actions",
       {},

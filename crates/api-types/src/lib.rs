@@ -88,7 +88,9 @@ pub use graph::{GraphEdge, GraphGroup, GraphNode, RunGraph};
 pub use health::{Check, Condition, Health, Live, Ready, System};
 pub use hook::{HookResponse, HookSample, RefusedHook};
 pub use metrics::{ExecutionSummary, MetricsSummary, PlannerSummary, RunsSummary, ToolsSummary};
-pub use model::{LanguageModel, ModelPrice, ModelPrompt, ModelTokens, ModelTrial};
+pub use model::{
+    LanguageModel, ModelPrice, ModelPriceTier, ModelPrompt, ModelTokens, ModelTrial, PricedModel,
+};
 pub use operate::{Draining, LogLevel};
 pub use plan::{StoredPlan, StoredPlanSummary};
 pub use proxy::{ProxyOpening, ProxyProvider, ProxyProviders};

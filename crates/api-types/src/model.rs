@@ -23,7 +23,7 @@ pub struct LanguageModel {
     pub context: Option<u64>,
     /// Most tokens of one answer.
     pub max_output: Option<u64>,
-    /// What it costs.
+    /// What it costs below the first tier of its price.
     pub price: Option<ModelPrice>,
     /// Most requests of this node in any minute.
     pub requests_per_minute: Option<u64>,
@@ -41,6 +41,42 @@ pub struct LanguageModel {
     pub waiting: usize,
     /// Its last failure.
     pub last_error: Option<LastError>,
+}
+
+/// A configured model with the tiers of its price.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct PricedModel {
+    /// The model and its state.
+    #[serde(flatten)]
+    pub model: LanguageModel,
+    /// The rates that replace `price` for large requests, in ascending order.
+    #[serde(default)]
+    pub price_tiers: Vec<ModelPriceTier>,
+}
+
+impl PricedModel {
+    /// A model with these tiers.
+    pub fn new(model: LanguageModel, price_tiers: Vec<ModelPriceTier>) -> Self {
+        Self { model, price_tiers }
+    }
+}
+
+/// The rates of the requests whose input exceeds a size.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ModelPriceTier {
+    /// A request is in this tier if it has more tokens of input than this, cached ones included.
+    pub above: u64,
+    /// The rates for all tokens of such a request.
+    pub price: ModelPrice,
+}
+
+impl ModelPriceTier {
+    /// The tier of the requests with more than `above` tokens of input.
+    pub fn new(above: u64, price: ModelPrice) -> Self {
+        Self { above, price }
+    }
 }
 
 /// US dollars for a million tokens.

@@ -1,6 +1,6 @@
 //! Language models of a server.
 
-use crane_api_types::{LanguageModel, ModelPrompt, ModelTrial};
+use crane_api_types::{LanguageModel, ModelPrompt, ModelTrial, PricedModel};
 
 use super::{Client, Error};
 
@@ -10,6 +10,14 @@ impl Client {
     /// # Errors
     /// As [`Client::run`].
     pub async fn models(&self) -> Result<Vec<LanguageModel>, Error> {
+        self.get(self.route(&["models"])).await
+    }
+
+    /// The same with the tiers of their prices.
+    ///
+    /// # Errors
+    /// As [`Client::run`].
+    pub async fn priced_models(&self) -> Result<Vec<PricedModel>, Error> {
         self.get(self.route(&["models"])).await
     }
 

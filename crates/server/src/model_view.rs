@@ -3,7 +3,10 @@
 
 use crane_actors::Runtime;
 use crane_actors::runtime::ModelView;
-use crane_api_types::{LanguageModel, ModelPrice, ModelPrompt, ModelTokens, ModelTrial};
+use crane_api_types::{
+    LanguageModel, ModelPrice, ModelPriceTier, ModelPrompt, ModelTokens, ModelTrial, PricedModel,
+};
+use crane_core::model::{Price, TieredPrice};
 
 use crate::tool_view;
 
@@ -12,14 +15,15 @@ pub const NO_MODELS: &str =
     "no models are configured; add [models.NAME] with wire, url and model to crane.toml";
 const GREETING: &str = "Reply with a short greeting.";
 
-pub(crate) fn list(runtime: &Runtime) -> Vec<LanguageModel> {
-    runtime.models().into_iter().map(model).collect()
+pub(crate) fn list(runtime: &Runtime) -> Vec<PricedModel> {
+    let models = runtime.models().into_iter();
+    models.map(|view| priced(runtime, view)).collect()
 }
 
-pub(crate) fn reset(runtime: &Runtime, name: &str) -> Result<LanguageModel, String> {
+pub(crate) fn reset(runtime: &Runtime, name: &str) -> Result<PricedModel, String> {
     runtime
         .reset_model(name)
-        .map(model)
+        .map(|view| priced(runtime, view))
         .ok_or_else(|| unknown(runtime, name))
 }
 
@@ -67,6 +71,22 @@ fn unknown(runtime: &Runtime, name: &str) -> String {
     }
 }
 
+fn priced(runtime: &Runtime, view: ModelView) -> PricedModel {
+    let price = runtime.model_price(&view.name);
+    let tiers = price.iter().flat_map(TieredPrice::tiers);
+    let tiers = tiers.map(|tier| ModelPriceTier::new(tier.above, rates(tier.price)));
+    PricedModel::new(model(view), tiers.collect())
+}
+
+fn rates(price: Price) -> ModelPrice {
+    ModelPrice {
+        input: price.input.dollars(),
+        cached: price.cached.dollars(),
+        output: price.output.dollars(),
+        cache_write: price.cache_write.map(|price| price.dollars()),
+    }
+}
+
 fn model(view: ModelView) -> LanguageModel {
     let (spec, gate) = (view.settings.spec, view.gate);
     LanguageModel {
@@ -77,12 +97,7 @@ fn model(view: ModelView) -> LanguageModel {
         default: view.is_default,
         context: spec.context,
         max_output: spec.max_output,
-        price: spec.price.map(|price| ModelPrice {
-            input: price.input.dollars(),
-            cached: price.cached.dollars(),
-            output: price.output.dollars(),
-            cache_write: price.cache_write.map(|price| price.dollars()),
-        }),
+        price: spec.price.map(rates),
         requests_per_minute: view.settings.requests_per_minute,
         tokens_per_minute: view.settings.tokens_per_minute,
         breaker: tool_view::breaker(&gate.breaker),

@@ -54,10 +54,11 @@ def office(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Office]:
 
 @pytest.fixture(scope="session")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Desk]:
+    tiered = "price = { input = 3, output = 15, tiers = [{ above = 200000, input = 6, output = 22.5 }] }"
     with example_model() as url:
         models = "".join(
             f'[models.{name}]\nwire = "openai"\nurl = "{url}/v1"\nmodel = "{name}"\n{price}\n'
-            for name, price in [("priced", "price = { input = 3, output = 15 }"), ("unpriced", "")]
+            for name, price in [("priced", tiered), ("unpriced", "")]
         )
         with Desk(tmp_path_factory.mktemp("node"), models) as node:
             yield node

@@ -121,6 +121,12 @@ def test_the_list_marks_a_cost_with_a_reservation_and_counts_runs_before_the_sta
         browser.open("about:blank")
 
 
+def test_a_model_shows_the_tiers_of_its_price(browser: Browser, node: Desk) -> None:
+    browser.open(f"{node.url}/#/tools")
+    browser.see("td", "$3.00 in · $15.00 out")
+    browser.see("td .note", "$6.00 in · $22.50 out above 200,000 input tokens")
+
+
 def test_the_cost_of_a_model_without_a_price_is_unknown(browser: Browser, node: Desk) -> None:
     run = node.submit({"id": "a", "tool": "llm", "input": {"model": "unpriced", "prompt": "Hi"}}, name="free")
     node.until(run, "completed")

@@ -97,6 +97,11 @@ pub(super) fn parse_value(text: &str) -> Option<Value> {
     Some(value_of(value.get_ref()))
 }
 
+/// The same for a value that may have any form.
+pub(super) fn parse_json(text: &str) -> Option<Json> {
+    Some(json_of(DeValue::parse(text.trim()).ok()?.get_ref()))
+}
+
 fn flatten(prefix: &str, table: &DeTable<'_>, text: &str, entries: &mut Vec<Entry>) {
     for (key, value) in table {
         let name = match prefix {

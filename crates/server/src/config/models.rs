@@ -2,6 +2,7 @@
 
 mod additions;
 pub(super) mod environment;
+mod price;
 pub(super) mod scripted;
 
 use std::collections::BTreeMap;
@@ -10,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_actors::models::{LabelBudget, Model, ModelHeaders, ModelOptions, ModelSettings};
-use crane_core::model::{ModelSpec, Price};
+use crane_core::model::ModelSpec;
 use crane_core::money::Usd;
 use crane_models::proxy::ProviderWires;
 use crane_models::{Additions, HttpModel, Provider, Timeouts, Wire};
@@ -23,12 +24,14 @@ const NAME_BYTES: usize = 64;
 /// What `timeout` and `silence` may be.
 const TIMES: RangeInclusive<Duration> =
     Duration::from_millis(100)..=Duration::from_secs(24 * 3_600);
+/// What a number of tokens or requests may be.
+const COUNTS: RangeInclusive<u64> = 1..=1_000_000_000_000;
 const SECRET: &str = "secret://";
 
 /// The models of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ModelsConfig {
-    /// By the name that plans use.
+    /// By the name that plans use. Each tier of a model's price has an entry too, named `NAME above TOKENS`.
     pub models: BTreeMap<Arc<str>, (ModelSettings, Provider)>,
     /// Their timeouts, by the same names.
     pub timeouts: BTreeMap<Arc<str>, Timeouts>,
@@ -45,12 +48,13 @@ pub struct ModelsConfig {
 impl ModelsConfig {
     /// The models with their clients, which connect at their first call.
     pub fn options(&self) -> ModelOptions {
-        let models = self.models.iter().map(|(name, (settings, provider))| {
+        let models = self.without_tiers().map(|(name, (settings, provider))| {
             let timeouts = self.timeouts.get(name).copied().unwrap_or_default();
             let additions = self.additions.get(name).cloned().unwrap_or_default();
             let client = HttpModel::new(provider.clone()).with_timeouts(timeouts);
             let forwarded = self.forward_headers.get(name).cloned().unwrap_or_default();
             let client = client.with_forward_headers(forwarded);
+            let client = client.with_price_tiers(self.tiers_of(name));
             let client: Arc<dyn Model> = Arc::new(client.with_additions(additions));
             (name.clone(), (settings.clone(), client))
         });
@@ -103,7 +107,7 @@ pub(super) fn read(reader: &mut Reader) -> ModelsConfig {
         let wire = models.get(name.as_str()).map(|(_, provider)| provider.wire);
         (name.as_str().into(), additions::read(reader, name, wire))
     });
-    ModelsConfig {
+    let mut config = ModelsConfig {
         additions: additions.collect(),
         forward_headers: names
             .iter()
@@ -116,7 +120,11 @@ pub(super) fn read(reader: &mut Reader) -> ModelsConfig {
             .collect(),
         default,
         labels: labels(reader),
+    };
+    for name in &names {
+        config.add_tiers(name, &price::tiers(reader, name));
     }
+    config
 }
 
 fn names(reader: &mut Reader, section: &str) -> Vec<String> {
@@ -156,7 +164,7 @@ fn model(reader: &mut Reader, place: &str) -> Option<(ModelSettings, Provider)> 
         section.read(
             key,
             None,
-            |value| value.count(&(1..=1_000_000_000_000)).map(Some),
+            |value| value.count(&COUNTS).map(Some),
             |count| (*count).into(),
         )
     });
@@ -166,7 +174,7 @@ fn model(reader: &mut Reader, place: &str) -> Option<(ModelSettings, Provider)> 
     let spec = ModelSpec {
         context,
         max_output,
-        price: price(reader, &format!("{place}.price")),
+        price: price::base(reader, &format!("{place}.price")),
     };
     let settings = ModelSettings {
         spec,
@@ -201,24 +209,6 @@ fn key(text: &str, secrets: &[String]) -> Result<String, String> {
     )?;
     let known = secrets.iter().find(|known| *known == name).cloned();
     known.ok_or_else(|| format!("unknown secret {name:?}; add [secrets.{name}] with env or file"))
-}
-
-fn price(reader: &mut Reader, place: &str) -> Option<Price> {
-    let mut section = reader.section(place);
-    let input = dollars(&mut section, "input", None);
-    let cached = dollars(&mut section, "cached", input);
-    let output = dollars(&mut section, "output", None);
-    let cache_write = dollars(&mut section, "cache_write", None);
-    if cached.or(output).or(cache_write).is_some() {
-        require(reader, place, "input", "0.25");
-        require(reader, place, "output", "2.00");
-    }
-    Some(Price {
-        input: input?,
-        cached: cached?,
-        output: output?,
-        cache_write,
-    })
 }
 
 fn labels(reader: &mut Reader) -> BTreeMap<String, LabelBudget> {

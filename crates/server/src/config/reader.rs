@@ -42,7 +42,7 @@ pub(super) struct Layers {
 pub struct Setting {
     /// Section and key, such as `api.listen`.
     pub name: String,
-    /// Its value: a string, number, boolean or list; null if it is not set; masked if it is secret.
+    /// Its value: a string, number, boolean or list, possibly of tables; null if it is not set; masked if it is secret.
     pub value: Json,
     /// Where it was set.
     pub origin: Origin,

@@ -63,12 +63,17 @@ fn split(name: &str) -> (&str, &str) {
     name.rsplit_once('.').unwrap_or(("", name))
 }
 
-/// Strings, numbers, booleans and lists of them are written in TOML as in JSON.
+/// A value in TOML. Strings, numbers and booleans are written as in JSON, and the keys of tables need no quotes.
 fn written(value: &Value) -> String {
     match value {
         Value::Array(members) => {
-            let members: Vec<String> = members.iter().map(Value::to_string).collect();
+            let members: Vec<String> = members.iter().map(written).collect();
             format!("[{}]", members.join(", "))
+        }
+        Value::Object(members) => {
+            let member = |(key, value): (&String, &Value)| format!("{key} = {}", written(value));
+            let members: Vec<String> = members.iter().map(member).collect();
+            format!("{{ {} }}", members.join(", "))
         }
         other => other.to_string(),
     }

@@ -4,6 +4,7 @@ mod bad;
 mod clusters;
 mod issuers;
 mod models;
+mod prices;
 mod tokens;
 
 use std::path::Path;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use crane_core::money::Usd;
 use crane_core::plan::parse_duration;
+use serde_json::Value as Json;
 
 /// A value as the user wrote it.
 #[derive(Clone, Debug, PartialEq)]
@@ -29,6 +30,21 @@ pub(super) enum Value {
 }
 
 impl Value {
+    /// A value inside a setting that may have any form.
+    pub(super) fn of_json(json: &Json) -> Self {
+        match json {
+            Json::String(text) => Self::Text(text.clone()),
+            Json::Bool(boolean) => Self::Boolean(*boolean),
+            Json::Number(number) => match number.as_i64() {
+                Some(whole) => Self::Integer(whole),
+                None => Self::Float(number.as_f64().unwrap_or(f64::NAN)),
+            },
+            Json::Array(members) => Self::List(members.iter().map(Self::of_json).collect()),
+            Json::Object(_) => Self::Other("table"),
+            Json::Null => Self::Other("number that is out of range"),
+        }
+    }
+
     /// The value as error messages repeat it.
     fn shown(&self) -> String {
         match self {

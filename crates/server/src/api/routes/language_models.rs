@@ -3,7 +3,7 @@
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
-use crane_api_types::{ErrorType, LanguageModel, ModelPrompt, ModelTrial};
+use crane_api_types::{ErrorType, ModelPrompt, ModelTrial, PricedModel};
 
 use super::tools::Named;
 use crate::api::http::error::ApiError;
@@ -23,7 +23,7 @@ pub(in crate::api) fn routes() -> Routes {
 /// Lists the models and the state of their breakers.
 #[utoipa::path(
     get, path = "/models", tag = "models", operation_id = "list_models",
-    responses((status = OK, body = Vec<LanguageModel>, description = "The models, sorted by name")),
+    responses((status = OK, body = inline(Vec<PricedModel>), description = "The models, sorted by name")),
 )]
 async fn get_models(State(api): State<Api>) -> Result<Response, ApiError> {
     answer::json(StatusCode::OK, &model_view::list(api.node.runtime()))
@@ -55,7 +55,7 @@ async fn post_try(
 #[utoipa::path(
     post, path = "/models/{name}/reset", tag = "models", operation_id = "reset_model",
     params(("name" = String, Path, description = "The model")),
-    responses((status = OK, body = LanguageModel, description = "The model with its new state")),
+    responses((status = OK, body = inline(PricedModel), description = "The model with its new state")),
 )]
 async fn post_reset(State(api): State<Api>, Named(name): Named) -> Result<Response, ApiError> {
     let model = model_view::reset(api.node.runtime(), &name);
