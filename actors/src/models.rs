@@ -21,9 +21,9 @@ mod scripted;
 pub(crate) mod services;
 
 pub use crate::ports::model::{
-    LabelBudget, Model, ModelContext, ModelHeaders, ModelLocation, ModelOptions, ModelSettings,
-    OnText,
+    Advice, LabelBudget, Model, ModelContext, ModelHeaders, ModelLocation, ModelOptions,
+    ModelSettings, OnText,
 };
-pub(crate) use call::{Calling, ModelCalled, call};
+pub(crate) use call::{Calling, ModelCalled, call, unnamed};
 pub(crate) use forward::forward;
 pub(crate) use reasoning::ReasoningWriter;

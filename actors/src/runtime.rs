@@ -74,6 +74,8 @@ pub use crate::triggers::threads::view::{
 };
 pub use evaluations::EvaluationProgress;
 pub use journals::{Journal, JournalError};
+#[doc(hidden)]
+pub use models::ModelAsked;
 pub use models::{ModelTried, ModelView};
 pub use observing::Figures;
 pub use subscriptions::SavedSubscription;

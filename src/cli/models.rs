@@ -1,5 +1,7 @@
 //! `crane models`: lists the language models, asks one outside of any run, and resets its breaker.
 
+mod checks;
+
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -19,7 +21,7 @@ use crate::output::{self, Table};
 #[derive(Debug, Args)]
 #[command(
     args_conflicts_with_subcommands = true,
-    after_help = "Examples:\n  crane models\n  crane models try fast\n  \
+    after_help = "Examples:\n  crane models\n  crane models try fast\n  crane models try fast --all\n  \
     crane models try fast --prompt 'What is a crane?' --server http://127.0.0.1:8080"
 )]
 pub(super) struct Arguments {
@@ -42,6 +44,12 @@ enum Command {
         /// What to ask; by default a short greeting
         #[arg(long, value_name = "TEXT")]
         prompt: Option<String>,
+
+        /// Check all that workflows and agents need, for a few cents that are announced first: text, a stream, a
+        /// schema, parallel tools, changed instructions, a shortened history and the reported usage. Exits with 1
+        /// unless all pass
+        #[arg(long, conflicts_with = "prompt")]
+        all: bool,
     },
     /// Close a model's breaker and end its pause after a 429, so that calls go through again
     Reset(One),
@@ -75,7 +83,8 @@ struct One {
 pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     match arguments.command.unwrap_or(Command::List(arguments.list)) {
         Command::List(arguments) => list(arguments).await,
-        Command::Try { model, prompt } => try_model(model, ModelPrompt { prompt }).await,
+        Command::Try { model, all, .. } if all => checks::run(model).await,
+        Command::Try { model, prompt, .. } => try_model(model, ModelPrompt { prompt }).await,
         Command::Reset(model) => reset(model).await,
     }
 }

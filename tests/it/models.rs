@@ -1,5 +1,7 @@
 //! `[models]` and `crane models`, on a data directory and at a server.
 
+mod checks;
+
 use crane_models::Wire;
 use crane_models::testing::{FakeProvider, ProviderFault, Scripted};
 use serde_json::json;

@@ -10,9 +10,10 @@ use crane_core::model::{Completion, Message, ModelCall, ModelRequest, TieredPric
 use crane_core::money::Usd;
 use crane_core::tenant::Priority;
 use crane_core::tool::{ToolCatalog, ToolError};
+use serde_json::Value;
 
 use super::Runtime;
-use crate::models::{self, Calling, ModelCalled, ModelLocation, ModelSettings};
+use crate::models::{self, Advice, Calling, ModelCalled, ModelLocation, ModelSettings, OnText};
 use crate::tools::EndpointView;
 use crate::tools::entry::WaitLimit;
 
@@ -40,6 +41,19 @@ pub struct ModelTried {
     pub cost: Option<Usd>,
     /// Time of the request.
     pub took: Duration,
+}
+
+/// How a call outside of any run ended, with what the checks of a model report about it.
+#[derive(Debug)]
+pub struct ModelAsked {
+    /// Its outcome.
+    pub tried: ModelTried,
+    /// Whether the provider may charge for it.
+    pub is_billed: bool,
+    /// As [`models::Model::adaptations`], for the request that was sent last.
+    pub adaptations: Vec<String>,
+    /// What to do about its error.
+    pub advice: Option<Advice>,
 }
 
 impl Runtime {
@@ -137,6 +151,18 @@ impl Runtime {
             },
             has_fallback: false,
         };
+        let asked = self.ask_model(&call, Duration::ZERO, &mut |_| {}).await;
+        Some(asked.tried)
+    }
+
+    /// Makes a call as a step does, but outside any run and any budget. It waits at most so long for its turn.
+    #[doc(hidden)]
+    pub async fn ask_model(
+        &self,
+        call: &ModelCall,
+        wait: Duration,
+        on_text: OnText<'_>,
+    ) -> ModelAsked {
         let how = Calling {
             reasoning: None,
             lenders: &[],
@@ -146,19 +172,36 @@ impl Runtime {
             priority: Priority::Normal,
             trace: None,
             timeout: None,
-            wait_limit: WaitLimit::of_step(Some(Duration::ZERO)),
+            wait_limit: WaitLimit::of_step(Some(wait)),
             recorder: None,
         };
         let ModelCalled { result, took, .. } =
-            models::call(&self.services, None, &call, how, &mut |_| {}).await;
-        let answer = result.as_ref().ok();
-        Some(ModelTried {
-            cost: self
-                .model_price(name)
-                .zip(answer)
-                .and_then(|(price, answer)| price.of_answer(answer)),
-            result: result.map_err(|failure| failure.error),
-            took,
-        })
+            models::call(&self.services, None, call, how, on_text).await;
+        let entry = self.services.tools.model(&call.model);
+        let failure = result.as_ref().err();
+        let advice = entry.as_ref().zip(failure).and_then(|(entry, failure)| {
+            let headers = entry.settings.headers.0.iter();
+            let headers = Vec::from_iter(headers.map(|(name, _)| name.as_str()));
+            let error = models::unnamed(&call.model, &failure.error);
+            entry.model.advice(&error, &headers)
+        });
+        let priced = self.model_price(&call.model).zip(result.as_ref().ok());
+        ModelAsked {
+            is_billed: failure.is_none_or(|failure| failure.is_billed),
+            adaptations: entry.map_or_else(Vec::new, |it| it.model.adaptations(&call.request)),
+            advice,
+            tried: ModelTried {
+                cost: priced.and_then(|(price, answer)| price.of_answer(answer)),
+                result: result.map_err(|failure| failure.error),
+                took,
+            },
+        }
+    }
+
+    /// Whether a step accepts this answer for this schema.
+    #[doc(hidden)]
+    pub fn fits_schema(&self, schema: &Value, answer: &Value) -> bool {
+        let tools = self.services.tools.current();
+        tools.check_data(schema, answer).is_empty()
     }
 }

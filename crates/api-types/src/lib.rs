@@ -35,6 +35,7 @@ mod health;
 mod hook;
 mod metrics;
 mod model;
+mod model_check;
 mod names;
 mod operate;
 mod plan;
@@ -90,6 +91,9 @@ pub use hook::{HookResponse, HookSample, RefusedHook};
 pub use metrics::{ExecutionSummary, MetricsSummary, PlannerSummary, RunsSummary, ToolsSummary};
 pub use model::{
     LanguageModel, ModelPrice, ModelPriceTier, ModelPrompt, ModelTokens, ModelTrial, PricedModel,
+};
+pub use model_check::{
+    ModelAdvice, ModelCheck, ModelCheckBudget, ModelCheckOutcome, ModelCheckSpending, ModelChecks,
 };
 pub use operate::{Draining, LogLevel};
 pub use plan::{StoredPlan, StoredPlanSummary};

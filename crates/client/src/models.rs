@@ -1,8 +1,15 @@
 //! Language models of a server.
 
-use crane_api_types::{LanguageModel, ModelPrompt, ModelTrial, PricedModel};
+use std::time::Duration;
+
+use crane_api_types::{
+    LanguageModel, ModelCheckBudget, ModelChecks, ModelPrompt, ModelTrial, PricedModel,
+};
 
 use super::{Client, Error};
+
+/// How long a server may take for all checks of a model: more than their requests take with the default `timeout`.
+const CHECKING: Duration = Duration::from_secs(2 * 3600);
 
 impl Client {
     /// The models, by name.
@@ -29,6 +36,24 @@ impl Client {
         let url = self.route(&["models", name, "try"]);
         let answer = self.once(self.0.http.post(url).json(prompt)).await?;
         self.read(&answer.body)
+    }
+
+    /// What [`Client::check_model`] will spend.
+    ///
+    /// # Errors
+    /// As [`Client::try_model`].
+    pub async fn model_check_budget(&self, name: &str) -> Result<ModelCheckBudget, Error> {
+        self.get(self.route(&["models", name, "checks"])).await
+    }
+
+    /// Checks whether a model does what steps need. The call is not repeated when its response was lost.
+    ///
+    /// # Errors
+    /// As [`Client::try_model`].
+    pub async fn check_model(&self, name: &str) -> Result<ModelChecks, Error> {
+        let url = self.route(&["models", name, "checks"]);
+        let patient = self.patient(CHECKING)?;
+        self.read(&patient.once(patient.0.http.post(url)).await?.body)
     }
 
     /// Closes the breaker of a model.

@@ -59,6 +59,15 @@ pub struct ModelSpec {
     pub price: Option<Price>,
 }
 
+impl ModelSpec {
+    /// Most tokens that a request with so much input may ask for: some servers refuse more than the context has left.
+    #[doc(hidden)]
+    pub fn room_for_output(&self, input: u64) -> u64 {
+        let left = |context: u64| context.saturating_sub(input).max(context.div_ceil(4));
+        self.context.map_or(u64::MAX, left)
+    }
+}
+
 /// The models of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Models {

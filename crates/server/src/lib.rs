@@ -17,6 +17,7 @@ pub mod commit;
 pub mod config;
 pub mod life;
 pub mod metrics;
+mod model_checks;
 #[doc(hidden)]
 pub mod model_view;
 pub mod node;

@@ -6,7 +6,7 @@ use crane_actors::runtime::ModelView;
 use crane_api_types::{
     LanguageModel, ModelPrice, ModelPriceTier, ModelPrompt, ModelTokens, ModelTrial, PricedModel,
 };
-use crane_core::model::{Price, TieredPrice};
+use crane_core::model::{Price, TieredPrice, TokenUsage};
 
 use crate::tool_view;
 
@@ -42,21 +42,23 @@ pub(crate) async fn trial(
         success: answer.is_some(),
         text: answer.map(|answer| answer.reply.text.clone()),
         stop: answer.map(|answer| answer.stop.as_str().to_owned()),
-        usage: answer
-            .and_then(|answer| answer.usage)
-            .map(|usage| ModelTokens {
-                input: usage.input,
-                cached: usage.cached,
-                output: usage.output,
-                reasoning: usage.reasoning,
-            }),
+        usage: answer.and_then(|answer| answer.usage).map(tokens),
         cost_usd: tried.cost.map(|cost| cost.dollars()),
         error: tried.result.err().map(|error| error.to_string()),
         duration_ms: tool_view::milliseconds(tried.took),
     })
 }
 
-fn unknown(runtime: &Runtime, name: &str) -> String {
+pub(crate) fn tokens(usage: TokenUsage) -> ModelTokens {
+    ModelTokens {
+        input: usage.input,
+        cached: usage.cached,
+        output: usage.output,
+        reasoning: usage.reasoning,
+    }
+}
+
+pub(crate) fn unknown(runtime: &Runtime, name: &str) -> String {
     let names: Vec<_> = runtime
         .models()
         .into_iter()

@@ -267,6 +267,8 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
     ("GET", "/models", "/models", "", 200),
     // models.rs has a node with models.
     ("POST", "/models/{name}/try", "/models/m/try", "", 404),
+    ("GET", "/models/{name}/checks", "/models/m/checks", "", 404),
+    ("POST", "/models/{name}/checks", "/models/m/checks", "", 404),
     ("POST", "/models/{name}/reset", "/models/m/reset", "", 404),
     ("GET", "/tools", "/tools", "", 200),
     ("GET", "/tools/{name}", "/tools/echo", "", 200),

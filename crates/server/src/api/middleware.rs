@@ -153,12 +153,14 @@ impl Rules {
 
     /// How long a request may take: one that waits for its run, a plan or tasks has that wait on top.
     fn allowed(&self, request: &Request) -> Duration {
-        if proxy::address(request.uri().path()).is_some() {
+        let path = request.uri().path().strip_prefix(crane_api_types::BASE);
+        let checks_model = request.method() == Method::POST
+            && path.is_some_and(|path| path.starts_with("/models/") && path.ends_with("/checks"));
+        if checks_model || proxy::address(request.uri().path()).is_some() {
             // It waits for its model like any step, and has the timeout of that model.
             return limits::LONGEST_DURATION;
         }
         let query = request.uri().query();
-        let path = request.uri().path().strip_prefix(crane_api_types::BASE);
         let is_work = path.is_some_and(|path| path == "/work" || path.starts_with("/work/"));
         match is_work
             || request.uri().path() == super::routes::mcp::ROUTE

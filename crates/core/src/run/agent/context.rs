@@ -148,15 +148,10 @@ impl Prompter<'_> {
         self.tokens(draft, SMALL_TOKEN_BYTES)
     }
 
-    /// Most tokens of the answer: some servers refuse more than the context has left.
+    /// Most tokens of the answer.
     pub(super) fn output_tokens(&self, draft: &Draft) -> u64 {
-        let left = |context: u64| {
-            context
-                .saturating_sub(self.input_tokens(draft))
-                .max(context.div_ceil(4))
-        };
-        self.wanted_output()
-            .min(self.spec.context.map_or(u64::MAX, left))
+        let room = self.spec.room_for_output(self.input_tokens(draft));
+        self.wanted_output().min(room)
     }
 
     fn wanted_output(&self) -> u64 {

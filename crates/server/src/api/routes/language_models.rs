@@ -1,9 +1,11 @@
-//! Language models: which there are, a try outside any run, and their breakers.
+//! Language models: which there are, a try and checks outside any run, and their breakers.
 
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
-use crane_api_types::{ErrorType, ModelPrompt, ModelTrial, PricedModel};
+use crane_api_types::{
+    ErrorType, ModelCheckBudget, ModelChecks, ModelPrompt, ModelTrial, PricedModel,
+};
 
 use super::tools::Named;
 use crate::api::http::error::ApiError;
@@ -11,12 +13,13 @@ use crate::api::http::routing::{Routes, handlers};
 use crate::api::http::{answer, body};
 use crate::api::state::Api;
 use crate::life::Phase;
-use crate::model_view;
+use crate::{model_checks, model_view};
 
 pub(in crate::api) fn routes() -> Routes {
     Routes::default()
         .under_base(handlers!(get_models))
         .under_base(handlers!(post_try))
+        .under_base(handlers!(get_checks, post_checks))
         .under_base(handlers!(post_reset))
 }
 
@@ -47,6 +50,34 @@ async fn post_try(
     let prompt = body::read_options(request, api.limits.request_bytes).await?;
     let trial = model_view::trial(api.node.runtime(), &name, prompt).await;
     answer::json(StatusCode::OK, &trial.map_err(not_found)?)
+}
+
+/// Says what the checks of a model will spend, without running them.
+#[utoipa::path(
+    get, path = "/models/{name}/checks", tag = "models", operation_id = "get_model_check_budget",
+    params(("name" = String, Path, description = "The model")),
+    responses((status = OK, body = ModelCheckBudget, description = "What the checks are expected to spend, and the most")),
+)]
+async fn get_checks(State(api): State<Api>, Named(name): Named) -> Result<Response, ApiError> {
+    let budget = model_checks::budget(api.node.runtime(), &name);
+    answer::json(StatusCode::OK, &budget.map_err(not_found)?)
+}
+
+/// Checks whether a model does what steps need, outside any run and any budget.
+///
+/// The checks try text, a stream, a schema, parallel tools, changed instructions, a shortened history and the reported
+/// usage. Each of their requests may take as long as the model's `timeout`.
+#[utoipa::path(
+    post, path = "/models/{name}/checks", tag = "models", operation_id = "check_model",
+    params(("name" = String, Path, description = "The model")),
+    responses((status = OK, body = ModelChecks, description = "The outcome of each check, also if some did not pass")),
+)]
+async fn post_checks(State(api): State<Api>, Named(name): Named) -> Result<Response, ApiError> {
+    if api.life.phase() >= Phase::Draining {
+        return Err(ApiError::stopping());
+    }
+    let report = Box::pin(model_checks::run(api.node.runtime(), &name)).await;
+    answer::json(StatusCode::OK, &report.map_err(not_found)?)
 }
 
 /// Closes the breaker of a model on this node, and ends its pause.
