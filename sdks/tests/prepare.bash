@@ -89,6 +89,11 @@ prepare_frameworks() {
     packages=$(framework_packages)
     add_example_tools
     ln -s "$packages"/node_modules/{ai,zod,@ai-sdk,@langchain,@mastra,@modelcontextprotocol} "$SDK_NODE_MODULES"
+    if is_full; then
+        CLIENT_NODE_MODULES=$(node_environment genkit@1.42.0 @genkit-ai/compat-oai@1.42.0 @genkit-ai/google-genai@1.42.0 \
+            @google/genai@2.32.0 @ai-sdk/google@3.0.152 openai@6.49.0)/node_modules
+        export CLIENT_NODE_MODULES
+    fi
     PAGE_COMMANDS=$(
         cd "$sdks/.." || exit
         .ci/pages/blocks.py docs/frameworks.md 'fake_model.py'

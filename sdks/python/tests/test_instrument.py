@@ -113,6 +113,28 @@ def test_finds_the_route_of_a_url(url: str, path: str | None):
     assert (route and route.path) == path
 
 
+VERTEX = "https://vertex.test/%s/projects/p/locations/l"
+ADDED = [
+    (f"{VERTEX % 'v1beta1'}/publishers/google/models/g:generateContent", "gemini/v1beta1/models/g:generateContent"),
+    (f"{VERTEX % 'v1'}/interactions", "gemini/v1/interactions"),
+    ("https://gateway.test/google/v1beta/interactions?key=secret", "gemini/v1beta/interactions"),
+    ("https://api.openai.com/v1/responses/compact?beta=true", "openai/v1/responses/compact?beta=true"),
+]
+
+
+def test_takes_an_added_route_only_if_the_node_announces_it():
+    old = [*PROVIDERS, {"wire": "gemini", "base_url": f"{VERTEX % 'v1'}/publishers/google"}]
+    new = [{**one, "accepts": ["responses/compact", "interactions", "v1beta1"]} for one in old]
+    for url, path in ADDED:
+        found = [routes.configured(url, providers) for providers in (old, new)]
+        assert [route and (route.path, route.is_accepted) for route in found] == [(path, False), (path, True)]
+    # Open runs have recorded this route.
+    route = routes.configured(f"{VERTEX % 'v1'}/publishers/google/models/g:generateContent", old)
+    assert route and (route.path, route.is_accepted) == ("gemini/v1beta/models/g:generateContent", True)
+    assert not routes.configured(ADDED[0][0].replace("/p/", "/other/"), new)
+    assert not routes.looks_like_model_call("https://garage.test/v1/interactions", b'{"model": "estate"}')
+
+
 def test_patches_a_library_that_is_imported_later():
     program = (
         "import crane, sys; crane.instrument(); assert 'httpx' not in sys.modules; import httpx; "

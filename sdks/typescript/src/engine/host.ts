@@ -6,6 +6,7 @@ import type { Logger } from '../protocol/logger.js'
 import type { Command, Task } from '../protocol/messages.js'
 import type { TextSender } from '../protocol/text-sender.js'
 import type { AsyncContext } from '../support/detached.js'
+import { isUnspoken, USE_STEP } from '../support/protocols.js'
 import type { Attempt, Holder, Surroundings } from './attempt.js'
 import type { Code } from './call.js'
 import type { EntrySender } from './entry-sender.js'
@@ -87,8 +88,9 @@ export class Host implements Surroundings, Holder {
       if (this.#unrecorded.has(key) || this.#unrecorded.size >= MOST_UNRECORDED) continue
       this.#unrecorded.add(key)
       const shown = JSON.stringify(name)
+      const advice = isUnspoken(name) ? USE_STEP : 'add that provider to [models]'
       const problem = name.includes('/')
-        ? `calls a model at ${shown} past Crane, so a replay pays again and no budget applies; add that provider to [models]`
+        ? `calls a model at ${shown} past Crane, so a replay pays again and no budget applies; ${advice}`
         : `has a tool ${shown} that no step records, so it runs again in every replay; wrap its function in step()`
       this.log(`warning: workflow ${tool} of run ${run_id} ${problem}`)
     }

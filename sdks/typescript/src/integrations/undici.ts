@@ -6,7 +6,7 @@ import { types } from 'node:util'
 import { outsideOfSteps, type Scope } from '../engine/scope.js'
 import { Relay } from '../model-proxy/relay.js'
 import { candidateUrl } from '../model-proxy/routes.js'
-import { FRAMES, reportRequest } from '../model-proxy/unrecorded-io.js'
+import { adviceFor, FRAMES, reportRequest } from '../model-proxy/unrecorded-io.js'
 import type { Invocation } from '../support/callables.js'
 import { outside } from '../support/context.js'
 import { callers } from '../support/frames.js'
@@ -18,6 +18,7 @@ interface Dispatched {
   origin?: string | URL
   path: string
   method: string
+  upgrade?: string | null
   headers?: Record<string, string> | string[]
   body?: string | Uint8Array | AsyncIterable<Uint8Array> | null
 }
@@ -64,9 +65,10 @@ function patchable(key: symbol): object | undefined {
 }
 
 /** Warns of a request that a workflow's own code makes. */
-export function onUndiciRequest({ origin, path }: Dispatched): void {
+export function onUndiciRequest({ origin, path, upgrade }: Dispatched): void {
   const scope = outsideOfSteps()
-  if (scope) reportRequest(scope, String(origin).replace(/\/$/, '') + path, callers(onUndiciRequest, FRAMES))
+  if (!scope) return
+  reportRequest(scope, String(origin).replace(/\/$/, '') + path, callers(onUndiciRequest, FRAMES), adviceFor(upgrade))
 }
 
 /** Takes a call of `dispatch` that may be for a model. */

@@ -14,7 +14,7 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import type { Attempt } from '../engine/attempt.js'
 import { forgotten, lateError } from '../engine/calls.js'
 import { type Arrival, Order } from '../engine/order.js'
-import type { Scope } from '../engine/scope.js'
+import { preparation, type Scope } from '../engine/scope.js'
 import { type Exit, Traffic } from '../engine/traffic.js'
 import { ApiError, CraneError, Unreachable } from '../errors.js'
 import { backoff, type Request } from '../http/endpoint.js'
@@ -23,8 +23,16 @@ import { isTooLarge, sizeOf } from '../http/outages.js'
 import { outside } from '../support/context.js'
 import { detached } from '../support/detached.js'
 import { AnswerIds } from './answer-ids.js'
-import { configuredRoute, looksLikeModelCall, ownRoute, type Provider, type Route } from './routes.js'
-import { reportRequest } from './unrecorded-io.js'
+import {
+  configuredRoute,
+  isOtherInteraction,
+  looksLikeModelCall,
+  ownRoute,
+  type Provider,
+  type Route,
+} from './routes.js'
+import { isScripted, scriptedRoute } from './scripted.js'
+import { ADVICE, reportModelCall, reportRequest } from './unrecorded-io.js'
 
 const PROVIDERS_MS = 60_000
 // After this silence the request is repeated, in case the node has vanished. The model's own timeout is the node's.
@@ -34,8 +42,11 @@ const UNSENT_HEADERS = [...CONNECTION_HEADERS, 'accept-encoding', 'content-type'
 const CREDENTIALS = /authorization|api-?key|cookie|token$|^x-crane-/
 const KEYS = ['authorization', 'api-key', 'x-api-key', 'x-goog-api-key']
 // The events after which a client takes a stream for complete.
-const LAST_EVENT =
-  /^data: ?\[DONE\]|^(?:event: ?|data: ?\{"type": ?")(?:response\.(?:completed|incomplete|failed)|message_stop)/m
+const LAST_EVENT = new RegExp(
+  '^data: ?\\[DONE\\]|^(?:event: ?|data: ?\\{"type": ?")(?:response\\.(?:completed|incomplete|failed)|message_stop)' +
+    '|^(?:event: ?|data:.*"event_type": ?")interaction\\.completed',
+  'm',
+)
 // With this last byte, the node says that the provider has broken its stream off.
 const BREAK = 0xff
 const NOTHING = Buffer.alloc(0)
@@ -93,22 +104,24 @@ export class Relay {
     this.#nodes = scope.attempt.surroundings.nodes
   }
 
+  /** Whether `send` may take a request, as far as its URL tells. If not, the request is reported, and goes its own way. */
+  async mayServe(url: URL): Promise<boolean> {
+    try {
+      return isScripted(this.scope) || !!(await this.#route(url))
+    } catch (error) {
+      this.#stop(error)
+      return true
+    }
+  }
+
   /**
    * Sends the request once all before it is durable, and waits for the beginning of the answer. Returns false if it is
    * not for a configured provider.
    */
   async send(url: URL, headers: Iterable<[string, string]>, body: Buffer): Promise<boolean> {
-    const { scope } = this
-    if (!scope.isOver && !scope.attempt.isClosed) this.#number = (this.#arrivals = Order.of(scope)).beginRequest()
     try {
-      const listed = await this.#providers()
-      const route = ownRoute(url, listed) ?? configuredRoute(url, listed)
-      if (!route) {
-        this.#leaveOrder()
-        if (looksLikeModelCall(url, body)) scope.attempt.reportUnrecorded(url.host + url.pathname)
-        else reportRequest(scope, url.href, this.frames)
-        return false
-      }
+      const route = await this.#route(url, body)
+      if (!route) return false
       this.#checkScope()
       // An equal request could overtake this one during the check.
       const traffic = this.#open(route, headers, body)
@@ -143,6 +156,27 @@ export class Relay {
     this.#aborted.abort(reason)
     this.#leaveOrder()
     this.#disconnect()
+  }
+
+  /** Gives the request its place in the order, and finds its route. One that has none is reported. */
+  async #route(url: URL, body?: Buffer): Promise<Route | undefined> {
+    const { scope } = this
+    if (!this.#arrivals && !scope.isOver && !scope.attempt.isClosed) {
+      this.#number = (this.#arrivals = Order.of(scope)).beginRequest()
+    }
+    // Without `instrument()`, only the testing kit has the hooks installed, to keep requests from real providers.
+    const listed = preparation.run && (await this.#providers())
+    const isCounted = !(body && isOtherInteraction(url, body))
+    const known = listed && (ownRoute(url, listed) ?? (isCounted ? configuredRoute(url, listed) : undefined))
+    const route = known ?? (body && scriptedRoute(scope, url, body))
+    if (route === 'refused') throw new Stuck()
+    if (route && !route.isRefused && !(route.isAdded && scope.attempt.record.usesLegacyRules)) return route
+    this.#leaveOrder()
+    if (route?.isRefused) reportRequest(scope, url.href, this.frames, ADVICE.oldNode)
+    else if (!body) reportRequest(scope, url.href, this.frames, ADVICE.unlisted)
+    else if (listed && looksLikeModelCall(url, body)) reportModelCall(scope, url)
+    else reportRequest(scope, url.href, this.frames)
+    return undefined
   }
 
   /** Returns what comes before the last event of a stream. That event follows with all the rest, in its turn. */
@@ -261,7 +295,7 @@ export class Relay {
   /** Returns the first bytes that the client does not have yet, or nothing for another try. */
   async #connect(): Promise<Buffer | undefined> {
     const request = { ...this.#request, signal: this.#aborted.signal }
-    const response = (this.#response = await outside(() => this.#nodes.current.open(request)))
+    const response = (this.#response = await detached(() => this.#nodes.current.open(request)))
     this.#pieces = response[Symbol.asyncIterator]()
     const { statusCode: status = 500, headers } = response
     const { 'x-crane-refused': refusal, 'x-crane-step': step, 'x-crane-attempt': attempt } = headers
@@ -295,7 +329,8 @@ export class Relay {
 
   async #next(): Promise<Buffer> {
     try {
-      const next = await this.#pieces?.next()
+      // The end of a response starts the idle timer of its connection, which must not keep the context of the reader.
+      const next = await detached(() => this.#pieces?.next())
       if (next && !next.done) return next.value
     } catch (error) {
       throw new Unreachable(this.#nodes.current.url, error as Error)
@@ -334,7 +369,7 @@ export class Relay {
 
   #disconnect(): void {
     // A response that has arrived whole leaves its connection to the next request.
-    if (this.#response?.complete) void this.#pieces?.return?.()
+    if (this.#response?.complete) void detached(() => this.#pieces?.return?.())
     else this.#response?.destroy()
     this.#response = this.#pieces = undefined
   }

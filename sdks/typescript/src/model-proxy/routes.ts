@@ -1,25 +1,32 @@
 // Which requests are for a model, and which route of the model proxy serves them. No network.
 
+import { UNSPOKEN } from '../support/protocols.js'
+
 /** The nodes whose addresses `modelUrl` has returned. */
 export const givenOut = new Set<string>()
+/** The routes that older nodes refuse. */
+export const ADDED = ['responses/compact', 'interactions']
 
-const OPENAI = 'chat/completions|responses|responses/input_tokens|embeddings'
+const OPENAI = 'chat/completions|responses|responses/compact|responses/input_tokens|embeddings'
 const ANTHROPIC = 'messages|messages/count_tokens'
 const GEMINI = 'models/[^:]+(?::|%3A)(?:generateContent|streamGenerateContent|countTokens)'
 const VERSION = 'v\\d+(?:(?:alpha|beta)\\d*)?'
-// Besides the routes of the proxy, those of Bedrock, Vertex, Ollama and Vercel's gateway, and the old completions.
-const OTHERS =
-  'completions|api/chat|api/generate|[^/]+:(?:rawPredict|streamRawPredict|generateContent|streamGenerateContent)' +
-  '|model/.+/(?:converse|converse-stream|invoke|invoke-with-response-stream)|ai/language-model'
+// Other services have a route of this name too, so it counts only where Google has it.
+const INTERACTIONS = `(?:${VERSION}|locations/[^/]+)/interactions`
+// The old completions, and Gemini's models at other addresses.
+const OTHERS = `${UNSPOKEN}|completions|[^/]+:(?:generateContent|streamGenerateContent)`
 
 const ROUTES: Record<string, RegExp | undefined> = {
   openai: new RegExp(`^(?:${OPENAI})$`),
   anthropic: new RegExp(`^(?:${ANTHROPIC})$`),
-  gemini: new RegExp(`^(?:${GEMINI})$`),
+  gemini: new RegExp(`^(?:${GEMINI}|interactions)$`),
 }
-const ANY = new RegExp(`/(?:${OPENAI}|${ANTHROPIC}|${GEMINI}|${OTHERS})$`)
+const ANY = new RegExp(`/(?:${OPENAI}|${ANTHROPIC}|${GEMINI}|${INTERACTIONS}|${OTHERS})$`)
 const OWN = /^(.*)\/api\/v1\/proxy\/[0-9a-f]{32}\.[\w-]+\/[\w-]+\/(.+)$/
 const AZURE = new RegExp(`^(.*/openai)(?:/deployments/[^/]+)?/(${OPENAI})$`)
+const VERTEX = new RegExp(
+  `^(.*)/(v1|v1beta1)((?:/projects/[^/]+/locations/[^/]+)?)/(?:publishers/google/(${GEMINI})|(interactions))$`,
+)
 const LAST_VERSION = new RegExp(`/${VERSION}$`)
 const FIRST_VERSION = new RegExp(`^(${VERSION})/(.+)$`)
 const MODEL_MEMBERS = /"(?:model|contents|anthropic_version)"\s*:|"(?:messages|prompt)"\s*:\s*\[.*?"role"/s
@@ -30,6 +37,8 @@ export interface Provider {
   base_url: string
   /** The headers whose values the provider gets from the client. */
   forward_headers?: string[]
+  /** The routes and versions that the node serves, and older ones refuse. */
+  accepts?: string[]
 }
 
 /** Where a request goes. */
@@ -40,6 +49,10 @@ export interface Route {
   origin?: string
   /** The credentials that the node passes on, in lower case. */
   forwarded: string[]
+  /** Whether older releases have let such a request pass. */
+  isAdded?: boolean
+  /** Whether the node is of such a release, and so does not serve it. */
+  isRefused?: boolean
 }
 
 /** Whether a POST to this URL is worth a closer look. */
@@ -49,7 +62,18 @@ export function mayBeForModel(url: URL): boolean {
 
 /** Whether it is a request for a model, and not, say, the `/responses` of a survey. */
 export function looksLikeModelCall(url: URL, body: Buffer): boolean {
-  return !OWN.test(url.pathname) && MODEL_MEMBERS.test(body.toString())
+  return !OWN.test(url.pathname) && !isOtherInteraction(url, body) && MODEL_MEMBERS.test(body.toString())
+}
+
+/** Whether it is an interaction that the proxy cannot count: with an agent, in the background, or with no model. */
+export function isOtherInteraction(url: URL, body: Buffer): boolean {
+  if (!url.pathname.endsWith('/interactions')) return false
+  try {
+    const asked = JSON.parse(body.toString()) as Record<string, unknown>
+    return !!asked.background || !asked.model || !('input' in asked || 'previous_interaction_id' in asked)
+  } catch {
+    return true
+  }
 }
 
 /** The route for an address from `modelUrl`, even if a client has kept it from an earlier attempt. */
@@ -71,13 +95,39 @@ export function configuredRoute(url: URL, providers: Provider[]): Route | undefi
     const below = target.slice(root.length + 1)
     const found = wire === 'openai' ? null : FIRST_VERSION.exec(below)
     const [, version = wire === 'gemini' ? 'v1beta' : 'v1', rest = below] = found ?? []
-    if (ROUTES[wire]?.test(rest))
-      return { path: `${wire}/${version}/${rest}${query(url)}`, origin, forwarded: forwardedOf(provider) }
+    if (ROUTES[wire]?.test(rest)) return routeOf(provider, `${wire}/${version}/${rest}${query(url)}`, added(rest))
   }
-  // The client `AzureOpenAI` takes the older way to a resource whose entry has the newer one.
-  const [, resource, rest] = AZURE.exec(target) ?? []
-  const azure = valid.find(({ wire, base_url }) => wire === 'openai' && normal(new URL(base_url)) === `${resource}/v1`)
-  return azure && { path: `openai/v1/${rest}`, origin: azure.base_url, forwarded: forwardedOf(azure) }
+  return atAzure(url, valid) ?? atVertex(url, valid)
+}
+
+/** The client `AzureOpenAI` takes the older way to a resource whose entry has the newer one. */
+function atAzure(url: URL, providers: Provider[]): Route | undefined {
+  const [, resource, rest] = AZURE.exec(normal(url)) ?? []
+  const provider = rest ? providerAt(providers, 'openai', [`${resource}/v1`]) : undefined
+  return provider && routeOf(provider, `openai/v1/${rest}`, added(rest))
+}
+
+/** Vertex AI has its version in the middle of a path, and its interactions beside the URL of an entry. */
+function atVertex(url: URL, providers: Provider[]): Route | undefined {
+  const [, host, version, location, call, interactions] = VERTEX.exec(normal(url)) ?? []
+  const bases = ['v1', 'v1beta1'].map((one) => `${host}/${one}${location}/publishers/google`)
+  const provider = host ? providerAt(providers, 'gemini', bases) : undefined
+  const path = `gemini/${version}/${call ?? interactions}${query(url)}`
+  return provider && routeOf(provider, path, interactions ?? 'v1beta1')
+}
+
+function providerAt(providers: Provider[], wire: string, bases: string[]): Provider | undefined {
+  return providers.find((one) => one.wire === wire && bases.includes(normal(new URL(one.base_url))))
+}
+
+function added(route: string | undefined): string | undefined {
+  return ADDED.find((one) => one === route)
+}
+
+/** `needs` is what the node must have announced in `accepts`. */
+function routeOf(provider: Provider, path: string, needs: string | undefined): Route {
+  const route = { path, origin: provider.base_url, forwarded: forwardedOf(provider) }
+  return needs ? { ...route, isAdded: true, isRefused: !provider.accepts?.includes(needs) } : route
 }
 
 function forwardedOf({ forward_headers: names = [] }: Provider): string[] {

@@ -4,6 +4,7 @@ import { outsideOfSteps, preparation, type Scope } from '../engine/scope.js'
 import { warn } from '../engine/warnings.js'
 import { clientObserver } from '../http/caller.js'
 import { callers, fileOf, isForeign, usersPlace } from '../support/frames.js'
+import { isUnspoken, USE_STEP } from '../support/protocols.js'
 import { mayBeForModel, ownRoute } from './routes.js'
 
 // Logs and traces, credentials, connections to MCP servers, and files that libraries fetch once.
@@ -14,26 +15,49 @@ const HARMLESS_PACKAGES = [
 ]
 const HARMLESS = new RegExp(`/node_modules/(${HARMLESS_PACKAGES.join('|')})|/protocol/logger\\.\\w+$`)
 // Other services have such routes too.
-const AMBIGUOUS = /(?<!\/v1)\/(messages|responses)$/
-const BY_ADDRESS =
-  'instrument() does not reach this client, so for a model in [models], create it inside the workflow with ' +
-  "modelUrl('openai'), modelUrl('anthropic') or modelUrl('gemini') as its base URL; or else move it into a step"
+const AMBIGUOUS = /(?<!\/v1)\/(messages|responses)$|\/v1\/interactions$/
+
+/** What to do about a request that may be for a model, by the reason why it is not recorded. */
+export const ADVICE = {
+  uninstrumented: 'call instrument() and add the provider to [models], or use a step',
+  unreached:
+    'instrument() does not reach this client, so for a model in [models], create it inside the workflow with ' +
+    "modelUrl('openai'), modelUrl('anthropic') or modelUrl('gemini') as its base URL; or else move it into a step",
+  unlisted: 'for a model, add its provider to [models]; or else move it into a step',
+  oldNode: 'the model proxy of this node lacks that route, so upgrade the node, or make the call in a step',
+  webSocket:
+    "the model proxy takes no WebSockets, so use the client's HTTP transport, or open and close the connection " +
+    'inside one step',
+}
 
 /** How many frames lead from the user's code to a request, at most. `fetch` has many of its own. */
 export const FRAMES = 80
 
 clientObserver.onRequest = reportClient
 
-/** Warns of a request for this URL, if the scope is the function itself and the frames are not those of a logger. */
-export function reportRequest(scope: Scope, target: string, frames: NodeJS.CallSite[], isFetch = true): void {
+/**
+ * Warns of a request for this URL, if the scope is the function itself and the frames are not those of a logger. The
+ * advice is given if the URL may be that of a model.
+ */
+export function reportRequest(scope: Scope, target: string, frames: NodeJS.CallSite[], advice?: string): void {
   const url = URL.canParse(target) ? new URL(target) : undefined
   if (!url || ownRoute(url) || scope.start) return
   const isForModel = mayBeForModel(url) && !AMBIGUOUS.test(url.pathname)
   // A request without a caller follows a redirect. One for a model also counts below a tracer.
   if (!isForModel && (!frames.some(isForeign) || isHarmless(frames))) return
-  const advice =
-    isFetch && !preparation.run ? 'call instrument() and add the provider to [models], or use a step' : BY_ADDRESS
-  report(scope, `an HTTP client to ${url.host}`, frames, mayBeForModel(url) ? advice : undefined)
+  const forModel = advice && isUnspoken(url.pathname) ? USE_STEP : advice
+  report(scope, `an HTTP client to ${url.host}`, frames, mayBeForModel(url) ? forModel : undefined)
+}
+
+/** Lists a request to a model that goes past the node. A step is the right place for one that it cannot serve. */
+export function reportModelCall(scope: Scope, url: URL): void {
+  if (!(scope.start && isUnspoken(url.pathname))) scope.attempt.reportUnrecorded(url.host + url.pathname)
+}
+
+/** The advice for a request that no hook has taken, of a client that `instrument` does or does not reach. */
+export function adviceFor(upgrade: unknown, isReachable = true): string {
+  if (String(upgrade).toLowerCase() === 'websocket') return ADVICE.webSocket
+  return isReachable && !preparation.run ? ADVICE.uninstrumented : ADVICE.unreached
 }
 
 /** Warns of a request of Crane's own client, if a workflow's own code makes it. */

@@ -10,7 +10,7 @@ import { Reads } from '../engine/unrecorded-reads.js'
 import type { WarningKind } from '../engine/warnings.js'
 import { onFetch } from '../integrations/fetch.js'
 import { mcpClasses, onCallTool, refuseInReplayWorker } from '../integrations/mcp.js'
-import { onHttpRequest } from '../integrations/node-http.js'
+import { CAN_ROUTE_HTTP, onAddRequest, onHttpRequest } from '../integrations/node-http.js'
 import { onQuery, pgPrototypes } from '../integrations/pg.js'
 import { globalDispatchers, onDispatch, onUndiciRequest } from '../integrations/undici.js'
 import type { Invocation } from '../support/callables.js'
@@ -166,10 +166,7 @@ export const PATCHES: Patch[] = [
     when: WHEN.serving,
     reason: 'It warns of requests outside of steps where no hook does: before Node 22.12, in Node 23, Bun and Deno.',
     replaces: true,
-    install() {
-      if (HAS_HTTP_CHANNEL) return undefined
-      return wrap(http.Agent.prototype, 'addRequest', { inWorkflow: ({ args }) => onHttpRequest(args[0]!) })
-    },
+    install: () => (HAS_HTTP_CHANNEL ? undefined : wrapAgents()),
   },
   {
     targets: ['fetch'],
@@ -188,6 +185,15 @@ export const PATCHES: Patch[] = [
     replaces: true,
     warning: 'unrecorded_io',
     install: () => globalDispatchers().forEach((one) => wrap(one, 'dispatch', { inWorkflow: onDispatch })),
+  },
+  {
+    targets: ['http.Agent.prototype.addRequest'],
+    when: WHEN.instrumented,
+    reason:
+      'In Node, requests to models are also recorded if a client uses `node:http` or `node:https`, as axios does.',
+    replaces: true,
+    warning: 'unrecorded_io',
+    install: () => (CAN_ROUTE_HTTP ? wrapAgents() : undefined),
   },
   {
     targets: ['mcp.Client.prototype.callTool'],
@@ -230,6 +236,15 @@ export const PATCHES: Patch[] = [
 
 function listeners(...events: string[]): string[] {
   return events.map((event) => `process.on('${event}')`)
+}
+
+/** A function has only one wrapper, so this one both routes and warns. */
+function wrapAgents(): () => void {
+  type AddRequest = Parameters<typeof onAddRequest>[0]['original']
+  return wrap<AddRequest>(http.Agent.prototype, 'addRequest', {
+    inWorkflow: (call, scope) =>
+      onAddRequest(call, scope) ?? (HAS_HTTP_CHANNEL ? undefined : onHttpRequest(call.args[0])),
+  })
 }
 
 function watchReads(holder: object, name: string, reads: Reads): void {

@@ -63,9 +63,25 @@ for (const name of ['mcp-old/client/index.js', '@modelcontextprotocol/client']) 
   })
 }
 
-const OWN_STACKS: Record<string, (url: string, body: string) => Promise<string>> = {
+type Post = (url: string, body: string) => Promise<string>
+
+const ON_NODE_HTTP: Record<string, Post> = {
   axios: async (url, body) => (await require('axios').post(url, body, { proxy: false })).data,
   'node-fetch': async (url, body) => (await require('node-fetch').default(url, { method: 'POST', body })).text(),
+  gaxios: async (url, body) =>
+    (await require('gaxios').request({ url, method: 'POST', body, responseType: 'text', noProxy: [url] })).data,
+}
+for (const [name, post] of Object.entries(ON_NODE_HTTP)) {
+  it(`records the requests of ${name}`, async () => {
+    instrument()
+    model.requests.length = 0
+    const body = JSON.stringify({ model: 'm', stream: true, messages: [{ role: 'user', content: name }] })
+    assert.match(String(await replayed(() => post(`${model.url}/chat/completions`, body))), /said .*DONE/s)
+    assert.equal(model.requests.length, 1)
+  })
+}
+
+const OWN_STACKS: Record<string, Post> = {
   async 'a dispatcher of its own'(url, body) {
     const { Agent, fetch } = require('undici')
     return (await fetch(url, { method: 'POST', body, dispatcher: new Agent() })).text()

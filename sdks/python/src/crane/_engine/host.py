@@ -16,6 +16,7 @@ from .._http.nodes import Nodes
 from .._protocol.late_results import LateResults
 from .._protocol.text_sender import TextSender
 from .._serialization.outputs import Output
+from .._support import protocols
 from .._support.detached import start_thread
 from .._support.thread_pool import ThreadPool
 from . import bodies, stays, timers, upkeep
@@ -219,9 +220,10 @@ class Host:
         for name in () if "unrecorded_tools" in attempt.definition.quiet else names:
             if (workflow, name) not in self._unrecorded and len(self._unrecorded) < _MOST_UNRECORDED:
                 self._unrecorded.add((workflow, name))
+                advice = "add that provider to [models], and if it is there, give its client crane.model_url(...)"
+                advice = protocols.USE_STEP if protocols.is_unspoken(name) else advice
                 problem = (
-                    "calls a model at %r past Crane, so a replay pays again and no budget applies; add that provider "
-                    "to [models], and if it is there, give its client crane.model_url(...)"
+                    f"calls a model at %r past Crane, so a replay pays again and no budget applies; {advice}"
                     if "/" in name
                     else "has a tool %r that no step records, so it runs again in every replay; add @crane.step to it"
                 )

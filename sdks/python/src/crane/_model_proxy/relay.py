@@ -27,7 +27,7 @@ from .._errors import ApiError, Error, Unreachable
 from .._http.connection import backoff
 from .._http.outages import is_outage, is_too_large
 from .._http.transport import Incoming
-from . import providers, routes
+from . import providers, routes, scripted, unrecorded_io
 from .answer_ids import AnswerIds
 from .routes import Route
 
@@ -42,7 +42,8 @@ _BREAK = b"\xff"
 _KEYS = ("authorization", "api-key", "x-api-key", "x-goog-api-key")
 # The events after which a client takes a stream for complete.
 _LAST_EVENT = re.compile(
-    rb'^data: ?\[DONE\]|^(?:event: ?|data: ?\{"type": ?")(?:response\.(?:completed|incomplete|failed)|message_stop)',
+    rb'^data: ?\[DONE\]|^(?:event: ?|data: ?\{"type": ?")(?:response\.(?:completed|incomplete|failed)|message_stop)'
+    rb'|^(?:event: ?|data:.*"event_type": ?")interaction\.completed',
     re.MULTILINE,
 )
 
@@ -91,11 +92,15 @@ class Relay:
         finally:
             if order:
                 order.unrouted -= 1
-        route = routes.own(url, listed) or routes.configured(url, listed)
-        if route and route.deployment is not None and self._scope.attempt.record.follows_first_rules:
-            route = None
+        route = routes.own(url, listed)
+        if not route and not routes.is_other_interaction(url, body):
+            route = routes.configured(url, listed) or scripted.route(self._scope, url, body)
+        if route and not route.is_accepted:
+            return unrecorded_io.report_old_node(url)
+        if route and (route.is_added or route.deployment is not None):
+            route = None if self._scope.attempt.record.follows_first_rules else route
         if not route and routes.looks_like_model_call(url, body):
-            self._host.report_unrecorded(self._scope.attempt, routes.place(url))
+            unrecorded_io.report_model_call(self._scope, url)
         return route
 
     async def send(self, route: Route, headers: Iterable[tuple[str, str]], body: bytes) -> None:

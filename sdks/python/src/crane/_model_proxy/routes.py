@@ -4,27 +4,37 @@ import json
 import re
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
+from .._support.protocols import UNSPOKEN
+
 given_out: set[str] = set()
 """The nodes whose addresses `model_url` has returned."""
+ADDED = ("responses/compact", "interactions")
+"""The routes that older nodes refuse."""
 
-_OPENAI = "chat/completions|responses|responses/input_tokens|embeddings"
+_OPENAI = "chat/completions|responses|responses/compact|responses/input_tokens|embeddings"
 _ANTHROPIC = "messages|messages/count_tokens"
 _GEMINI = "models/[^:]+(?::|%3A)(?:generateContent|streamGenerateContent|countTokens)"
 _VERSION = r"v\d+(?:(?:alpha|beta)\d*)?"
-_ROUTES = {"openai": re.compile(_OPENAI), "anthropic": re.compile(_ANTHROPIC), "gemini": re.compile(_GEMINI)}
+# Other services have a route of this name too, so it counts only where Google has it.
+_INTERACTIONS = f"(?:{_VERSION}|locations/[^/]+)/interactions"
+_ROUTES = {
+    "openai": re.compile(_OPENAI),
+    "anthropic": re.compile(_ANTHROPIC),
+    "gemini": re.compile(f"{_GEMINI}|interactions"),
+}
 _OWN = re.compile(r"(.*)/api/v1/proxy/[0-9a-f]{32}\.[\w-]+/[\w-]+/(.+)")
 _AZURE = re.compile(f"(.*/openai)(?:/deployments/([^/]+))?/({_OPENAI})")
-# Besides the routes of the proxy, those of Bedrock, Vertex and Ollama, and the old completions.
-_OTHERS = (
-    "completions|api/chat|api/generate|[^/]+:(?:rawPredict|streamRawPredict|generateContent|streamGenerateContent)"
-    "|model/.+/(?:converse|converse-stream|invoke|invoke-with-response-stream)"
+_VERTEX = re.compile(
+    f"(.*)/(v1|v1beta1)((?:/projects/[^/]+/locations/[^/]+)?)/(?:publishers/google/({_GEMINI})|(interactions))"
 )
-_ANY = re.compile(f"/(?:{_OPENAI}|{_ANTHROPIC}|{_GEMINI}|{_OTHERS})$")
-_SPOKEN = re.compile(f"/(?:{_OPENAI}|{_ANTHROPIC}|{_GEMINI})$")
+# The old completions, and Gemini's models at other addresses.
+_OTHERS = f"{UNSPOKEN}|completions|[^/]+:(?:generateContent|streamGenerateContent)"
+_ANY = re.compile(f"/(?:{_OPENAI}|{_ANTHROPIC}|{_GEMINI}|{_INTERACTIONS}|{_OTHERS})$")
+_SPOKEN = re.compile(f"/(?:{_OPENAI}|{_ANTHROPIC}|{_GEMINI}|{_INTERACTIONS})$")
 _MODEL_MEMBERS = re.compile(rb'"(?:model|contents|anthropic_version)"\s*:|"messages"\s*:\s*\[.*?"role"', re.DOTALL)
 
 
@@ -40,6 +50,10 @@ class Route:
     """The headers whose values the provider gets from the client."""
     deployment: str | None = None
     """Set for a request to one of Azure's older addresses: the model that its path names, if any."""
+    is_added: bool = False
+    """Whether older releases have let such a request pass."""
+    is_accepted: bool = True
+    """Whether the node serves it. One of an older release does not serve what was added."""
 
     def body(self, given: bytes) -> bytes:
         """At Azure's older addresses the path chooses the model, and at the newer ones the body."""
@@ -62,7 +76,20 @@ def is_spoken(path: str) -> bool:
 def looks_like_model_call(url: str, body: bytes) -> bool:
     """Whether it is a request for a model, and not, say, the `/responses` of a survey."""
     path = urlsplit(url).path
-    return may_be_for_model(path) and not _OWN.match(path) and bool(_MODEL_MEMBERS.search(body))
+    if not may_be_for_model(path) or _OWN.match(path) or is_other_interaction(url, body):
+        return False
+    return bool(_MODEL_MEMBERS.search(body))
+
+
+def is_other_interaction(url: str, body: bytes) -> bool:
+    """Whether it is an interaction that the proxy cannot count: with an agent, in the background, or with no model."""
+    if not urlsplit(url).path.endswith("/interactions"):
+        return False
+    with suppress(ValueError, AttributeError, TypeError):
+        asked = json.loads(body)
+        has_input = "input" in asked or "previous_interaction_id" in asked
+        return bool(asked.get("background") or not asked.get("model") or not has_input)
+    return True
 
 
 def place(url: str) -> str:
@@ -93,15 +120,37 @@ def configured(url: str, providers: Iterable[Mapping[str, Any]]) -> Route | None
         if wire != "openai" and (found := re.fullmatch(f"({_VERSION})/(.+)", rest)):
             version, rest = found.groups()
         if _ROUTES[wire].fullmatch(rest):
-            return Route(f"{wire}/{version}/{rest}{_query(url)}", provider["base_url"], _forwarded(provider))
-    # The client `AzureOpenAI` takes the older way to a resource whose entry has the newer one.
+            return _route(provider, f"{wire}/{version}/{rest}{_query(url)}", rest if rest in ADDED else None)
+    return _at_azure(target, providers) or _at_vertex(url, providers)
+
+
+def _at_azure(target: str, providers: list[Mapping[str, Any]]) -> Route | None:
+    """The client `AzureOpenAI` takes the older way to a resource whose entry has the newer one."""
     if found := _AZURE.fullmatch(target):
+        resource, deployment, rest = found.groups()
         for provider in providers:
-            if provider["wire"] == "openai" and _normal(provider["base_url"]) == f"{found[1]}/v1":
-                return Route(
-                    f"openai/v1/{found[3]}", provider["base_url"], _forwarded(provider), unquote(found[2] or "")
-                )
+            if provider["wire"] == "openai" and _normal(provider["base_url"]) == f"{resource}/v1":
+                route = _route(provider, f"openai/v1/{rest}", rest if rest in ADDED else None)
+                return replace(route, deployment=unquote(deployment or ""))
     return None
+
+
+def _at_vertex(url: str, providers: list[Mapping[str, Any]]) -> Route | None:
+    """Vertex AI has its version in the middle of a path, and its interactions beside the URL of an entry."""
+    if found := _VERTEX.fullmatch(_normal(url)):
+        host, version, location, call, interactions = found.groups()
+        bases = [f"{host}/{one}{location}/publishers/google" for one in ("v1", "v1beta1")]
+        for provider in providers:
+            if provider["wire"] == "gemini" and _normal(provider["base_url"]) in bases:
+                path = f"gemini/{version}/{call or interactions}{_query(url)}"
+                return _route(provider, path, interactions or "v1beta1")
+    return None
+
+
+def _route(provider: Mapping[str, Any], path: str, needs: str | None) -> Route:
+    """`needs` is what the node must have announced in `accepts`."""
+    is_accepted = not needs or needs in provider.get("accepts", ())
+    return Route(path, provider["base_url"], _forwarded(provider), is_added=bool(needs), is_accepted=is_accepted)
 
 
 def _forwarded(provider: Mapping[str, Any]) -> frozenset[str]:

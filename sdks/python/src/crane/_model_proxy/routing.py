@@ -5,7 +5,7 @@ from contextlib import contextmanager
 
 from .._engine.scope import Scope
 from .._support.blocking import finish
-from . import routes, unrecorded_io
+from . import routes, scripted, unrecorded_io
 from .relay import Relay
 from .unrecorded_io import is_passing
 
@@ -37,8 +37,10 @@ async def relayed(relay: Relay, url: str, headers: Iterable[tuple[str, str]], bo
 
 def report(scope: Scope, method: object, url: str, body: bytes | None) -> None:
     """Tells of a request that goes its own way."""
+    if str(method).upper() == "POST" and body:
+        scripted.refuse_unrouted(scope, url, body)
     if _is_routing and str(method).upper() == "POST" and body and routes.looks_like_model_call(url, body):
-        scope.attempt.host.report_unrecorded(scope.attempt, routes.place(url))
+        unrecorded_io.report_model_call(scope, url)
     else:
         unrecorded_io.report_request(url, is_routable=not _is_routing)
 

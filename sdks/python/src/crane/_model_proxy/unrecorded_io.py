@@ -6,7 +6,7 @@ from urllib.parse import urlsplit
 
 from .._engine.scope import Scope, current
 from .._engine.warnings import warn
-from .._support import frames
+from .._support import frames, protocols
 from . import providers, routes
 
 # Logs, credentials, connections to MCP servers, and files that libraries fetch once.
@@ -26,6 +26,11 @@ _HARMLESS = (
 )
 # These report their requests themselves.
 _CLIENTS = ("aiohttp.", "dspy.", "http.client.", "urllib3.")
+_WEBSOCKETS = ("httpx_ws.", "websocket.", "websockets.")
+_USE_HTTP = (
+    "the model proxy takes no WebSockets, so use the client's HTTP transport, or open and close the connection inside "
+    "one step"
+)
 _GIVE_URL = "make the client inside the workflow with crane.model_url(...) as its base URL, or make the call in a step"
 
 is_passing = contextvars.ContextVar("crane_passing", default=False)
@@ -49,14 +54,28 @@ def report_request(url: str, is_routable: bool = True) -> None:
     """Like `report_io`, for a request of an HTTP client. It `is_routable` if `instrument` reaches that client."""
     if outside_of_steps() and not routes.own(url):
         host = routes.place(url).partition("/")[0]
-        if routes.is_spoken(path := urlsplit(url).path):
+        path = urlsplit(url).path
+        if routes.may_be_for_model(path) and (url.startswith("ws") or _is_within(_WEBSOCKETS)):
+            report_io(f"a WebSocket to {host}", _USE_HTTP)
+        elif routes.is_spoken(path):
             advice = f"call crane.instrument(), or {_GIVE_URL}" if is_routable else _GIVE_URL
             report_io(f"a model's client to {host}", advice)
         elif routes.may_be_for_model(path):
-            advice = "the model proxy does not speak its protocol, so make the call in a step"
-            report_io(f"a model's client to {host}", advice)
+            report_io(f"a model's client to {host}", protocols.USE_STEP)
         else:
             report_io(f"an HTTP client to {host}")
+
+
+def report_model_call(scope: Scope, url: str) -> None:
+    """Lists a request to a model that goes past the node. A step is the right place for one that it cannot serve."""
+    if not (scope.call and protocols.is_unspoken(urlsplit(url).path)):
+        scope.attempt.host.report_unrecorded(scope.attempt, routes.place(url))
+
+
+def report_old_node(url: str) -> None:
+    """Like `report_io`, for a request on a route that the node lacks."""
+    advice = "the model proxy of this node lacks that route, so upgrade the node, or make the call in a step"
+    report_io(f"a model's client to {routes.place(url)}", advice)
 
 
 def on_putrequest(connection: Any, method: str, url: str, /) -> None:
@@ -88,7 +107,10 @@ def _report_connection(host: object, port: object) -> None:
     # Two frames are those of the hook.
     opener = frames.beyond_python(frames.caller(3))
     if opener and not frames.is_sdk(opener) and not _is_within(_CLIENTS) and providers.has(scope, str(host), port):
-        report_io(f"a connection of its own to the provider {host}", _GIVE_URL)
+        if _is_within(_WEBSOCKETS):
+            report_io(f"a WebSocket to the provider {host}", _USE_HTTP)
+        else:
+            report_io(f"a connection of its own to the provider {host}", _GIVE_URL)
 
 
 def _is_within(packages: tuple[str, ...]) -> bool:
