@@ -28,4 +28,5 @@ async def support(question: str) -> str:
     return (await Runner.run(desk, question)).final_output
 
 
-print(support.run("Order A-17 arrived broken. Please refund it."))
+if __name__ == "__main__":
+    print(support.run("Order A-17 arrived broken. Please refund it."))

@@ -1,4 +1,5 @@
 // An agent that sees only the orders of its customer.
+// run: node agents_support.mjs 'Where is order 7?'
 // prints: Order 7 of ada is on its way.
 
 import { step, workflow } from 'crane-runtime'
@@ -12,10 +13,11 @@ const findOrder = step(
   { input: Query, description: 'Returns the state of an order.' },
 )
 
-const support = workflow('support', {
+export const support = workflow('support', {
   input: z.object({ customer: z.string(), question: z.string() }),
   run: ({ customer, question }, ctx) =>
     ctx.agent('reply', { prompt: question, tools: [{ tool: findOrder, input: { customer } }] }),
 })
 
-console.log(await support.run({ customer: 'ada', question: 'Where is order 7?' }))
+const question = process.argv[2] // such as 'Where is order 7?'
+if (question) console.log(await support.run({ customer: 'ada', question }))

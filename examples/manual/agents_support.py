@@ -23,4 +23,5 @@ async def support(ctx: crane.Flow, customer: str, question: str) -> str:
     return await ctx.agent("reply", instructions="Help with orders.", prompt=question, tools=tools)
 
 
-print(support.run("ada", "Where is order 7?"))
+if __name__ == "__main__":
+    print(support.run("ada", "Where is order 7?"))

@@ -19,7 +19,7 @@ SOURCES = {path.relative_to(ROOT): path.read_text() for path in ROOT.rglob("*.py
 LAYERS: Sequence[
     str
 ] = """models _support _serialization _mutations _errors _http _protocol _discovery _engine _model_proxy
-    _integrations _patches _workflow _client _worker sync testing __init__""".split()
+    _integrations _patches _workflow _client _worker sync _scripted_model testing __init__""".split()
 MOST_ATTRIBUTES = 27
 
 

@@ -11,13 +11,22 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Client, type RunRef, type Settlement, type SettleOptions } from './client/client.js'
 import { program } from './discovery/binary.js'
 import { targetOf } from './engine/options.js'
-import { bursts } from './engine/scope.js'
+import { bursts, preparation } from './engine/scope.js'
 import { ReplayWarning, warningsOf } from './engine/warnings.js'
 import { ApiError, CraneError } from './errors.js'
+import { restarting } from './http/nodes.js'
 import { defaultToken } from './http/token-file.js'
+import { scriptedServers } from './model-proxy/scripted.js'
+import { install } from './patches/install.js'
+import { PATCHES, WHEN } from './patches/table.js'
 import { LOOK_UP } from './protocol/messages.js'
 import type { ToolContext } from './protocol/tool-context.js'
+import { replaceKeys } from './scripted-model/keys.js'
+import { Provider } from './scripted-model/provider.js'
+import { Script } from './scripted-model/script.js'
+import type { ModelAnswer, ModelRequest, ScriptedModel } from './scripted-model/terms.js'
 import type { OpenWait } from './serialization/values.js'
+import { isInTask } from './support/context.js'
 import { detached } from './support/detached.js'
 import { refuseOnWindows } from './support/runtimes.js'
 import { onFirstUse, usedWorkers } from './worker/default.js'
@@ -30,10 +39,14 @@ import { losses, type Stub, stubs } from './workflow/stubs.js'
 import { tested } from './workflow/tool-flow.js'
 import { servedTools, testContext, type Tool } from './workflow/tool.js'
 
+export { Billed, ProviderError, ToolCall } from './scripted-model/terms.js'
+export type { ModelAnswer, ModelMessage, ModelRequest, ScriptedModel } from './scripted-model/terms.js'
 export { ReplayWarning }
 
 const START_MS = 60_000
 const PATIENCE_MS = 10_000
+// A program that lacks this setting refuses to start, and so never asks a real provider.
+const MODELS_VARIABLE = 'CRANE__TESTING__MODELS'
 
 /** How a test decides an approval. With `by` or `groups`, it acts for somebody, and needs no token. */
 export interface Decision {
@@ -92,6 +105,8 @@ export class Server {
   readonly #raised = new Set<string>()
   /** The token of a worker with workflows, if there is one. */
   #flows: { token?: string } | undefined
+  /** What answers for all models, from the first script on, and the restart that has made the server ask it. */
+  #models: { provider: Provider; restarted: Promise<void> } | undefined
 
   constructor(readonly directory: string) {
     setMaxListeners(0, this.#closed.signal)
@@ -112,6 +127,7 @@ export class Server {
     const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('CRANE_')))
     env.CRANE_MODELS_FROM_ENV = 'true'
     env._CRANE_KIT_TOKEN = this.#token
+    if (this.#models) env[MODELS_VARIABLE] = await this.#models.provider.url
     const child = spawn(program(), ['serve', '--listen', new URL(this.url).host], { cwd: this.directory, env })
     const kill = () => child.kill('SIGKILL')
     const watchdog = setTimeout(kill, START_MS)
@@ -122,7 +138,10 @@ export class Server {
     child.stderr.on('data', (piece) => (log = (log + piece).slice(-2_000)))
     this.url = await new Promise<string>((done, fail) => {
       child.on('error', (error) => fail(new CraneError(`${error.message}; set CRANE_BIN or add crane to the PATH`)))
-      child.on('close', () => fail(new CraneError(`crane did not start: ${log}`)))
+      const tooOld = `the program ${child.spawnfile} is too old for server.model; use the one that belongs to this SDK`
+      child.on('close', () =>
+        fail(new CraneError(log.includes(MODELS_VARIABLE) ? tooOld : `crane did not start: ${log}`)),
+      )
       createInterface(child.stdout).on('line', (line) => {
         const found = /https?:\/\/127\.0\.0\.1:\d+/.exec(line)
         if (found) done(found[0])
@@ -133,7 +152,11 @@ export class Server {
   /** Serves a worker's tools and workflows for this server, and resolves when runs can name them. */
   async attach(worker: Worker, { replay = false }: { replay?: boolean } = {}): Promise<void> {
     const core = cores.get(worker)!
-    const serving = core.serveTest(this.url, replay, { raise: (run) => this.#raise(run), closed: this.#closed.signal })
+    const raise = (run: Brief) => {
+      this.#throwFailure()
+      this.#raise(run)
+    }
+    const serving = core.serveTest(this.url, replay, { raise, closed: this.#closed.signal })
     if (core.workflows.size) this.#flows ??= { token: core.options.token }
     this.#workers.push(serving)
     await serving.ready
@@ -181,6 +204,54 @@ export class Server {
       this.#stubs.push(one)
       stubs.add(one)
     }
+  }
+
+  /**
+   * Answers this server's requests to all models, one with each of `answers`, in place of an earlier script.
+   *
+   * A function returns the answer for a request, and in the last place it answers all further requests. The first call
+   * restarts the server, so await it before you start runs.
+   */
+  async model(
+    ...answers: (((request: ModelRequest) => ModelAnswer | Promise<ModelAnswer>) | ModelAnswer)[]
+  ): Promise<ScriptedModel> {
+    if (this.#isClosed) throw new CraneError('this server is closed; call model on the one that gets the runs')
+    const script = new Script(answers)
+    this.#models ??= detached(() => this.#takeModelsOver(new Provider(script)))
+    this.#models.provider.script = script
+    await this.#models.restarted
+    return script.model
+  }
+
+  #takeModelsOver(provider: Provider): { provider: Provider; restarted: Promise<void> } {
+    const { url } = this
+    const restoreKeys = replaceKeys()
+    scriptedServers.set(url, (error) => provider.fail(error))
+    // They also stop the requests of a program that has not called `instrument()`.
+    const hooks = PATCHES.filter(({ targets }) => !targets.some((target) => target.startsWith('mcp.')))
+    if (!preparation.run) install(WHEN.instrumented, hooks)
+    this.#closed.signal.addEventListener('abort', () => {
+      scriptedServers.delete(url)
+      provider.close()
+      restoreKeys()
+    })
+    return { provider, restarted: this.#process && !this.#process.killed ? this.#restart() : Promise.resolve() }
+  }
+
+  /** The server ends at once, so even a run that does not wait for the restart cannot reach a real provider. */
+  async #restart(): Promise<void> {
+    restarting.add(this.url)
+    try {
+      await this.kill()
+      await this.start()
+    } finally {
+      restarting.delete(this.url)
+    }
+  }
+
+  /** A step that waits for another run would take the error for its own. */
+  #throwFailure(): void {
+    if (!isInTask()) this.#models?.provider.throwFailure()
   }
 
   /** The next call of a step or a tool runs, and then fails as if the connection had broken before the answer. */
@@ -269,6 +340,7 @@ export class Server {
     for (;;) {
       const result = await attempt(client)
       if (result) return result
+      this.#throwFailure()
       const { run_id, status, completed_at, waiting_for } = await client.get(run)
       if (completed_at || performance.now() > giveUp) {
         const state = waiting_for ? `waits for ${waiting_for.kind}` : `is ${status}`
@@ -282,11 +354,16 @@ export class Server {
   async kill(): Promise<void> {
     this.#process?.kill('SIGKILL')
     await this.#ended
+    this.#models?.provider.script.noteCrash()
   }
 
   /** Stops the workers and the server, and removes the data. A pending `run` or `result` of a workflow rejects. */
   async close(): Promise<void> {
+    // A run that the test has left behind may still ask for more than the script has.
+    const failure = (async () => this.#throwFailure())()
+    failure.catch(() => {})
     this.#isClosed = true
+    await this.#models?.restarted.catch(() => {})
     for (const worker of this.#workers) worker.stop()
     await Promise.allSettled(this.#workers.map(({ done }) => done))
     this.#closed.abort(new CraneError("the test's server was closed before the run had ended; await it before close"))
@@ -295,6 +372,7 @@ export class Server {
     await this.#raiseRest()
     await this.kill()
     await rm(this.directory, { recursive: true, force: true })
+    await failure
   }
 
   /** Closes it at the end of a block with `await using`. */

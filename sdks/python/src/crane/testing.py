@@ -25,13 +25,18 @@ from ._engine import pool_jobs
 from ._engine.scope import current
 from ._errors import ApiError, Error
 from ._http.endpoint import path
+from ._http.nodes import restarting
 from ._http.transfers import tool_task
+from ._model_proxy import scripted
 from ._protocol.tool_context import Context, running_context
+from ._scripted_model.provider import Provider
+from ._scripted_model.script import Script, ScriptedModel
+from ._scripted_model.terms import Billed, ModelMessage, ModelRequest, ProviderError, ToolCall
 from ._serialization.values import encode, present
 from ._support.blocking import finish
 from ._support.detached import detached, start_timer
 from ._worker.default import worker as default_worker
-from ._worker.service import Service
+from ._worker.service import Service, Testing
 from ._worker.serving import end_lingering
 from ._worker.worker import Worker
 from ._workflow import look_ups
@@ -40,10 +45,26 @@ from ._workflow.stubs import Stub, Target, key_of, remove, stubs
 from ._workflow.tool import Tool
 from .models import OpenWait
 
-__all__ = ["Block", "Server", "binary", "call", "server"]
+__all__ = [
+    "Billed",
+    "Block",
+    "ModelMessage",
+    "ModelRequest",
+    "ProviderError",
+    "ScriptedModel",
+    "Server",
+    "ToolCall",
+    "binary",
+    "call",
+    "server",
+]
 
 _R = TypeVar("_R")
 _START_SECONDS = 60
+# A program that lacks this setting refuses to start, and so never asks a real provider.
+_MODELS_VARIABLE = "CRANE__TESTING__MODELS"
+_KEY_VARIABLES = ("OPENAI_API_KEY", "ANTHROPIC_API_KEY", "GEMINI_API_KEY", "GOOGLE_API_KEY")
+_PLACEHOLDER = "crane-adds-the-key"
 
 
 def call(tool: Tool[..., _R], context: Context | None = None, /, **input: object) -> _R:
@@ -81,6 +102,8 @@ class Server:
         """Closing it removes all stubs, as the end of the block of `server` does."""
         self.services: list[Service] = []
         """What serves the workers of that block."""
+        self.models = _Models(lambda: self.url)
+        """What `model` has set up, until the end of that block."""
 
     @contextmanager
     def burst(self) -> Generator[None, None, None]:
@@ -113,6 +136,24 @@ class Server:
             return function(*args[skipped:], **kwargs)
 
         self._add_stubs(holders, call)
+
+    def model(self, *answers: Callable[[ModelRequest], object] | object) -> ScriptedModel:
+        """Answers this server's requests to all models, one with each of `answers`, in place of an earlier script.
+
+        An answer is a text, a `ToolCall`, a list of calls, a `ProviderError`, another value as structured output, or a
+        function that returns one of these for a `ModelRequest`. A function in the last place answers all further
+        requests. The first call restarts the server, so make it before you start runs.
+        """
+        script, is_first = Script(answers), not self.models.provider
+        self.models.use(script)
+        if is_first and self._process:
+            restarting.add(self.url)
+            try:
+                self.kill()
+                self.start()
+            finally:
+                restarting.discard(self.url)
+        return script.model
 
     def lose_answer(self, step: Callable[..., Any], times: int = 1) -> None:
         """Lets the next calls of a step or a tool run, and then end like a connection that breaks before the answer.
@@ -194,6 +235,8 @@ class Server:
         environment = {name: value for name, value in os.environ.items() if not name.startswith("CRANE_")}
         environment["CRANE_MODELS_FROM_ENV"] = "true"
         environment["_CRANE_KIT_TOKEN"] = self._token
+        if self.models.provider:
+            environment[_MODELS_VARIABLE] = self.models.provider.url
         command = [binary(), "serve", "--listen", self.url.partition("//")[2]]
         log = self.directory / "log"
         with log.open("a") as errors:
@@ -209,7 +252,10 @@ class Server:
         finally:
             watchdog.cancel()
         self.kill()
-        raise Error(f"crane did not start: {log.read_text(errors='replace')[-2000:]}")
+        said = log.read_text(errors="replace")[-2000:]
+        if _MODELS_VARIABLE in said:
+            raise Error(f"the program {command[0]} is too old for server.model; use the one that belongs to this SDK")
+        raise Error(f"crane did not start: {said}")
 
     def kill(self) -> None:
         """Ends the server as a crash does."""
@@ -217,6 +263,8 @@ class Server:
             with self._process:
                 self._process.kill()
             self._process = None
+        if self.models.provider:
+            self.models.provider.script.note_crash()
 
     def _workers_token(self) -> str | None:
         """`None` leaves the choice to the environment, which may have a token with more roles."""
@@ -240,6 +288,7 @@ class Server:
         with self.client() as client:
             state = client.get(run)
             while not attempt(client, state.run_id):
+                self.models.raise_failure()
                 if state.status in ("completed", "failed", "cancelled"):
                     reason = f": {state.error}" if state.error else ""
                     raise Error(f"run {state.run_id}, which is {state.status}, has no {what}{reason}")
@@ -247,6 +296,39 @@ class Server:
                     raise TimeoutError(f"run {state.run_id} has had no {what} for {timeout:g}s")
                 time.sleep(0.02)
                 state = client.get(run)
+
+
+class _Models:
+    """The provider of a server's scripted models, from the first script on, and what it changes in this process."""
+
+    def __init__(self, server_url: Callable[[], str]) -> None:
+        self.provider: Provider | None = None
+        self._server_url = server_url
+        self._changes = ExitStack()
+
+    def use(self, script: Script) -> None:
+        if self.provider:
+            self.provider.script = script
+            return
+        self.provider = Provider(script)
+        self._changes.callback(self.provider.close)
+        scripted.servers[url := self._server_url()] = self.provider.fail
+        self._changes.callback(scripted.servers.pop, url)
+        # A client that is made from now on finds the key on which it insists, and none that could pay. google-genai
+        # reads either of its two variables, and warns if both are set.
+        keys = [name for name in _KEY_VARIABLES if name != "GOOGLE_API_KEY" or name in os.environ]
+        # OpenAI Agents would send its traces to OpenAI.
+        for name, value in {**dict.fromkeys(keys, _PLACEHOLDER), "OPENAI_AGENTS_DISABLE_TRACING": "1"}.items():
+            self._changes.callback(_set_variable, name, os.environ.get(name))
+            _set_variable(name, value)
+
+    def raise_failure(self) -> None:
+        # A step that waits for another run would take the error for its own.
+        if self.provider and not _is_in_run_of(self._server_url()):
+            self.provider.raise_failure()
+
+    def close(self) -> None:
+        self._changes.close()
 
 
 class Block(ContextDecorator):
@@ -323,15 +405,21 @@ def _server(workers: tuple[Worker, ...], config: str, replay: bool) -> Generator
         node = Server(Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="crane-"))))
         (node.directory / "crane.toml").write_text(config, encoding="utf-8")
         stack.enter_context(node.stubs)
+        stack.callback(node.models.close)
         stack.callback(node.kill)
         stack.callback(end_lingering)
         node.start()
         for name, value in (("CRANE_SERVER", node.url), ("CRANE_PROXY", None)):
             stack.callback(_set_variable, name, os.environ.get(name))
             _set_variable(name, value)
-        raised: set[tuple[str, str, str]] = set()
-        node.services = [stack.enter_context(_serving(worker, node.url, replay, raised)) for worker in workers]
-        yield node
+        testing = Testing(set(), node.models.raise_failure)
+        node.services = [stack.enter_context(_serving(worker, node.url, replay, testing)) for worker in workers]
+        try:
+            yield node
+        except Exception:
+            node.models.raise_failure()
+            raise
+        node.models.raise_failure()
         if with_workflows := [service for service in node.services if service.workflows]:
             _raise_warnings(node, with_workflows[0])
 
@@ -351,11 +439,9 @@ def _set_variable(name: str, value: str | None) -> None:
 
 
 @contextmanager
-def _serving(
-    worker: Worker, url: str, replays: bool, raised: set[tuple[str, str, str]]
-) -> Generator[Service, None, None]:
+def _serving(worker: Worker, url: str, replays: bool, testing: Testing) -> Generator[Service, None, None]:
     service = Service(worker, Destination(url, worker.token, ""))
-    service.is_for_tests, service.replays, service.raised_warnings = True, replays, raised
+    service.testing, service.replays = testing, replays
     with ThreadPoolExecutor(1) as thread:
         ended = detached(thread.submit, lambda: asyncio.run(service.serve()))
         try:

@@ -2,4 +2,4 @@
 
 import first from './first.js'
 
-export const { call, ReplayWarning, Server, server } = first
+export const { Billed, call, ProviderError, ReplayWarning, Server, server, ToolCall } = first

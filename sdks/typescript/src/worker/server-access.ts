@@ -18,7 +18,7 @@ export interface ServerAccess {
   embedded?: Embedded
   /** Whether it is that of a test. */
   isTest?: boolean
-  /** In a test: takes the warnings of each run that has been awaited. */
+  /** In a test: takes the warnings of each run that has been awaited, and throws a failure of the models' script. */
   raise?: (run: Brief) => void
   /** In a test: ends the waits for runs when the server is gone for good. */
   closed?: AbortSignal

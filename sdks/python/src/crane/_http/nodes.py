@@ -24,6 +24,9 @@ _PROBE_SECONDS = 3
 _PROBE_WAIT_SECONDS = 1
 _PROBE_VALID_SECONDS = 2
 
+restarting: set[str] = set()
+"""The URLs of the nodes that a testing kit is restarting for its own reasons. Their absence is worth no warning."""
+
 
 def send(
     node: Endpoint, method: str, path: str, body: bytes, timeout: float, headers: Mapping[str, str] | None = None
@@ -114,7 +117,11 @@ class Nodes:
             # One closed connection is normal behind a proxy, where the other nodes may be out of reach.
             if self._failures == 1 and not isinstance(error.__cause__, TimeoutError):
                 return 0
-            if self._failures > 1 and time.monotonic() > self._warned_at + _WARNING_SECONDS:
+            if (
+                self._failures > 1
+                and node.url not in restarting
+                and time.monotonic() > self._warned_at + _WARNING_SECONDS
+            ):
                 self._warned_at, self._is_logged_away = time.monotonic(), True
                 log.warning("%s (trying again)", error)
         following = self.following(node)

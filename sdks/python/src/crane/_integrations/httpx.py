@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Iterator
 from typing import Any
 
 from .._engine.scope import Scope, current
-from .._model_proxy import unrecorded_io
+from .._model_proxy import scripted, unrecorded_io
 from .._model_proxy.relay import Relay
 from .._model_proxy.routing import is_routed, passing, pieces, pieces_async, relayed
 from .._support.blocking import finish
@@ -20,7 +20,9 @@ _IN_PROCESS = ("ASGI", "WSGI", "Mock")
 def transport_for_url(original: Any, client: Any, url: Any, /, *args: Any, **kwargs: Any) -> Any:
     """Routes and watches the requests of a client."""
     chosen, scope = original(client, url, *args, **kwargs), current.get()
-    return _Transport(scope, chosen) if scope and (not scope.call or is_routed(scope, "POST", url.path)) else chosen
+    if scope and (not scope.call or is_routed(scope, "POST", url.path) or scripted.is_scripted(scope)):
+        return _Transport(scope, chosen)
+    return chosen
 
 
 class _Transport:
@@ -47,6 +49,9 @@ class _Transport:
         if is_routed(self._scope, request.method, request.url.path):
             return True
         if not type(self._chosen).__name__.startswith(_IN_PROCESS):
+            # The body of an upload has not been read yet.
+            if request.method == "POST" and (body := getattr(request, "_content", None)):
+                scripted.refuse_unrouted(self._scope, str(request.url), body)
             unrecorded_io.report_request(str(request.url))
         return False
 

@@ -94,7 +94,8 @@ class Relay:
                 order.unrouted -= 1
         route = routes.own(url, listed)
         if not route and not routes.is_other_interaction(url, body):
-            route = routes.configured(url, listed) or scripted.route(self._scope, url, body)
+            route = routes.configured(url, listed)
+        route = route or scripted.route(self._scope, url, body)
         if route and not route.is_accepted:
             return unrecorded_io.report_old_node(url)
         if route and (route.is_added or route.deployment is not None):

@@ -81,6 +81,8 @@ class Outcome:
         if run["status"] not in self.ENDS:
             run = await self._follow(run)
         if self._service:
+            if self._service.testing:
+                self._service.testing.raise_failure()
             self._service.show_warnings(run)
         failure = run.get("failure")
         if run["status"] == "failed" and self._service and self._service.is_implicit:

@@ -17,6 +17,7 @@ from collections import ChainMap, OrderedDict
 from collections.abc import AsyncGenerator, Callable
 from concurrent.futures import Future, InvalidStateError
 from contextlib import ExitStack, asynccontextmanager, closing, suppress
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, cast
 
 from .._discovery.destination import Destination, destination_of
@@ -94,6 +95,16 @@ def stop_at_signals(worker: "Worker") -> None:
             asyncio.get_running_loop().add_signal_handler(number, worker.stop)
 
 
+@dataclass(frozen=True)
+class Testing:
+    """What the services of a testing kit's server share."""
+
+    raised_warnings: set[tuple[str, str, str]]
+    """The runs, kinds and messages of the warnings that the kit has raised."""
+    raise_failure: Callable[[], None]
+    """Raises what has gone wrong in the script of the models, in place of a run's outcome."""
+
+
 class Service:
     """Serves a worker once. With `is_implicit` it does so for calls of `run`, which show errors themselves.
 
@@ -121,10 +132,8 @@ class Service:
         self.workflows = dict(worker.workflows)
         self._tools = dict(worker.tools)
         self._embeds = embeds
-        self.is_for_tests = False
+        self.testing: Testing | None = None
         self.replays = False
-        self.raised_warnings: set[tuple[str, str, str]] | None = None
-        """In the testing kit: the runs, kinds and messages of the warnings that it has raised."""
         self.burst: Future[None] | None = None
         """In the testing kit: no turn of a thread begins before this is done."""
         self._shown = Shown()
@@ -157,7 +166,7 @@ class Service:
     @property
     def grace(self) -> float:
         """The seconds that running tasks get when it stops."""
-        return 0 if self.is_for_tests else self.worker.grace
+        return 0 if self.testing else self.worker.grace
 
     @property
     def destination(self) -> Destination | None:
@@ -253,10 +262,10 @@ class Service:
         """Tells the program that has waited for a run of the warnings that this worker has not logged or raised."""
         for one in run.get("warnings") or ():
             key = (run["run_id"], one["kind"], one["message"])
-            if self.raised_warnings is None:
+            if not self.testing:
                 self._shown.log(*key)
-            elif key not in self.raised_warnings:
-                self.raised_warnings.add(key)
+            elif key not in self.testing.raised_warnings:
+                self.testing.raised_warnings.add(key)
                 warnings.warn(ReplayWarning(one["message"], one["kind"], one.get("step")), stacklevel=2)
 
     def has_effect_under_way(self) -> bool:
