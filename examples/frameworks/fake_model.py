@@ -99,9 +99,17 @@ def stream(answer: dict[str, Any]) -> Iterator[str]:
         yield "data: [DONE]\n\n"
 
 
+def lacks_responses(path: str, request: dict[str, Any]) -> bool:
+    """As at OpenAI, GPT-6 takes tools on Chat Completions only while it does not reason."""
+    reasons = request["model"].startswith("gpt-6") and request.get("reasoning_effort") != "none"
+    return reasons and "tools" in request and not path.endswith("/responses")
+
+
 class Handler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         request = json.loads(self.rfile.read(int(self.headers["content-length"])))
+        if lacks_responses(self.path, request):
+            return self.send_error(400, "Function tools with reasoning need /v1/responses")
         answer = response(request) if self.path.endswith("/responses") else chat_completion(request)
         answer |= {"id": uuid.uuid4().hex, "model": request["model"]}
         parts = [part.encode() for part in (stream(answer) if request.get("stream") else [json.dumps(answer)])]

@@ -3,8 +3,9 @@
 import json
 import re
 from collections.abc import Callable
+from dataclasses import replace
 
-from . import wires
+from . import rules, wires
 from .web_server import Request, Response, Server
 from .wires import Reply, Usage
 
@@ -15,11 +16,20 @@ class Model(Server):
     """Speaks the wire that the path of a request names, and streams if the request asks for that.
 
     `answer` returns a text, a `Reply`, or a `Response` for anything else, such as a refusal or another route.
+    It is not asked if the request breaks one of the `rules` of real models. `broken_rules` has their names.
     """
 
     def __init__(self, answer: Callable[[Request], str | Reply | Response], *, for_load: bool = False) -> None:
         self.answer = answer
-        super().__init__(lambda request: respond(request, self.answer(request)), for_load=for_load)
+        self.broken_rules: list[str] = []
+        super().__init__(self._check_and_answer, for_load=for_load)
+
+    def _check_and_answer(self, request: Request) -> Response:
+        asked = None if self.for_load else rules.Asked.of(request)
+        if asked and (rule := rules.broken_by(asked)):
+            self.broken_rules.append(rule.name)
+            return refusal(400, rule.refusal(asked))
+        return respond(request, self.answer(request))
 
     def config(self, name: str = "m", *, price: tuple[float, float] | None = None, more: str = "") -> str:
         """Returns its line for crane.toml, which must stand before any table.
@@ -53,6 +63,8 @@ def respond(request: Request, answer: str | Reply | Response) -> Response:
     if isinstance(answer, Response):
         return answer
     reply = Reply(answer) if isinstance(answer, str) else answer
+    if asked := rules.Asked.of(request):
+        reply = replace(reply, signature=rules.signature(asked))
     *_, model, route = re.split("[/:]", request.path.partition("?")[0])
     body: wires.Json = {"model": model, **request.json}
     wire = wires.BY_ROUTE[route]

@@ -37,11 +37,14 @@ class Reply:
 
     A stream has one event for each piece of `text`. Chat Completions sends a piece before it asks for the next, so a
     generator can wait in the middle of an answer, or break it off by raising `ConnectionError`.
+
+    With a `signature`, the answer has signed reasoning without a text, on all wires but Chat Completions.
     """
 
     text: str | Iterable[str] = ""
     calls: Sequence[Call] = ()
     usage: Usage | None = None
+    signature: str = ""
 
     def pieces(self) -> Iterator[str]:
         return filter(None, [self.text] if isinstance(self.text, str) else self.text)
@@ -132,6 +135,8 @@ def responses(request: Json, reply: Reply) -> Answer:
         events.append({"type": "response.output_item.done", **place, "item": item})
         items.append(item)
 
+    if reply.signature:
+        add({"type": "reasoning", "summary": [], "encrypted_content": reply.signature}, {}, [])
     for call in reply.calls:
         text = json.dumps(call.arguments)
         between: list[Json] = [
@@ -166,7 +171,8 @@ def responses(request: Json, reply: Reply) -> Answer:
 def messages(request: Json, reply: Reply) -> Answer:
     """Anthropic's Messages."""
     pieces, usage = list(reply.pieces()), reply.usage or Usage(0, 0)
-    blocks: list[Json] = [{"type": "text", "text": "".join(pieces)}] if pieces else []
+    blocks: list[Json] = [{"type": "thinking", "thinking": "", "signature": reply.signature}] if reply.signature else []
+    blocks += [{"type": "text", "text": "".join(pieces)}] if pieces else []
     blocks += [{"type": "tool_use", "id": call.id, "name": call.name, "input": call.arguments} for call in reply.calls]
     reason = "max_tokens" if usage.is_cut else "tool_use" if reply.calls else "end_turn"
     stop = {"stop_reason": reason, "stop_sequence": None}
@@ -177,6 +183,8 @@ def messages(request: Json, reply: Reply) -> Answer:
         if block["type"] == "text":
             empty: Json = {"text": ""}
             deltas = [{"type": "text_delta", "text": piece} for piece in pieces]
+        elif block["type"] == "thinking":
+            empty, deltas = {"signature": ""}, [{"type": "signature_delta", "signature": reply.signature}]
         else:
             empty = {"input": {}}
             deltas = [{"type": "input_json_delta", "partial_json": one} for one in halves(json.dumps(block["input"]))]
@@ -203,7 +211,9 @@ def gemini(request: Json, reply: Reply) -> Answer:
         return {**head, "candidates": [candidate], "usageMetadata": counts}
 
     if reply.calls:
-        whole = chunk([{"functionCall": {"name": call.name, "args": call.arguments}} for call in reply.calls], True)
+        calls: list[Json] = [{"functionCall": {"name": call.name, "args": call.arguments}} for call in reply.calls]
+        calls[0] |= {"thoughtSignature": reply.signature} if reply.signature else {}
+        whole = chunk(calls, True)
         return Answer(head["responseId"], whole, [whole])
     events: list[Json | str] = [chunk([{"text": one}], number == len(pieces)) for number, one in enumerate(pieces, 1)]
     whole = chunk([{"text": "".join(pieces)}], True)

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 import kit
-from kit import Response, wires
+from kit import Response, rules, wires
 from kit.wires import Json, Usage
 
 from frameworks import script
@@ -150,11 +150,17 @@ class Provider(kit.Server):
             return Response.json({"error": {"type": "fake", "message": message}}, status, headers)
         if route in _COUNTS:
             return Response.json({_COUNTS[route]: 7})
+        asked = rules.Asked.of(request)
+        if asked and (rule := rules.broken_by(asked)):
+            return Response.json({"error": {"type": "invalid_request_error", "message": rule.refusal(asked)}}, 400)
         if route in wires.BY_ROUTE:
-            return self._answer(account, route, {"model": model, **body}, said, _tools(body) or tools)
+            signature = rules.signature(asked) if asked else ""
+            return self._answer(account, route, {"model": model, **body}, said, _tools(body) or tools, signature)
         return Response.json({"error": {"type": "not_found_error", "message": "the fake has no such route"}}, 404)
 
-    def _answer(self, account: Account, route: str, body: Json, said: str, tools: list[str]) -> Response:
+    def _answer(
+        self, account: Account, route: str, body: Json, said: str, tools: list[str], signature: str
+    ) -> Response:
         reply = script.reply(body["model"], account.ticket, said, tools)
         output = min(account.output_tokens, _limit(body) or account.output_tokens)
         usage = Usage(len(said) // 8, output, output < account.output_tokens)
@@ -163,7 +169,7 @@ class Provider(kit.Server):
         if usage.is_cut:
             reply = script.Reply(f"{reply.stage}, cut off", "As I was about to")
         calls = [kit.Call(*call) for call in reply.calls]
-        answer = wires.BY_ROUTE[route](body, kit.Reply(wires.halves(reply.text), calls, usage))
+        answer = wires.BY_ROUTE[route](body, kit.Reply(wires.halves(reply.text), calls, usage, signature))
         answer.report(account.reported)
         if route == "responses" or "thread" in body:
             self.conversations[answer.id] = said + json.dumps(reply.calls), tools

@@ -13,7 +13,7 @@ client = Anthropic()
 def ask_policy(task: str) -> str:
     """Asks about the rules."""
     messages = [{"role": "user", "content": task}]
-    return client.messages.create(model="policy", max_tokens=500, messages=messages).content[0].text
+    return client.messages.create(model="policy", max_tokens=500, messages=messages).content[-1].text
 
 
 def with_text(tool: Callable[..., Any]) -> Callable[..., str]:
@@ -34,4 +34,4 @@ def desk(ticket: str) -> str:
         stream=True,
         max_iterations=8,
     )
-    return runner.until_done().content[0].text
+    return runner.until_done().content[-1].text

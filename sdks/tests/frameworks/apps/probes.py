@@ -32,7 +32,7 @@ def asker(wire: str, url: str | None = None) -> Callable[..., str]:
         request = {"model": "policy", "max_tokens": 500, "messages": [{"role": "user", "content": text}]}
         if wire == "openai":
             return client.chat.completions.create(**request, extra_body=extra).choices[0].message.content
-        return client.messages.create(**request, extra_body=extra).content[0].text
+        return client.messages.create(**request, extra_body=extra).content[-1].text
 
     return ask
 
@@ -75,6 +75,20 @@ def bad_bodies(ticket: str) -> dict[str, dict[str, tuple[int, str]]]:
 
 def once(ticket: str) -> tuple[int, str]:
     return error_of(lambda: asker("openai")(ticket))
+
+
+def without_limit(ticket: str) -> str:
+    return openai.OpenAI().responses.create(model="policy", input=ticket).output_text
+
+
+def with_limit(ticket: str) -> str:
+    return openai.OpenAI().responses.create(model="policy", input=ticket, max_output_tokens=50).output_text
+
+
+def web_search(ticket: str) -> str:
+    tools: Any = [{"type": "web_search_20260209", "name": "web_search"}]
+    messages: Any = [{"role": "user", "content": f"{ticket} ABOUT<teapots>"}]
+    return anthropic.Anthropic().messages.create(model="policy", max_tokens=4096, tools=tools, messages=messages).id
 
 
 def addresses(ticket: str) -> None:
