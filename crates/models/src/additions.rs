@@ -59,11 +59,13 @@ impl Additions {
     /// Why it cannot be forwarded.
     pub fn forwarded_name(text: &str) -> Result<String, String> {
         let name = Self::header_name(text)?;
+        // Settings for releases that dropped this header may list it.
+        let is_released = name == "api-revision";
         let reason = if HOP_HEADERS.contains(&name.as_str()) || name.starts_with("proxy-") {
             "which only concerns one connection"
         } else if name.starts_with("x-crane-") {
             "which is meant for Crane"
-        } else if crate::proxy::passes(&name) {
+        } else if crate::proxy::passes(&name) && !is_released {
             "which is always passed on"
         } else {
             return Ok(name);

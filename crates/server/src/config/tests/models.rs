@@ -211,3 +211,10 @@ async fn a_secret_is_what_its_command_prints_and_no_error_has_that() {
         );
     }
 }
+
+#[test]
+fn a_header_that_releases_did_not_pass_on_may_still_be_listed() {
+    let text = format!("[models.a]\n{MODEL}forward_headers = [\"Api-Revision\"]");
+    let models = read(&text, &[], &[]).unwrap().config.models;
+    assert_eq!(models.forward_headers["a"], ["api-revision"]);
+}
