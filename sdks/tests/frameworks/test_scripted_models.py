@@ -26,7 +26,7 @@ from pydantic_ai.providers.openai import OpenAIProvider
 import crane
 from crane.testing import ModelRequest, ProviderError, ToolCall
 from frameworks.workers import APPS, environment
-from harness import SDKS
+from harness import IS_FULL, SDKS
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning:google.genai")
 
@@ -84,7 +84,7 @@ class Desk:
 
         self._flows = blocking, awaiting
         if self._is_own:
-            stack.enter_context(crane.testing.server(worker, replay=True)).model(answer)
+            stack.enter_context(crane.testing.server(worker, replay=IS_FULL)).model(answer)
 
     def run(self, program: Callable[[], Any], is_async: bool = False) -> Any:
         programs.append(program)
@@ -246,6 +246,7 @@ def test_official_client_calls_two_tools_and_gets_a_text(desk: Desk, loop: Any, 
 
 
 @pytest.mark.filterwarnings("ignore::crane.ReplayWarning")
+@pytest.mark.short_with(loop=[messages])
 @pytest.mark.parametrize("loop", LOOPS)
 def test_official_client_raises_its_own_error(desk: Desk, loop: Any):
     with pytest.raises(Exception, match=r"529.*down for repairs") as raised:
@@ -253,6 +254,7 @@ def test_official_client_raises_its_own_error(desk: Desk, loop: Any):
     assert type(raised.value).__module__.partition(".")[0] in ("openai", "anthropic", "google")
 
 
+@pytest.mark.long
 def test_requests_for_no_answer_are_served_aside(desk: Desk):
     def program() -> list[Any]:
         client, google, options = desk.openai(), desk.google(), dict[str, Any](model="down", input="12345678")
@@ -271,7 +273,7 @@ def test_requests_for_no_answer_are_served_aside(desk: Desk):
     assert (compacted, counts) == (["message", "compaction"], [2, 2, 2])
 
 
-@pytest.mark.short_with(wire=[OpenAIResponsesModel])
+@pytest.mark.short_with(wire=[OpenAIResponsesModel], desk=["python_kit"])
 @pytest.mark.parametrize("wire", [OpenAIChatModel, OpenAIResponsesModel, AnthropicModel])
 def test_pydantic_ai_gets_tools_streams_and_structured_output(desk: Desk, wire: Any):
     async def program() -> list[Any]:

@@ -14,7 +14,7 @@ import { targetOf } from './engine/options.js'
 import { bursts, preparation } from './engine/scope.js'
 import { ReplayWarning, warningsOf } from './engine/warnings.js'
 import { ApiError, CraneError } from './errors.js'
-import { restarting } from './http/nodes.js'
+import { restartedByKit } from './http/nodes.js'
 import { defaultToken } from './http/token-file.js'
 import { scriptedServers } from './model-proxy/scripted.js'
 import { install } from './patches/install.js'
@@ -226,27 +226,20 @@ export class Server {
   #takeModelsOver(provider: Provider): { provider: Provider; restarted: Promise<void> } {
     const { url } = this
     const restoreKeys = replaceKeys()
+    restartedByKit.add(url)
     scriptedServers.set(url, (error) => provider.fail(error))
     // They also stop the requests of a program that has not called `instrument()`.
     const hooks = PATCHES.filter(({ targets }) => !targets.some((target) => target.startsWith('mcp.')))
     if (!preparation.run) install(WHEN.instrumented, hooks)
     this.#closed.signal.addEventListener('abort', () => {
+      restartedByKit.delete(url)
       scriptedServers.delete(url)
       provider.close()
       restoreKeys()
     })
-    return { provider, restarted: this.#process && !this.#process.killed ? this.#restart() : Promise.resolve() }
-  }
-
-  /** The server ends at once, so even a run that does not wait for the restart cannot reach a real provider. */
-  async #restart(): Promise<void> {
-    restarting.add(this.url)
-    try {
-      await this.kill()
-      await this.start()
-    } finally {
-      restarting.delete(this.url)
-    }
+    // The server ends at once, so even a run that does not wait for the restart cannot reach a real provider.
+    const isRunning = this.#process && !this.#process.killed
+    return { provider, restarted: isRunning ? this.kill().then(() => this.start()) : Promise.resolve() }
   }
 
   /** A step that waits for another run would take the error for its own. */

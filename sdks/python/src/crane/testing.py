@@ -25,7 +25,7 @@ from ._engine import pool_jobs
 from ._engine.scope import current
 from ._errors import ApiError, Error
 from ._http.endpoint import path
-from ._http.nodes import restarting
+from ._http.nodes import restarted_by_kit
 from ._http.transfers import tool_task
 from ._model_proxy import scripted
 from ._protocol.tool_context import Context, running_context
@@ -147,12 +147,8 @@ class Server:
         script, is_first = Script(answers), not self.models.provider
         self.models.use(script)
         if is_first and self._process:
-            restarting.add(self.url)
-            try:
-                self.kill()
-                self.start()
-            finally:
-                restarting.discard(self.url)
+            self.kill()
+            self.start()
         return script.model
 
     def lose_answer(self, step: Callable[..., Any], times: int = 1) -> None:
@@ -314,6 +310,8 @@ class _Models:
         self._changes.callback(self.provider.close)
         scripted.servers[url := self._server_url()] = self.provider.fail
         self._changes.callback(scripted.servers.pop, url)
+        restarted_by_kit.add(url)
+        self._changes.callback(restarted_by_kit.discard, url)
         # A client that is made from now on finds the key on which it insists, and none that could pay. google-genai
         # reads either of its two variables, and warns if both are set.
         keys = [name for name in _KEY_VARIABLES if name != "GOOGLE_API_KEY" or name in os.environ]

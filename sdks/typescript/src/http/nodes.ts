@@ -12,8 +12,8 @@ const PROBE_MS = 3_000
 const PROBE_WAIT_MS = 1_000
 const PROBE_VALID_MS = 2_000
 
-/** The URLs of the nodes that a testing kit is restarting for its own reasons. Their absence is worth no warning. */
-export const restarting = new Set<string>()
+/** The URLs of the nodes that a testing kit restarts for its own reasons. Their absence is worth no warning. */
+export const restartedByKit = new Set<string>()
 
 /** Finds out whether an advertised address takes this worker. It may be behind a firewall, or lack its token. */
 class Probe {
@@ -86,7 +86,7 @@ export class Nodes {
     const isTimeout = error instanceof Unreachable && error.code === 'ETIMEDOUT'
     // One closed connection is normal behind a proxy, where the other nodes may be out of reach.
     if (++this.#failures === 1 && !isTimeout) return 0
-    if (this.#failures > 1 && !restarting.has(node.url) && performance.now() > this.#warnedAt + WARNING_MS) {
+    if (this.#failures > 1 && performance.now() > this.#warnedAt + WARNING_MS) {
       this.#warnedAt = performance.now()
       this.#isLoggedAway = true
       this.log(`${error.message} (trying again)`)

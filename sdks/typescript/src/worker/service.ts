@@ -4,7 +4,7 @@ import { EntrySender } from '../engine/entry-sender.js'
 import { Host, type Workflows } from '../engine/host.js'
 import { ApiError, Unrecognized } from '../errors.js'
 import { endpoints } from '../http/endpoint.js'
-import { Nodes } from '../http/nodes.js'
+import { Nodes, restartedByKit } from '../http/nodes.js'
 import { installForWorker } from '../patches/install.js'
 import { logUnkept } from '../protocol/late-results.js'
 import { type Command, LOOK_UP, LOOK_UP_SLOTS, type Notice, type Setup, type Task } from '../protocol/messages.js'
@@ -138,7 +138,8 @@ export class Service {
         this.#lookUps.stop(notice.task, notice.reason)
         return this.#runner.stop(notice.task, notice.reason)
       case 'log':
-        return this.hooks.log(notice.message)
+        // The session's thread logs only that the node is away, or is back.
+        return restartedByKit.has(this.#nodes.current.url) ? undefined : this.hooks.log(notice.message)
       case 'refused':
         return this.#end(refusal(notice))
       case 'unrecognized':

@@ -24,8 +24,8 @@ _PROBE_SECONDS = 3
 _PROBE_WAIT_SECONDS = 1
 _PROBE_VALID_SECONDS = 2
 
-restarting: set[str] = set()
-"""The URLs of the nodes that a testing kit is restarting for its own reasons. Their absence is worth no warning."""
+restarted_by_kit: set[str] = set()
+"""The URLs of the nodes that a testing kit restarts for its own reasons. Their absence is worth no warning."""
 
 
 def send(
@@ -119,7 +119,7 @@ class Nodes:
                 return 0
             if (
                 self._failures > 1
-                and node.url not in restarting
+                and node.url not in restarted_by_kit
                 and time.monotonic() > self._warned_at + _WARNING_SECONDS
             ):
                 self._warned_at, self._is_logged_away = time.monotonic(), True

@@ -54,7 +54,7 @@ class _Reader:
     def offer(self, tools: Iterable[Json], *schemas: str) -> None:
         """A provider's own tools have no name in some protocols."""
         for tool in (one for one in tools if "name" in one):
-            self.parameters[tool["name"]] = next(filter(None, (_member(tool, name) for name in schemas)), Json())
+            self.parameters[tool["name"]] = [*_objects([_member(tool, name) for name in schemas]), Json()][0]
 
     def demand(self, is_demanded: bool, names: Iterable[str | None] = ()) -> None:
         self.demanded = [*filter(None, names)] or [*self.parameters] if is_demanded else []

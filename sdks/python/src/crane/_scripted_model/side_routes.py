@@ -5,7 +5,7 @@ import hashlib
 import math
 import struct
 import time
-from typing import Any, cast
+from typing import cast
 
 from .answers import input_tokens
 from .reading import Json, Wire, read
@@ -28,9 +28,9 @@ def respond(route: str, body: Json) -> Json | None:
 
 
 def _embeddings(body: Json) -> Json:
-    given: Any = body["input"]
+    given = cast(list[object], body["input"]) if isinstance(body["input"], list) else [body["input"]]
     # A list of numbers is one text, in tokens.
-    inputs = cast(list[object], given) if isinstance(given, list) and not isinstance(given[0], int) else [given]
+    inputs: list[object] = [given] if given and isinstance(given[0], int) else given
     data: list[Json] = []
     for index, one in enumerate(inputs):
         vector = _vector(str(one), body.get("dimensions") or _DIMENSIONS)
