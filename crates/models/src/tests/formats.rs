@@ -220,3 +220,35 @@ fn every_array_in_the_schema_of_a_tool_has_items() {
     );
     assert_eq!(schema::parameters(&written), sent);
 }
+
+#[test]
+fn joins_arguments_that_gemini_streams_in_pieces() {
+    let piece = |path: &str, kind: &str, value: Value| json!({"partialArgs": [{"jsonPath": path, kind: value}]});
+    let read = |pieces: &[Value]| {
+        let begin = json!({"name": "order", "willContinue": true});
+        let calls = [&[begin][..], pieces, &[json!({}), json!({"name": "pay"})]].concat();
+        let parts = Vec::from_iter(calls.iter().map(|call| json!({"functionCall": call})));
+        let end = json!({"candidates": [{"content": {"parts": parts}, "finishReason": "STOP"}]});
+        decode(Wire::Gemini, &end.to_string(), 9)
+    };
+    let answer = read(&[
+        piece("$.items[0].name", "stringValue", json!("tea")),
+        piece("$.items[0].name", "stringValue", json!("pot")),
+        piece("$.items[1]['per.box']", "numberValue", json!(6)),
+        piece("$.is_gift", "boolValue", json!(true)),
+        piece("$.note", "nullValue", json!("NULL_VALUE")),
+    ]);
+    let calls = answer.unwrap().reply.calls;
+    let calls = Vec::from_iter(calls.iter().map(|call| (&*call.name, &*call.arguments)));
+    let order = r#"{"items":[{"name":"teapot"},{"per.box":6}],"is_gift":true,"note":null}"#;
+    assert_eq!(calls, [("order", order), ("pay", "{}")]);
+    for path in [
+        "items",
+        "$.items[4000000000]",
+        "$[",
+        &format!("${}", ".a".repeat(99)),
+    ] {
+        let failure = read(&[piece(path, "boolValue", json!(true))]).unwrap_err();
+        assert_eq!(failure.error.kind, ErrorKind::InvalidAnswer, "{path}");
+    }
+}

@@ -1,5 +1,7 @@
 //! Gemini `generateContent`.
 
+mod arguments;
+
 use crane_core::model::{Message, ModelFailure, ModelRequest, StopReason, TokenUsage};
 use crane_core::tool::ErrorKind;
 use serde_json::{Value, json};
@@ -120,13 +122,18 @@ pub(super) fn read(draft: &mut Draft, chunk: &Value) -> Result<(), ModelFailure>
             draft.text.push_str(text);
         }
         match draft.items.values_mut().next_back() {
+            Some(last) if continues_call(last, part) => add_arguments(last, part)?,
             _ if is_plain(part) && text.is_empty() => {}
             Some(last)
                 if is_plain(part) && is_plain(last) && last["thought"] == part["thought"] =>
             {
                 grow(last, "text", text)
             }
-            _ => draft.put(&Value::Null, part.clone()),
+            _ => {
+                let mut new = part.clone();
+                add_arguments(&mut new, part)?;
+                draft.put(&Value::Null, new);
+            }
         }
     }
     let reason = string(&candidate["finishReason"]);
@@ -148,6 +155,21 @@ pub(super) fn read(draft: &mut Draft, chunk: &Value) -> Result<(), ModelFailure>
         "MISSING_THOUGHT_SIGNATURE" => return ended(ErrorKind::Permanent),
         _ => return ended(ErrorKind::Disconnected),
     };
+    Ok(())
+}
+
+/// Only the first part of a streamed call has its name.
+fn continues_call(last: &Value, part: &Value) -> bool {
+    let [last, next] = [last, part].map(|one| &one["functionCall"]);
+    last["willContinue"] == true && next.is_object() && next["name"].is_null()
+}
+
+/// Adds the pieces of arguments that a part has to its call.
+fn add_arguments(call: &mut Value, part: &Value) -> Result<(), ModelFailure> {
+    for piece in list(&part["functionCall"]["partialArgs"]) {
+        arguments::add(&mut call["functionCall"]["args"], piece)
+            .ok_or_else(|| failure::slip("an invalid path in the arguments of a call"))?;
+    }
     Ok(())
 }
 
