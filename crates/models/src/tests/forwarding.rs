@@ -166,6 +166,9 @@ async fn the_caller_gets_the_bytes_of_a_direct_request() {
         let proxied = forward(&HttpModel::new(far.provider("m", wire)), path, &body).await;
         let sent = far.requests()[0].body.clone();
         let direct = client.post(near.provider("m", wire).endpoint()).body(sent);
+        // Reasoning is signed for an account.
+        let (name, key) = wire.key_header(None, "the-key");
+        let direct = direct.header(name, key);
         let direct = direct.send().await.unwrap().text().await.unwrap();
         assert_eq!(text(&proxied.pieces), direct, "{wire:?}");
     }

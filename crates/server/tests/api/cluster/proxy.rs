@@ -1,6 +1,7 @@
 //! The model proxy, asked at the owner of the run and at the other node.
 
 mod headers;
+mod timeouts;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
