@@ -2,13 +2,15 @@
 
 mod rules;
 
+use std::fmt::Display;
+
 use crane_core::model::StopReason;
 use crane_models::Wire;
 use crane_models::testing::{Asked, FakeProvider, Hold, ProviderFault, Scripted};
 use serde_json::{Value, json};
 
 use crate::program::Home;
-use crate::program::serving::Serving;
+use crate::program::serving::{Serving, request};
 
 const KEY: &str = "key = 'secret://KEY'\n";
 const SECRETS: &str = "\n[secrets.KEY]\nfile = 'key'\n";
@@ -63,10 +65,26 @@ fn home_with(entries: &str) -> Home {
     home
 }
 
-fn checked(node: &Serving, name: &str) -> Value {
-    let answer = node.post(&format!("/models/{name}/checks"), &json!({}));
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    answer.json()
+/// The reports of these models, whose checks run side by side.
+fn checked(node: &Serving, names: impl IntoIterator<Item = impl Display>) -> Vec<Value> {
+    let begin = |name| {
+        let mut connection = node.connect();
+        let path = format!("/api/v1/models/{name}/checks");
+        connection.send(&request("POST", &path, "", b""));
+        connection
+    };
+    let connections = Vec::from_iter(names.into_iter().map(begin));
+    let reports = connections.into_iter().map(|mut connection| {
+        let answer = connection.answer().unwrap();
+        assert_eq!(answer.status, 200, "{}", answer.text());
+        answer.json()
+    });
+    reports.collect()
+}
+
+/// The names of so many entries: `m0`, `m1` and so on.
+fn numbered(count: usize) -> impl Iterator<Item = String> {
+    (0..count).map(|place| format!("m{place}"))
 }
 
 fn checks(report: &Value) -> &[Value] {
@@ -100,8 +118,9 @@ fn passes_with_todays_models_and_says_what_crane_adapted() {
     let home = home_with(&entries.concat());
     let node = Serving::start(&home);
     // The second time, the node has learned all that it adapts.
-    for (name, ..) in models.into_iter().chain(models) {
-        let report = checked(&node, name);
+    let names = models.map(|(name, ..)| name);
+    let reports = [checked(&node, names), checked(&node, names)].concat();
+    for (name, report) in names.into_iter().cycle().zip(reports) {
         assert_eq!(report["success"], true, "{name}: {report:#}");
         assert_eq!(report["usage"]["input"], 700);
         let adapted = |check| row(&report, check)["adapted"].clone();
@@ -119,7 +138,9 @@ fn passes_with_todays_models_and_says_what_crane_adapted() {
         assert_eq!(row(&report, "shortened_history")["detail"], "accepted");
     }
     assert_eq!(provider.refusals(), [""; 0]);
-    let last = provider.requests().pop().unwrap();
+    let mut requests = provider.requests().into_iter();
+    let last = requests.rfind(|it| check_of(it) == "shortened_history");
+    let last = last.unwrap();
     let stubs = Vec::from_iter(last.results().into_iter().map(|result| &result.text));
     assert!(
         stubs.len() == 2
@@ -209,7 +230,7 @@ const CASES: &[Case] = &[
     ),
     (
         "text",
-        |_| Scripted::text("").stop(StopReason::Length),
+        |_| Scripted::text("").tokens(9, 9).stop(StopReason::Length),
         "missed",
         "max_output",
     ),
@@ -313,8 +334,9 @@ fn tells_a_model_that_misses_its_task_from_a_refusal_and_an_outage() {
         .map(|(place, provider)| provider.toml(&format!("m{place}"), Wire::OpenAi) + additions);
     let home = home_with(&entries.collect::<String>());
     let node = Serving::start(&home);
-    for (place, (check, _, outcome, setting)) in CASES.iter().enumerate() {
-        let report = checked(&node, &format!("m{place}"));
+    let reports = checked(&node, numbered(CASES.len()));
+    for (place, report) in reports.into_iter().enumerate() {
+        let (check, _, outcome, setting) = &CASES[place];
         assert_eq!(
             shortfalls(&report),
             [format!("{check} {outcome}")],
@@ -366,8 +388,9 @@ fn goes_on_without_tools_judges_the_usage_and_keeps_to_its_budget() {
         .map(|(place, (provider, _))| provider.toml(&format!("m{place}"), Wire::OpenAi));
     let home = home_with(&entries.collect::<String>());
     let node = Serving::start(&home);
-    for (place, (_, expected)) in cases.iter().enumerate() {
-        let report = checked(&node, &format!("m{place}"));
+    let reports = checked(&node, numbered(cases.len()));
+    for (place, report) in reports.into_iter().enumerate() {
+        let expected = &cases[place].1;
         assert_eq!(shortfalls(&report), *expected, "{place}: {report:#}");
     }
     assert_eq!(wordy.count(), 2);
@@ -396,5 +419,5 @@ fn a_slow_model_outlasts_the_timeout_of_requests_to_the_node() {
     let provider = except("text", move |asked| obey(asked).delayed(slow));
     let home = home_with(&provider.toml("slow", Wire::OpenAi));
     let node = Serving::with(&home, &[("CRANE__API__REQUEST_TIMEOUT", "1s")]);
-    assert_eq!(checked(&node, "slow")["success"], true);
+    assert_eq!(checked(&node, ["slow"])[0]["success"], true);
 }

@@ -20,6 +20,10 @@ use serde_json::Value;
 use super::finding::{Finding, Miss, Verdict};
 use crate::{model_view, tool_view};
 
+/// The time between two requests. llama.cpp closes its connection just after a stream, which breaks a request that
+/// follows at once. A step would try again, but a check has only one attempt.
+const PAUSE: Duration = Duration::from_millis(200);
+
 /// An answer that a step could use.
 pub(super) struct Answer {
     pub(super) reply: Reply,
@@ -114,6 +118,9 @@ impl<'a> Session<'a> {
             true => Duration::ZERO,
             false => limits::MODEL_CHECK_WAIT,
         };
+        if !self.usages.is_empty() {
+            tokio::time::sleep(PAUSE).await;
+        }
         let mut pieces = 0;
         let mut count = |_: &str| pieces += 1;
         let ModelAsked {

@@ -4,7 +4,7 @@
 use crane_models::testing::{FakeProvider, Rule};
 use serde_json::Value;
 
-use super::{SECRETS, checked, checks, entry, home_with, obey, refusal};
+use super::{SECRETS, checked, checks, entry, home_with, numbered, obey, refusal};
 use crate::program::Home;
 use crate::program::serving::Serving;
 use Breach::{Adapted, Never, Setting};
@@ -128,13 +128,13 @@ fn names_the_cause_of_every_rule_on_all_its_wires() {
         for wire in rule.wires {
             let name = format!("m{}", rules.len());
             entries += &entry(&provider, &name, *wire, &place.to_string());
-            rules.push((name, rule));
+            rules.push(rule);
         }
     }
     let home = home_with(&entries);
     let node = Serving::start(&home);
-    for (name, rule) in rules {
-        advice(&checked(&node, &name), rule);
+    for (report, rule) in checked(&node, numbered(rules.len())).iter().zip(rules) {
+        advice(report, rule);
     }
 }
 
@@ -144,10 +144,13 @@ fn a_broken_rule_names_its_setting_or_what_crane_adapted() {
     home.file("key", "sk-first-key");
     let (mut config, mut providers) = (String::new(), Vec::new());
     for (place, rule) in Rule::all().iter().enumerate() {
-        let key = home.path("key");
+        let (key, next) = (home.path("key"), home.path(&format!("key{place}")));
         let provider = FakeProvider::start(move |asked| {
             // Each request comes from another account.
-            std::fs::write(&key, format!("sk-key-{place}-{}", asked.number)).unwrap();
+            if asked.key().is_some() {
+                std::fs::write(&next, format!("sk-key-{place}-{}", asked.number)).unwrap();
+                std::fs::rename(&next, &key).unwrap();
+            }
             obey(asked)
         });
         provider.enforce(rule);
@@ -159,8 +162,10 @@ fn a_broken_rule_names_its_setting_or_what_crane_adapted() {
     }
     home.file("crane.toml", config + SECRETS);
     let node = Serving::start(&home);
-    for (place, rule) in Rule::all().iter().enumerate() {
-        let (report, breach) = (checked(&node, &format!("m{place}")), row_of(rule).1);
+    let reports = checked(&node, numbered(providers.len()));
+    for (place, report) in reports.into_iter().enumerate() {
+        let rule = &Rule::all()[place];
+        let breach = row_of(rule).1;
         let context = format!("{}: {report:#}", rule.name);
         let was_broken = providers[place].broken_rules().contains(&rule.name);
         assert_eq!(was_broken, !matches!(breach, Never), "{context}");
