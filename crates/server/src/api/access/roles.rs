@@ -121,7 +121,6 @@ const TABLE: &[(&str, &str, Need, Reach)] = &[
     ("POST", "/tools/{name}/breaker", OPERATE, Closed),
     // It spends money outside of all budgets.
     ("POST", "/models/{name}/try", OPERATE, Closed),
-    ("GET", "/models/{name}/checks", OPERATE, Closed),
     ("POST", "/models/{name}/checks", OPERATE, Closed),
     ("POST", "/models/{name}/reset", OPERATE, Closed),
     ("POST", "/work", WORK, Closed),
