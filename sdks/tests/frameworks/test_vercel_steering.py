@@ -49,8 +49,9 @@ class Desk:
 
     def hire(self, edits: dict[str, str], way: str) -> None:
         # The provider finds its place in the conversation by the names of the calls, which only this wire repeats.
+        # The recipe's model takes no tools there.
         code = RECIPE.partition("await support.start")[0] + SERVING
-        for old, new in {"openai('": "openai.chat('", **edits}.items():
+        for old, new in {"openai('gpt-6-luna')": "openai.chat('fake')", **edits}.items():
             assert code.count(old) == 1, old
             code = code.replace(old, new)
         (self.site.folder / "desk.mts").write_text(code)
