@@ -108,7 +108,7 @@ def test_a_broken_stream_raises_what_it_does_without_crane(model: kit.Model, nam
 
     model.answer = breaking
     assert (plain := asyncio.run(program(None))) != "whole"
-    assert run(program, breaking) == (plain, 1, [])
+    assert run(program, breaking) == (plain, 1, ["model_failed"])
 
 
 @pytest.mark.parametrize("route", ROUTES)
