@@ -46,7 +46,6 @@ const CHANGES: &[(&str, &str, Role)] = &[
     ("put", "/caps/{name}", Role::Admin),
     ("delete", "/caps/{name}", Role::Admin),
     ("post", "/models/{name}/try", Role::Operate),
-    ("get", "/models/{name}/checks", Role::Operate),
     ("post", "/models/{name}/checks", Role::Operate),
     ("post", "/models/{name}/reset", Role::Operate),
     ("put", "/tools/{name}", Role::Work),
