@@ -27,7 +27,14 @@ SHA256 = {
 TEMPLATE = """
 {%- macro turn(role, content) %}{{ '<|im_start|>' + role + '\\n' + content + '<|im_end|>\\n' }}{% endmacro %}
 {%- macro block(name, arguments) %}<tool_call>{"name": "{{ name }}", "arguments": {{ arguments | tojson }}}</tool_call>{% endmacro %}
-{%- if tools %}
+{%- if tools and tools[0].function.name == 'get_order' %}
+    {%- for first, second in [(3, 5), (11, 13), (29, 31)] %}
+        {{- turn('user', 'I have two orders. Call get_order for both of them at once, and then tell me where they are.') }}
+        {{- turn('assistant', block('get_order', {'order': first}) + block('get_order', {'order': second})) }}
+        {{- turn('tool', 'The order is on its way.') + turn('tool', 'The order is on its way.') }}
+        {{- turn('assistant', 'Both are on their way.') + turn('user', 'Thank you.') + turn('assistant', 'Goodbye.') }}
+    {%- endfor %}
+{%- elif tools %}
     {{- turn('system', 'Tools: ' + tools | map(attribute='function') | map(attribute='name') | join(', ')) }}
     {%- for expression, value in [('12*4', '48'), ('31+58', '89'), ('25*13', '325')] %}
         {{- turn('user', 'What is ' + expression + '?') }}

@@ -105,7 +105,7 @@ impl Miss {
             Self::Schema => (
                 "the provider does not enforce the schema, so a step pays for asking again and may fail",
                 "model",
-                "choose a model with structured output",
+                "choose a model with structured output; a local server may offer that only with wire = \"openai\"",
             ),
             Self::Calls => (
                 "the model is not good enough at calling tools, or its server does not read its calls",
