@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use super::entry::{Deciding, Dropped};
-use crate::event::{Event, Fact, Guard};
+use crate::event::{Event, Fact, Guard, WaitKind};
 use crate::ids::StepIndex;
 use crate::model::{AGENT, LLM};
 use crate::plan::Delivery;
@@ -20,9 +20,12 @@ use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 use crate::warning::{Warning, WarningKind};
 
+/// Stands for the error of a [stalled request](Run::stalled_request), which has none yet.
+const GAVE_UP: &str = "the client gave up while the request waited for the provider to come back";
+
 /// An outage that a function or a local call waits for.
 struct Outage {
-    /// A call that it has failed.
+    /// A call that it has failed, or holds up.
     failed: StepIndex,
     /// The followed errors whose requests are sent anew too.
     forgotten: Vec<StepIndex>,
@@ -44,11 +47,11 @@ impl Deciding<'_> {
             let call = self.run.recorded_call(step).ok_or(Dropped)?;
             self.note(&Note::ErrorForgotten(call.id.clone()))?;
         }
-        let cause = self.run.final_error(outage.failed).ok_or(Dropped)?;
+        let cause = self.run.final_error(outage.failed);
         let message = format!(
             "waits for the provider of {}, which is down: {}",
             self.run.name_of(outage.failed),
-            cause.message
+            cause.map_or(GAVE_UP, |error| &error.message)
         );
         // An interrupted attempt is not the fault of its code, so `retry` does not count it.
         let event = Event::StepAttemptFailed {
@@ -67,6 +70,38 @@ impl Run {
         state?.error.as_ref()
     }
 
+    /// The open errors that the present attempt of a function or of a local call may have got: those of its own requests,
+    /// and those of earlier requests that it could join, because they failed after its start.
+    fn open_errors(&self, workflow: StepIndex, ending: StepIndex) -> Vec<StepIndex> {
+        let caller = self.as_caller(ending);
+        let present = self.occasion(workflow, caller.as_deref());
+        let began = self.step(ending).map(|state| state.attempted_at);
+        let errors = self.provider_errors(workflow, &caller);
+        let open = errors.into_iter().flat_map(|errors| &errors.open);
+        let own = open.filter(|(asked, step)| {
+            *asked == present || self.step(*step).and_then(|state| state.completed_at) > began
+        });
+        own.map(|(_, step)| *step).collect()
+    }
+
+    /// A request of a function or of a local call that has not ended, and has met an outage: it waits for the model's
+    /// breaker, or has failed before. A client's own timeout can end its caller meanwhile.
+    fn stalled_request(&self, workflow: StepIndex, ending: StepIndex) -> Option<StepIndex> {
+        let proxy = self.proxy(workflow).filter(|proxy| proxy.running > 0)?;
+        let caller = self.as_caller(ending);
+        let failing_since = &proxy.errors.get(&caller)?.failing_since;
+        let is_stalled = |step: &StepIndex| {
+            let found = self.step(*step).zip(proxy.requests.get(step));
+            found.is_some_and(|(state, request)| {
+                !state.status.is_ended()
+                    && (state.queued() == Some(WaitKind::Breaker)
+                        || failing_since.contains_key(&request.identity()))
+            })
+        };
+        let calls = proxy.by_caller.get(&caller)?;
+        calls.iter().copied().rfind(is_stalled)
+    }
+
     /// The outage because of which the end of a function or of a local call is not accepted yet.
     fn outage_for(
         &self,
@@ -83,13 +118,14 @@ impl Run {
         if !may_repeat {
             return None;
         }
-        let open = errors.open_on(self.occasion(workflow, caller.as_deref()));
+        let open = self.open_errors(workflow, ending).into_iter();
         let suspected = has_raised.then(|| self.suspected_errors(workflow, &caller));
         let suspected = self.without_later_effect(workflow, suspected.unwrap_or_default());
         let failed = (open.chain(suspected.iter().copied())).find(|step| {
             self.final_error(*step)
                 .is_some_and(|it| it.kind.is_outage())
-        })?;
+        });
+        let failed = failed.or_else(|| self.stalled_request(workflow, ending))?;
         let of_suspected = suspected
             .iter()
             .filter_map(|it| errors.followed.get(it)?.failing_since);
@@ -131,12 +167,18 @@ impl Run {
         workflow: StepIndex,
         ending: StepIndex,
     ) -> Option<Fact> {
-        let caller = self.as_caller(ending);
-        let occasion = self.occasion(workflow, caller.as_deref());
-        let errors = self.provider_errors(workflow, &caller);
-        let open = errors.and_then(|errors| errors.open_on(occasion).next_back());
-        let step = open.or_else(|| self.latest_model_call(workflow, ending))?;
-        let error = self.final_error(step)?;
+        let gave_up;
+        let (step, error) = match self.stalled_request(workflow, ending) {
+            Some(step) => {
+                gave_up = ToolError::new(ErrorKind::Timeout, GAVE_UP);
+                (step, &gave_up)
+            }
+            None => {
+                let open = self.open_errors(workflow, ending).pop();
+                let step = open.or_else(|| self.latest_model_call(workflow, ending))?;
+                (step, self.final_error(step)?)
+            }
+        };
         let is_of_provider =
             self.is_proxied(step) || error.kind.is_outage() || error.kind == ErrorKind::OutOfMoney;
         if !is_of_provider || error.kind == ErrorKind::Budget {

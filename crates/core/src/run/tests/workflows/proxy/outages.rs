@@ -1,6 +1,7 @@
 //! A function that ends after a failed request warns, or waits for its provider. So do answers that pass a limit.
 
 use super::*;
+use crate::event::WaitKind;
 use crate::run::tests::agents::{completion, refusal};
 
 fn returns() -> Value {
@@ -190,6 +191,54 @@ fn a_repeatable_step_waits_for_its_provider_and_one_that_is_at_most_once_does_no
             flow.wait_out("order.agent.1");
             assert_eq!(flow.say(json!({"calls": [call]}))["start"][0]["attempt"], 2);
         }
+    }
+}
+
+#[test]
+fn a_client_that_gives_up_on_a_request_in_an_outage_ends_no_patient_function() {
+    // Whether the request has failed before, what it waits for, and whether that is an outage.
+    for (has_failed, wait, is_outage) in [
+        (true, None, true),
+        (false, Some(WaitKind::Breaker), true),
+        (false, Some(WaitKind::AllBusy), false),
+        (false, None, false),
+    ] {
+        for (mut flow, is_patient) in [(patient(), true), (opened(), false)] {
+            if has_failed {
+                flow.meet(question("Hi"), down());
+            }
+            let request = flow.request(question("Hi"));
+            let call = flow.begin(&request);
+            let step = flow.bench.index(call.address.as_str());
+            if let Some(kind) = wait {
+                let attempt = flow.bench.run.last_attempt(step);
+                flow.turn([Input::CallQueued {
+                    step,
+                    attempt,
+                    kind,
+                    next_call_at: None,
+                }]);
+            }
+            flow.say(returns());
+            let waits = flow.status("order:code") == StepStatus::Waiting;
+            assert_eq!(waits, is_outage && is_patient, "{wait:?}");
+            let has_warned = flow.warned("kind").contains(&json!("model_failed"));
+            assert_eq!(has_warned, is_outage && !is_patient, "{wait:?}");
+        }
+    }
+}
+
+#[test]
+fn the_error_of_a_request_that_a_replay_has_joined_is_its_own() {
+    for (mut flow, is_patient) in [(patient(), true), (opened(), false)] {
+        let request = flow.request(question("Hi"));
+        flow.begin(&request);
+        flow.restart(0);
+        flow.pass(1);
+        flow.meet(question("Hi"), down());
+        flow.say(returns());
+        assert_eq!(flow.has_ended(), !is_patient);
+        assert_eq!(flow.warned("kind").is_empty(), is_patient);
     }
 }
 
