@@ -73,6 +73,11 @@ class Ticket(Case):
         assert all(request.has_key for request in self.account.requests), self.describe()
         return Counter(self.account.paid)
 
+    def warnings(self) -> dict[str, str]:
+        """The messages of the run's warnings, by kind, without the one that the apps get for reporting their points."""
+        warnings: list[dict[str, str]] = self.get().get("warnings", [])
+        return {one["kind"]: one["message"] for one in warnings if one["kind"] != "unrecorded_io"}
+
     def expect_one_refund(self) -> None:
         """Waits for the report, which must name the only refund."""
         result = str(self.result())

@@ -101,3 +101,26 @@ def test_asks_for_more_budget_and_pays_nothing_again(lab: Lab, flow: str):
     ticket.post(f"steps/{wait.step}/approve")
     ticket.expect_one_refund()
     assert ticket.paid() == baseline.paid, ticket.describe()
+
+
+def test_warns_when_answer_reaches_limit_that_crane_has_set(lab: Lab):
+    lab.hire("probes.without_limit", "probes.with_limit")
+    cut = lab.start("probes.without_limit", "start", budget={"tokens": 200_000})
+    own = lab.start("probes.with_limit", "start", budget={"tokens": 200_000})
+    whole = lab.start("probes.without_limit", "start")
+    for ticket in (cut, own, whole):
+        ticket.account.output_tokens = 9_000
+        ticket.account.may_continue.set()
+    assert cut.result() == own.result() != whole.result()
+    assert (list(cut.warnings()), own.warnings(), whole.warnings()) == (["answer_cut"], {}, {})
+    assert "max_output" in cut.warnings()["answer_cut"]
+
+
+def test_warns_when_tools_of_provider_take_run_past_its_budget(lab: Lab):
+    lab.hire("probes.web_search")
+    over, within = (lab.start("probes.web_search", "start", budget={"tokens": n}) for n in (200_000, 500_000))
+    for ticket in (over, within):
+        ticket.account.reported = {"usage": {"input_tokens": 400_000, "output_tokens": 900}}
+        ticket.account.may_continue.set()
+        assert ticket.end("completed")["spent"]["tokens"] == 400_900
+    assert (list(over.warnings()), within.warnings()) == (["over_budget"], {})

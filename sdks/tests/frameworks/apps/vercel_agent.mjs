@@ -34,6 +34,12 @@ export async function desk(ticket) {
   return await result.output
 }
 
+/** The text of a stream is that of its last turn that has succeeded, and an error does not reject it. */
+export async function last_text(ticket) {
+  const request = { model: openai('desk'), prompt: shop.question(ticket), tools, stopWhen: stepCountIs(8) }
+  return await streamText({ ...request, onError() {} }).text
+}
+
 const balance = tool({
   inputSchema: z.object({ ticket: z.string() }),
   execute: step('balance', async ({ ticket }, { experimental_context: name }) => {

@@ -229,3 +229,45 @@ async fn continues_an_old_run_while_a_worker_serves_its_schema() {
     let question = json!({ "tools": [{ "name": "t", "schema": old }] });
     assert_eq!(count(&shop.question(question).await), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_outage_of_a_workflow_is_stored_shown_and_ends_with_its_declaration() {
+    let output = json!({ "type": "string" });
+    let declaration = json!({ "output_schema": output, "workflow": { "outage": "15m" } });
+    let shop = Shop::open(declaration).await.crash().await;
+    let answer = shop.get("/tools/t").await;
+    let document = crate::documents::document(&shop).await;
+    crate::documents::fits(&document, "get", "/tools/{name}", &answer);
+    let shown = answer.json();
+    assert_eq!(shown["outage"], "15m");
+    assert_eq!(shown["output_schema"], output);
+    // Released clients refuse a member of `workflow` that they do not know.
+    serde_json::from_value::<crane_api_types::Tool>(shown).unwrap();
+
+    // A worker that only finishes its runs leaves the newer declaration as it is.
+    let without = json!({ "workflow": {} });
+    let older = shop.ask("PUT", "/tools/t?new_runs=false", &without).await;
+    assert_eq!(older.json()["outage"], "15m");
+    assert_eq!(shop.declare(without).await["outage"], Value::Null);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_is_a_duration_of_at_least_a_second() {
+    let shop = Shop::of_workflow(json!({ "outage": null })).await;
+    for (outage, problem) in [
+        (json!("15 min"), "invalid duration \"15 min\""),
+        (json!("500ms"), "must be at least 1s"),
+        (json!(900), "must be a duration"),
+    ] {
+        let wrong = json!({ "workflow": { "outage": outage } });
+        let refused = shop.ask("PUT", "/tools/t", &wrong).await.json();
+        let finding = &refused["details"]["errors"][0];
+        assert_eq!(finding["path"], "workflow.outage");
+        let message = finding["message"].as_str().unwrap();
+        assert!(message.starts_with(problem), "{message}");
+    }
+    let of_tool = shop
+        .ask("PUT", "/tools/u", &json!({ "outage": "15m" }))
+        .await;
+    assert_eq!(of_tool.status, 422);
+}
