@@ -34,12 +34,19 @@ pub(crate) async fn forward(
             Ok(ended) => return ended,
             Err(refused) => refused,
         };
-    if put_off == Some(PutOff::Sleep) {
+    // An SDK hides a refusal by the node from its client and sends the request again, so a fallback needs another answer.
+    let falls_back = call.has_fallback
+        && error.kind == ErrorKind::Unavailable
+        && put_off != Some(PutOff::Withdrawn);
+    if put_off == Some(PutOff::Sleep) && !falls_back {
         // A run cannot sleep with an open request. Without this pause, each quick repeat would be another attempt.
         let pause = error.retry_after.unwrap_or_default();
         tokio::time::sleep(pause.min(limits::PROXY_GATE_WAIT)).await;
     }
-    work.response.settle(Err(Refusal::of_unsent(&error)));
+    work.response.settle(Err(match falls_back {
+        true => Refusal::new(RefusalKind::Provider, &*error.message),
+        false => Refusal::of_unsent(&error),
+    }));
     let is_billed = false;
     (
         Outcome::Unanswered(ModelFailure { error, is_billed }),

@@ -14,6 +14,7 @@
 pub(crate) mod caller;
 pub(crate) mod calls;
 pub(crate) mod choice;
+mod fallbacks;
 mod hiding;
 pub(crate) mod live;
 pub(crate) mod messages;
@@ -40,6 +41,7 @@ pub(crate) struct Proxy {
     pub(crate) arrivals: Arc<order::Arrivals>,
     pub(crate) prefixes: Arc<prefixes::Prefixes>,
     pub(crate) replaced_keys: caller::ReplacedKeys,
+    pub(crate) fallbacks: fallbacks::Fallbacks,
     /// Counts the requests that were sent to runs.
     pub(crate) tickets: AtomicU64,
     /// Each request that is at its provider holds a clone.
@@ -54,6 +56,7 @@ impl Proxy {
             arrivals: Arc::default(),
             prefixes: Arc::default(),
             replaced_keys: caller::ReplacedKeys::default(),
+            fallbacks: fallbacks::Fallbacks::default(),
             tickets: AtomicU64::new(0),
             relays: Arc::default(),
         }

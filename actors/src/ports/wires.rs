@@ -114,6 +114,14 @@ pub struct ParsedRequest {
     pub earlier_messages: Vec<Arc<[u8]>>,
 }
 
+impl ParsedRequest {
+    /// Whether it asks for a stream.
+    #[doc(hidden)]
+    pub fn is_stream(&self) -> bool {
+        self.json["stream"] == true || self.request.path.ends_with("streamGenerateContent")
+    }
+}
+
 /// The response of a provider, whatever its status, while it arrives.
 pub trait ProxyResponse: Send {
     /// Its status.

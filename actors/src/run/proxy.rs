@@ -23,6 +23,7 @@ impl RunState {
         let Some(calls) = &mut self.work.proxy else {
             return false;
         };
+        (self.services.proxy.fallbacks).follow(&mut self.run, &mut turn.effects);
         let decided = calls.decided(&turn.effects, std::mem::take(&mut turn.proxied));
         for (sender, decided) in decided {
             replies.push((Reply::Proxied(sender, Box::new(decided)), Ok(())));

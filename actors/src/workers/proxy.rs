@@ -204,6 +204,9 @@ impl TaskService {
             )
         };
         let answer = StoredAnswer::read(&whole).ok_or_else(unreadable)?;
+        if answer.is_broken_off(&whole) && request.parsed.is_stream() {
+            return Ok(LiveResponse::broken_stream());
+        }
         let mut headers = vec![("content-type".to_owned(), answer.content_type.clone())];
         if !StoredAnswer::is_recorded(answer.status) {
             // The client has slept between its tries when the error was new, and need not do so in each replay.

@@ -74,6 +74,22 @@ impl LiveResponse {
         })))
     }
 
+    /// A stream that its provider broke off in an earlier attempt. What came before the break was not kept.
+    pub(crate) fn broken_stream() -> Self {
+        let response = Self::default();
+        response.begin(ResponseHead {
+            status: 200,
+            headers: vec![("content-type".to_owned(), "text/event-stream".to_owned())],
+        });
+        response.end(|_| {
+            Err(Refusal::new(
+                RefusalKind::Provider,
+                "the provider broke this answer off",
+            ))
+        });
+        response
+    }
+
     /// Changes what readers do not see yet.
     fn prepare(&self, change: impl FnOnce(&mut Buffer)) {
         self.0.send_if_modified(|buffer| {

@@ -14,6 +14,8 @@ pub const PROXY_WAITING: usize = 4_096;
 pub const PROXY_CLOCK_SLACK_MS: i64 = 2_000;
 /// Recorded calls with which one request is compared time by time, or piece by piece.
 pub const PROXY_CANDIDATES: usize = 64;
+/// Pairs of a program and a model for which a node remembers a fallback.
+pub const PROXY_KNOWN_FALLBACKS: usize = 4_096;
 /// Bytes of a provider's error response that a replay gets as they came. It gets a summary of a longer one.
 pub const PROXY_NOTED_ERROR_BYTES: usize = 4 << 10;
 /// The last messages of a conversation's first request in a run, whose hashes the run always records.

@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::json::Json;
 
+/// The member that marks the replayed error of a response that broke off.
+const BROKEN_OFF: &str = "broken_off";
+
 /// The response of a provider. Its JSON is the output of the call's step.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredAnswer {
@@ -29,6 +32,19 @@ impl StoredAnswer {
     /// As it is stored.
     pub fn to_json(&self) -> Json {
         serde_json::to_string(self).map_or_else(|_| Json::null(), Json::from_string)
+    }
+
+    /// As a replay gets it in place of a response that began, and then broke off.
+    pub(crate) fn to_broken_off(&self) -> Json {
+        let mut answer = serde_json::json!(self);
+        answer[BROKEN_OFF] = true.into();
+        Json::from_value(&answer)
+    }
+
+    /// Whether this answer, which was read from `stored`, stands for a response that broke off.
+    #[doc(hidden)]
+    pub fn is_broken_off(&self, stored: &Json) -> bool {
+        !Self::is_recorded(self.status) && stored.to_value()[BROKEN_OFF] == true
     }
 
     /// The answer with this JSON; `None` for a reference, and for an output that a person has assumed.

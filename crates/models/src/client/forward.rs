@@ -58,7 +58,7 @@ impl HttpModel {
         passed.retain(|(name, _)| passes(name) || self.forward_headers.contains(name));
         passed.push(("content-type".to_owned(), "application/json".to_owned()));
         let edits = Edits::new(&route, body, &self.provider, max_output);
-        let is_stream = body["stream"] == true || request.path.ends_with("streamGenerateContent");
+        let is_stream = parsed.is_stream();
         let awaited = if is_stream {
             Awaited::Stream
         } else {

@@ -102,10 +102,10 @@ impl Run {
             },
         };
         let is_over_label = end.failure == Some(ErrorKind::Budget) && !end.is_billed;
-        let is_limited = matches!(outcome, Some(Outcome::Completed(_))) && call.is_limited();
+        let limit = matches!(outcome, Some(Outcome::Completed(_))).then(|| call.own_limit());
         decision
             .events
-            .extend(self.warnings_of_answer(step, &end, is_limited));
+            .extend(self.warnings_of_answer(step, &end, limit.flatten()));
         decision.note(self.about(step, Event::ModelSettled(Box::new(end))));
         decision.events.extend(
             is_over_label.then(|| self.exhaustion(step, None, BudgetKind::Usd, OnExhausted::Fail)),
@@ -273,21 +273,14 @@ impl EndedCall<'_> {
         pause.filter(|_| error.kind.is_outage())
     }
 
-    /// Whether Crane has chosen the limit of the answer, rather than the step or a budget.
-    fn is_limited(&self) -> bool {
-        let request = &self.state.request;
-        let configured = || {
-            self.run
-                .live
-                .catalog
-                .get()?
-                .models()
-                .specs
-                .get(&request.model)?
-                .max_output
-        };
-        let is_lower = |own: u64| configured().is_some_and(|limit| limit < own);
-        !request.is_shortened && self.task.max_output.is_none_or(is_lower)
+    /// The limit of the answer, if Crane has chosen it rather than the step or a budget.
+    fn own_limit(&self) -> Option<u64> {
+        let request = Some(&self.state.request).filter(|it| !it.is_shortened)?;
+        let spec = self.run.live.catalog.get()?.models().spec(&request.model);
+        match (spec?.max_output, self.task.max_output) {
+            (configured, None) => Some(configured.unwrap_or(limits::ANSWER_TOKENS)),
+            (configured, Some(asked)) => configured.filter(|limit| *limit < asked),
+        }
     }
 
     /// Whether the step may call another model.

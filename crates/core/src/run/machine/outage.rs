@@ -9,6 +9,15 @@ use crate::run::Run;
 use crate::time::Timestamp;
 
 impl Run {
+    /// How long a step waits for a provider, by the nearest workflow around it that has the option.
+    pub(in crate::run) fn longest_outage(&self, step: StepIndex) -> Option<Duration> {
+        // An evaluation reports the failure instead.
+        let catalog = self.live.catalog.get().filter(|_| !self.is_replay())?;
+        let around = self.outward_steps(step);
+        let mut workflows = around.filter(|step| self.executor(*step).keeps_a_record());
+        workflows.find_map(|step| catalog.outage(self.tool(step)?.as_str()))
+    }
+
     /// The pause before a step tries again, in an outage that began at `since`; `None` if it waits no longer.
     ///
     /// The pause grows with the length of the outage, so no count of attempts has to survive a crash.
@@ -18,11 +27,7 @@ impl Run {
         since: Timestamp,
         now: Timestamp,
     ) -> Option<Duration> {
-        // An evaluation reports the failure instead.
-        let catalog = self.live.catalog.get().filter(|_| !self.is_replay())?;
-        let around = self.outward_steps(step);
-        let mut workflows = around.filter(|step| self.executor(*step).keeps_a_record());
-        let longest = workflows.find_map(|step| catalog.outage(self.tool(step)?.as_str()))?;
+        let longest = self.longest_outage(step)?;
         let lasted = now.since(since);
         let left = longest.checked_sub(lasted).filter(|left| !left.is_zero())?;
         let pause = (lasted / 2).clamp(SHORTEST_OUTAGE_PAUSE, LONGEST_OUTAGE_PAUSE);

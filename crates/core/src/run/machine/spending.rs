@@ -58,16 +58,18 @@ impl Run {
         })
     }
 
-    /// The warnings for a model call that is about to settle. With `is_limited`, Crane has chosen the limit of its answer.
+    /// The warnings for a model call that is about to settle. `limit` is the limit of its answer, if Crane has chosen it.
     pub(in crate::run) fn warnings_of_answer(
         &self,
         step: StepIndex,
         end: &Settlement,
-        is_limited: bool,
+        limit: Option<u64>,
     ) -> Option<Fact> {
         let request = self.facts.models.request(step)?;
         let model = entry_of(&request.model);
-        let cut = (is_limited && end.stop == Some(StopReason::Length)).then(|| {
+        // A much shorter answer has met another limit, such as the context. Providers do not all count reasoning.
+        let is_near = |limit: u64| end.usage.is_none_or(|usage| usage.output >= limit / 2);
+        let cut = (end.stop == Some(StopReason::Length) && limit.is_some_and(is_near)).then(|| {
             let length = end.usage.map(|usage| format!(" after {} tokens, reasoning included", usage.output));
             let message = format!(
                 "an answer of model {model} was cut off by Crane's limit{}; set a higher max_output for that model in \

@@ -39,6 +39,9 @@ pub(in crate::run) struct FollowedError {
     pub(in crate::run) tries: u32,
     /// What a replay gets.
     pub(in crate::run) response: StoredAnswer,
+    /// Whether the provider began a response that `response` does not have. A stream is then replayed as broken.
+    #[serde(default)]
+    pub(in crate::run) is_broken_off: bool,
     /// Whether another model answered in its place, which proves that the caller handled the error.
     pub(in crate::run) has_stand_in: bool,
 }
@@ -56,11 +59,13 @@ pub(in crate::run) struct Followed {
 pub(in crate::run) struct SentRequest {
     /// Its first message that is no instruction.
     pub(in crate::run) first_message: Option<Json>,
-    /// Whether Crane has put a limit of the answer into the request.
-    pub(in crate::run) is_limited: bool,
+    /// The limit of the answer that Crane has put into the request.
+    pub(in crate::run) limit: Option<u64>,
+    /// Whether it failed after its provider had begun to answer.
+    pub(in crate::run) has_begun: bool,
     /// The tries that the record answered with the error, before the request was sent anew.
     pub(in crate::run) replayed_tries: u32,
-    /// The provider's error response, if it is short enough for a note.
+    /// The provider's response with the error, if it is short enough for a note.
     pub(in crate::run) response: Option<StoredAnswer>,
 }
 

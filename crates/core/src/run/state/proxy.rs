@@ -91,6 +91,8 @@ pub(in crate::run) struct Requests {
     pub(in crate::run) tool_calls: BTreeMap<StepIndex, Vec<ToolCall>>,
     /// The calls that run or have failed.
     pub(in crate::run) sent: BTreeMap<StepIndex, SentRequest>,
+    /// The entries of the models that a fallback has replaced, until the actor takes them.
+    pub(in crate::run) replaced_models: BTreeSet<Arc<str>>,
 }
 
 /// Which recorded calls a run of a function has used. That is not stored, or each replay would make the journal grow.

@@ -13,6 +13,7 @@ use super::request::{Reader, Request};
 use crate::event::{CallKind, Divergence, Event, Guard, RecordedCall, SLEEP};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::limits;
+use crate::model::LLM;
 use crate::plan::{Delivery, Plan, Step};
 use crate::run::StepStatus;
 use crate::run::machine::advance::failed;
@@ -118,8 +119,9 @@ impl Deciding<'_> {
             // The entry has it twice.
             Some(_) | None => return Ok(()),
         };
-        if request.guard == Guard::AtMostOnce {
-            self.serving().follow_errors_by_effect(step);
+        let asks_model = request.site.target.as_str() == LLM && !self.run.is_local(step);
+        if request.guard == Guard::AtMostOnce || asks_model {
+            self.serving().follow_errors_by_call(step);
         }
         if let Some(terms) = request.reconcile.take()
             && self.run.reconcile(step).is_none()

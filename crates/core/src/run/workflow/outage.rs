@@ -184,7 +184,7 @@ impl Run {
         if !is_of_provider || error.kind == ErrorKind::Budget {
             return None;
         }
-        let advice = match error.kind.is_outage() {
+        let advice = match error.kind.is_outage() && self.longest_outage(ending).is_none() {
             true => {
                 "raise that error, or let the workflow wait for its provider with the option outage=\"15m\""
             }
@@ -218,7 +218,12 @@ impl Run {
                 && !self.can_answer(step)
                 && !self.is_failure_handled(step)
                 && request.asked != self.occasion(workflow, caller.as_deref());
-            (!is_outdated).then_some(request.sent)
+            // Of requests side by side, a failed one counts however early it was sent.
+            let failed = record
+                .calls
+                .get(&step)
+                .filter(|_| self.final_error(step).is_some());
+            (!is_outdated).then(|| failed.map_or(request.sent, |call| call.ended))
         };
         let with_time = |step: &StepIndex| Some((sent(*step)?, *step));
         let latest = match &caller {
@@ -231,6 +236,17 @@ impl Run {
             None if self.facts.models.is_used() => record.calls.keys().filter_map(with_time).max(),
             None => None,
         };
-        latest.map(|(_, step)| step)
+        let (_, latest) = latest?;
+        let has_asked_inside = |later: StepIndex| {
+            self.model_use(later).is_some()
+                && self.status_of(later) == Some(StepStatus::Completed)
+                && self.parent_of(later) != Some(workflow)
+                && self.outward_steps(later).any(|around| around == workflow)
+        };
+        // An inner workflow keeps its requests in a record of its own.
+        let mut later = (latest.position() + 1..self.steps.len()).map(StepIndex::from_position);
+        let is_own_failure =
+            caller.is_none() && self.is_proxied(latest) && self.final_error(latest).is_some();
+        (!is_own_failure || !later.any(has_asked_inside)).then_some(latest)
     }
 }

@@ -343,7 +343,7 @@ impl Serving<'_> {
         };
         Some(match allowance {
             Ok(allowance) if self.run.hold(step).is_none() => {
-                self.note_sent(step, input, digest, allowance.limit.is_some());
+                self.note_sent(step, input, digest, allowance.limit);
                 self.start(step, input, allowance);
                 self.claim(input, keys, step);
                 self.answer(step)

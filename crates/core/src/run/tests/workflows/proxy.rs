@@ -123,7 +123,7 @@ fn down() -> Outcome {
     }))
 }
 
-/// The same request to the second model.
+/// A request like this one, to the second model.
 fn of_second(digest: RequestDigest) -> RequestDigest {
     RequestDigest {
         model: "backup".into(),

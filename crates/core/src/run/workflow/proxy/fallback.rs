@@ -2,9 +2,10 @@
 //!
 //! ```text
 //!   the caller gets the answer to another request ─┬─> a note with the error ──> a replay gets it, once for each try
-//!   the caller makes an at-most-once call ─────────┘
+//!   it makes an at-most-once call, or `ctx.llm` ───┘
 //! ```
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
@@ -14,6 +15,7 @@ use super::matching::{Found, Keys, agree, under};
 use super::{ENDED, Serving};
 use crate::ids::StepIndex;
 use crate::limits::PROXY_CANDIDATES;
+use crate::model::entry_of;
 use crate::proxy::{ProxyAnswer, ProxyInput, RequestDigest, StoredAnswer};
 use crate::run::state::notes::Note;
 use crate::run::state::provider_errors::{FollowedError, SentRequest};
@@ -22,12 +24,18 @@ use crate::run::{Phase, Run, StepStatus};
 use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
+    /// The entries of the models that the run's functions have replaced by a fallback since the last call.
+    #[doc(hidden)]
+    pub fn take_replaced_models(&mut self) -> BTreeSet<Arc<str>> {
+        std::mem::take(&mut self.live.requests.replaced_models)
+    }
+
     fn request_of(&self, step: StepIndex) -> Option<&RecordedRequest> {
         self.proxy_around(step)?.requests.get(&step)
     }
 
-    /// Whether a call asked, after the failure of another one, what that had asked: with the same messages, or of another model with the same first
-    /// words. Messages of different wires can only be compared by their text.
+    /// Whether a call asked what a failed one had asked before it: with the same messages, or of another model with the same
+    /// first words. Messages of different wires can only be compared by their text.
     fn stands_in_for(&self, step: StepIndex, failed: StepIndex) -> bool {
         let messages =
             |step| self.request_link(step, self.request_of(step)?.messages().checked_sub(1)?);
@@ -71,6 +79,7 @@ impl Run {
         Some(FollowedError {
             call: self.recorded_call(step)?.id.clone(),
             tries: self.request_of(step)?.tries + sent.map_or(0, |sent| sent.replayed_tries),
+            is_broken_off: response.is_none() && sent.is_some_and(|sent| sent.has_begun),
             response: response.unwrap_or_else(|| response_for(error)),
             has_stand_in,
         })
@@ -113,16 +122,16 @@ impl Serving<'_> {
         step: StepIndex,
         input: &ProxyInput,
         digest: &RequestDigest,
-        is_limited: bool,
+        limit: Option<u64>,
     ) {
         let mut messages = digest.messages.iter().map(|message| &message.json);
         let first =
             (digest.prompts).and_then(|wire| messages.find(|it| wire.instruction(it).is_none()));
         let sent = SentRequest {
             first_message: first.cloned(),
-            is_limited,
+            limit,
             replayed_tries: self.replayed_tries(input, step),
-            response: None,
+            ..SentRequest::default()
         };
         self.run.live.requests.sent.insert(step, sent);
     }
@@ -137,6 +146,15 @@ impl Serving<'_> {
     fn note_followed(&mut self, errors: Vec<FollowedError>) {
         if self.run.phase == Phase::Running && !self.run.part_of(self.code).is_stopped {
             for error in errors {
+                let failed = self
+                    .run
+                    .record(self.workflow)
+                    .and_then(|it| it.any_call(&error.call));
+                let request = failed.and_then(|step| self.run.facts.models.request(step));
+                let replaced = request
+                    .filter(|_| error.has_stand_in)
+                    .map(|it| entry_of(&it.model).into());
+                self.run.live.requests.replaced_models.extend(replaced);
                 let note = Note::ErrorFollowed(Arc::new(error));
                 self.apply(self.run.noted(self.workflow, &note));
             }
@@ -172,8 +190,28 @@ impl Serving<'_> {
         Some(())
     }
 
-    /// Notes the errors that an at-most-once call follows: those of its function, and of the local calls around it.
-    pub(in crate::run::workflow) fn follow_errors_by_effect(&mut self, step: StepIndex) {
+    /// Notes the errors after which the local calls around this answered call were made. Such a step is a fallback too.
+    pub(super) fn follow_errors_around(&mut self, step: StepIndex) {
+        let (run, mut followed) = (&*self.run, Vec::new());
+        for local in run.callers(step) {
+            let Some((call, state)) = run.recorded_call(local).zip(run.call_state(local)) else {
+                continue;
+            };
+            let occasion = run.occasion(self.workflow, call.parent.as_deref());
+            let errors = run.provider_errors(self.workflow, &call.parent).into_iter();
+            let open = errors.flat_map(|errors| errors.open_on(occasion));
+            let earlier =
+                open.filter(|it| run.call_state(*it).is_some_and(|it| it.ended < state.added));
+            followed.extend(
+                earlier.filter_map(|it| run.error_to_follow(it, run.stands_in_for(step, it))),
+            );
+        }
+        self.note_followed(followed);
+    }
+
+    /// Notes the errors that a new call follows, which is at most once or asks a model of the node: the errors of its
+    /// function, and of the local calls around it.
+    pub(in crate::run::workflow) fn follow_errors_by_call(&mut self, step: StepIndex) {
         let run = &*self.run;
         let callers = run.callers(step).map(|it| run.as_caller(it)).chain([None]);
         let open = callers.filter_map(|caller| {
@@ -296,7 +334,10 @@ impl Serving<'_> {
             .zip(self.followed_error(&input.parent, step));
         found.map_or(ENDED, |(call, error)| ProxyAnswer::Recorded {
             call,
-            answer: error.response.to_json(),
+            answer: match error.is_broken_off {
+                true => error.response.to_broken_off(),
+                false => error.response.to_json(),
+            },
         })
     }
 }

@@ -50,10 +50,10 @@ impl Run {
         if let Some(mut end) = end {
             end.failure = result.as_ref().err().map(|(error, _)| error.kind);
             let sent = self.live.requests.sent.get(&step);
-            let is_limited = result.is_ok() && sent.is_some_and(|sent| sent.is_limited);
+            let limit = sent.and_then(|sent| sent.limit).filter(|_| result.is_ok());
             decision
                 .events
-                .extend(self.warnings_of_answer(step, &end, is_limited));
+                .extend(self.warnings_of_answer(step, &end, limit));
             decision.note(self.about(step, Event::ModelSettled(Box::new(end))));
         }
         let (error, detail) = match result {
@@ -120,12 +120,20 @@ impl Run {
             let calls = answer.reply.calls.clone();
             self.live.requests.tool_calls.insert(*step, calls);
         }
-        if let Outcome::Forwarded(forwarded) = outcome
-            && forwarded.answer.status >= 300
-            && forwarded.answer.body.len() <= limits::PROXY_NOTED_ERROR_BYTES
-            && let Some(sent) = self.live.requests.sent.get_mut(step)
-        {
-            sent.response = Some(forwarded.answer.clone());
+        if let Some(sent) = self.live.requests.sent.get_mut(step) {
+            match outcome {
+                Outcome::Forwarded(forwarded) if forwarded.result.is_err() => {
+                    let answer = &forwarded.answer;
+                    sent.has_begun = answer.status < 300;
+                    sent.response = (answer.body.len() <= limits::PROXY_NOTED_ERROR_BYTES)
+                        .then(|| answer.clone());
+                }
+                Outcome::Unanswered(failure) => {
+                    sent.has_begun =
+                        failure.is_billed && failure.error.kind == ErrorKind::Disconnected;
+                }
+                _ => {}
+            }
         }
         Some(*step)
     }
@@ -154,6 +162,7 @@ impl Run {
         if self.status_of(step) == Some(StepStatus::Completed) {
             if let Some(mut serving) = self.serving(code, now, limits, decision, turn) {
                 serving.follow_errors_by_answer(step);
+                serving.follow_errors_around(step);
             }
             self.live.requests.sent.remove(&step);
         } else if is_meant {

@@ -126,14 +126,42 @@ fn only_an_at_most_once_call_follows_an_error() {
 }
 
 #[test]
-fn the_answer_to_another_caller_follows_no_error() {
+fn the_answer_to_a_step_that_began_before_an_error_does_not_follow_it() {
     let mut flow = opened();
-    flow.meet(question("Hi"), down());
     flow.say(json!({"calls": [local("a", "agent")]}));
+    flow.meet(question("Hi"), down());
     let request = flow.request_in("a", of_second(question("Hi")));
     flow.exchange(&request, reply(""));
     flow.restart(0);
     assert_eq!(flow.ask(question("Hi"), ""), "new");
+}
+
+#[test]
+fn a_fallback_through_a_step_or_a_model_of_the_node_is_followed() {
+    let fallbacks: [fn(&mut Flow); 2] = [
+        |flow| {
+            flow.say(json!({"calls": [local("a", "backup")]}));
+            let request = flow.request_in("a", of_second(question("Hi")));
+            flow.exchange(&request, reply(""));
+            flow.say(json!({"results": [done("a")]}));
+        },
+        |flow| {
+            flow.say(json!({"calls": [{"id": "a", "tool": "llm", "input": {"prompt": "Hi"}}]}));
+            flow.report(
+                "order.llm.1",
+                crate::run::tests::agents::answered("second", &[]),
+            );
+        },
+    ];
+    for fall_back in fallbacks {
+        let mut flow = opened();
+        flow.meet(question("Hi"), down());
+        fall_back(&mut flow);
+        flow.restart(0);
+        assert_eq!(flow.ask(question("Hi"), ""), "busy");
+        flow.say(json!({"end": {}}));
+        assert_eq!(flow.warned("kind"), [""; 0]);
+    }
 }
 
 #[test]

@@ -58,6 +58,23 @@ fn a_function_that_returns_after_a_failed_request_warns() {
 }
 
 #[test]
+fn a_failure_among_requests_side_by_side_warns_whichever_ends_first() {
+    for first in [1, 2] {
+        let mut flow = opened();
+        for text in ["Fails", "Works"] {
+            let request = flow.request(question(text));
+            flow.begin(&request);
+        }
+        for number in [first, 3 - first] {
+            let outcome = if number == 1 { down() } else { reply("") };
+            flow.report(&format!("order.model.{number}"), outcome);
+        }
+        flow.say(returns());
+        assert_eq!(flow.warned("kind"), ["model_failed"]);
+    }
+}
+
+#[test]
 fn a_step_that_swallows_an_error_warns_once() {
     let mut flow = opened();
     flow.say(json!({"calls": [once("a", "agent")]}));
@@ -294,6 +311,7 @@ fn an_answer_that_reaches_a_limit_warns_unless_the_request_has_set_that_limit() 
         flow.say(json!({"calls": [{"id": "a", "tool": "llm", "input": input}]}));
         let cut = Completion {
             stop: StopReason::Length,
+            usage: None,
             ..completion("half", &[])
         };
         flow.report("order.llm.1", Outcome::Answered(Arc::new(cut)));
@@ -304,6 +322,14 @@ fn an_answer_that_reaches_a_limit_warns_unless_the_request_has_set_that_limit() 
                 .all(|it| it.to_string().contains("max_output"))
         );
     }
+}
+
+#[test]
+fn an_answer_that_ends_far_below_the_limit_has_met_another_one() {
+    let mut flow = opened();
+    let cut = reply_with("half", 100, |answer| answer.stop = StopReason::Length);
+    flow.meet(question("Hi"), cut);
+    assert_eq!(flow.warned("kind"), [""; 0]);
 }
 
 #[test]
