@@ -154,7 +154,9 @@ def test_outlasts_outage_and_pays_for_no_answer_twice(lab: Lab, provider: Unreli
         ticket.expect_one_refund()
         expect_no_answer_twice(ticket, baselines[flow].paid)
         assert Counter(ticket.account.effects) == baselines[flow].effects, ticket.describe()
-        assert ticket.warnings() == {}, ticket.describe()
+        # Most of these inner agents are no steps, and a call of one that got no answer has left nothing in the record.
+        expected = {"unrecorded_tools"} if ticket.account.stop_at == IN_INNER_AGENT else set[str]()
+        assert ticket.warnings().keys() <= expected, ticket.describe()
 
 
 def test_warns_of_outage_that_agent_has_swallowed(lab: Lab, provider: UnreliableProvider):
