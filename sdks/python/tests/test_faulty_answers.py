@@ -165,3 +165,24 @@ def test_a_call_without_a_result_warns_where_it_does_harm(state: object, output:
         1,
         ["unanswered_call"] * warns,
     )
+
+
+@pytest.mark.parametrize("event", [b"", b'data: {"error":{"message":"busy","type":"overloaded_error"}}\n\n'])
+def test_a_replay_gets_a_broken_stream_as_the_first_attempt_did(event: bytes) -> None:
+    seen: list[str] = []
+
+    async def program(ctx: crane.Flow) -> None:
+        try:
+            seen.append((await ask(ROUTES[0], [], True)).text)
+        except httpx.HTTPError as error:
+            seen.append(type(error).__name__)
+        await ask("messages", [])
+        replay_once(ctx)
+
+    def answer(request: kit.Request) -> object:
+        if request.json["model"] == "claude":
+            return "instead"
+        return kit.Response(200, HALF + event, EVENT_STREAM) if event else breaking(request)
+
+    assert run(program, answer) == (None, 2, [])
+    assert seen[0] == seen[1] != "HTTPStatusError"

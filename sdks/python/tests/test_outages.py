@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any
 
+import httpx
 import kit
 import pytest
 from kit.model import refusal
@@ -75,6 +76,25 @@ def test_llm_gives_up_without_the_option(model: kit.Model):
     hasty = worker.workflow(ask)
     with crane.testing.server(worker, config=model.config()) as server, pytest.raises(crane.CallFailed, match="500"):
         result_after_pauses(server, model, hasty.start())
+
+
+def test_open_breaker_does_not_keep_a_program_from_its_fallback():
+    worker = crane.Worker()
+
+    @worker.workflow
+    def fall_back() -> list[str]:
+        errors: list[str] = []
+        for name in ("first", "second"):
+            request = {"model": name, "messages": [{"role": "user", "content": "Hello"}]}
+            response = httpx.post(f"{crane.model_url('openai')}/chat/completions", json=request, timeout=60)
+            errors += [response.text] if response.is_error else []
+        return errors
+
+    with kit.Model(lambda request: refusal(500) if request.json["model"] == "first" else "instead") as model:
+        config = model.config("first", more='breaker = { failures_in_a_row = 2, open_for = "1m" }') + model.config("second")
+        with crane.testing.server(worker, config=config):
+            errors = [fall_back.start().result(timeout=60) for _ in range(3)]
+    assert ["breaker" in error for (error,) in errors] == [False, False, True]
 
 
 def test_command_line_shows_the_option():

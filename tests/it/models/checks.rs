@@ -1,5 +1,10 @@
 //! `crane models try NAME --all`, against the strict fake providers.
 
+#![allow(
+    clippy::unwrap_used,
+    reason = "helpers of a test may panic like the test"
+)]
+
 mod rules;
 
 use std::fmt::Display;

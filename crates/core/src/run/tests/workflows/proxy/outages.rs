@@ -4,6 +4,8 @@ use super::*;
 use crate::event::WaitKind;
 use crate::run::tests::agents::{completion, refusal};
 
+type Act = fn(&mut Flow);
+
 fn returns() -> Value {
     json!({"end": {"output": "half"}})
 }
@@ -38,7 +40,7 @@ impl Flow {
 
 #[test]
 fn a_function_that_returns_after_a_failed_request_warns() {
-    let after: [(fn(&mut Flow), &[&str]); 5] = [
+    let after: [(Act, &[&str]); 5] = [
         (|_| (), &["model_failed"]),
         (|flow| flow.run_local(once("a", "mail")), &["model_failed"]),
         (|flow| flow.meet(question("Hi"), reply("")), &[]),
@@ -137,7 +139,7 @@ fn the_time_counts_from_the_first_failure_and_then_the_run_ends_as_it_would_have
 
 #[test]
 fn an_answer_and_a_retry_of_the_run_each_begin_the_time_anew() {
-    let renewals: [fn(&mut Flow); 2] = [
+    let renewals: [Act; 2] = [
         |flow| flow.meet(question("Hi"), reply("")),
         |flow| {
             flow.say(raises());
@@ -159,7 +161,7 @@ fn an_answer_and_a_retry_of_the_run_each_begin_the_time_anew() {
 #[test]
 fn a_patient_function_waits_only_for_a_request_that_would_be_sent_anew_after_an_outage() {
     let broke = |flow: &mut Flow| flow.meet(question("Hi"), refusal(ErrorKind::OutOfMoney, None));
-    let cases: [fn(&mut Flow); 4] = [
+    let cases: [Act; 4] = [
         broke,
         |flow| flow.meet(question("Hi"), error(401)),
         |flow| {
