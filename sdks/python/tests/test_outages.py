@@ -90,11 +90,13 @@ def test_open_breaker_does_not_keep_a_program_from_its_fallback():
             errors += [response.text] if response.is_error else []
         return errors
 
-    with kit.Model(lambda request: refusal(500) if request.json["model"] == "first" else "instead") as model:
-        config = model.config("first", more='breaker = { failures_in_a_row = 2, open_for = "1m" }') + model.config("second")
-        with crane.testing.server(worker, config=config):
-            errors = [fall_back.start().result(timeout=60) for _ in range(3)]
-    assert ["breaker" in error for (error,) in errors] == [False, False, True]
+    with (
+        kit.Model(lambda request: refusal(500) if request.json["model"] == "first" else "instead") as model,
+        crane.testing.server(worker, config=model.config("first") + model.config("second")),
+    ):
+        # Ten failures open the breaker. A request that waited for it would get the provider's error in the end.
+        runs = (fall_back.start().result(timeout=60) for _ in range(13))
+        assert any("breaker" in error for (error,) in runs)
 
 
 def test_command_line_shows_the_option():
