@@ -87,16 +87,16 @@ def test_open_breaker_does_not_keep_a_program_from_its_fallback():
         for name in ("first", "second"):
             request = {"model": name, "messages": [{"role": "user", "content": "Hello"}]}
             response = httpx.post(f"{crane.model_url('openai')}/chat/completions", json=request, timeout=60)
-            errors += [response.text] if response.is_error else []
+            errors += [f"{response.status_code} {response.text}"] if response.is_error else []
         return errors
 
     with (
         kit.Model(lambda request: refusal(500) if request.json["model"] == "first" else "instead") as model,
         crane.testing.server(worker, config=model.config("first") + model.config("second")),
     ):
-        # Ten failures open the breaker. A request that waited for it would get the provider's error in the end.
+        # Ten failures open the breaker. A request that waits for it gets the provider's error or a 503 in the end.
         runs = (fall_back.start().result(timeout=60) for _ in range(13))
-        assert any("breaker" in error for (error,) in runs)
+        assert any(error.startswith("502") and "breaker" in error for (error,) in runs)
 
 
 def test_command_line_shows_the_option():
