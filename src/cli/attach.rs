@@ -125,7 +125,14 @@ async fn attach(arguments: &Arguments, data: &Data) -> Result<u8, Failure> {
 
 /// Takes a note for the script, and finds or starts the node.
 async fn begin(arguments: &Arguments, data: &Data) -> Result<(Keeper, Note), Failure> {
-    let config = data.find()?;
+    let loaded = data.loaded()?;
+    // The user has never written these entries, and does not read the node's log. A script is told once.
+    if arguments.session.is_none() {
+        for warning in loaded.warnings_about("models.from_env") {
+            output::note(&format!("crane: {warning}"));
+        }
+    }
+    let config = loaded.config;
     if config.store.postgres.is_some() {
         return Err(Failure::usage(
             "the runs are in PostgreSQL (store.url), so a script cannot start its own node; start `crane serve`, \

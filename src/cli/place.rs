@@ -84,7 +84,12 @@ impl Data {
 
     /// The configuration that holds there, with the directory as its `node.data`.
     pub(super) fn find(&self) -> Result<Config, Failure> {
-        Ok(self.load(Vec::new(), Purpose::Work)?.config)
+        Ok(self.loaded()?.config)
+    }
+
+    /// The configuration that holds there, with its origins and warnings.
+    pub(super) fn loaded(&self) -> Result<Loaded, Refused> {
+        self.load(Vec::new(), Purpose::Work)
     }
 
     fn load(

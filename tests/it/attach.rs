@@ -183,3 +183,24 @@ fn says_why_there_is_no_node() {
         assert!(error.contains(expected), "{error}");
     }
 }
+
+#[test]
+fn tells_the_script_that_its_client_would_use_another_key() {
+    let home = Home::new();
+    let mut command = home.command(["attach", "--script", "app.py"]);
+    command.envs([
+        ("CRANE_MODELS_FROM_ENV", "true"),
+        ("GEMINI_API_KEY", "the-first-secret"),
+        ("GOOGLE_API_KEY", "the-second-secret"),
+    ]);
+    let piped = command.stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut child = piped.stderr(Stdio::piped()).spawn().unwrap();
+    let errors = child.stderr.take().unwrap();
+    let greeting = Value::Null;
+    Attached { child, greeting }.greeted().done();
+    let said = std::io::read_to_string(errors).unwrap();
+    let warning =
+        "crane: models.from_env: the key in GEMINI_API_KEY is used, but google-genai would use";
+    assert_eq!(said.matches(warning).count(), 1, "{said}");
+    assert!(!said.contains("-secret"), "{said}");
+}

@@ -27,7 +27,7 @@ pub trait Model: fmt::Debug + Send + Sync + 'static {
         limits::MODEL_REQUEST_TIME
     }
 
-    /// The same for a request of the model proxy whose client waits so long.
+    /// Longest time of a request of the model proxy whose client waits so long.
     fn timeout_for(&self, _client: Duration) -> Duration {
         self.timeout()
     }

@@ -51,7 +51,7 @@ pub struct ModelCheck {
     pub adapted: Vec<String>,
     /// The provider's error, or the start of an answer that missed its task, on one line and without secrets.
     pub said: Option<String>,
-    /// What to do about a check that neither passed nor was skipped.
+    /// What to do about a check that did not pass, if anything helps.
     pub advice: Option<ModelAdvice>,
     /// Time of its requests.
     pub duration_ms: f64,

@@ -20,7 +20,7 @@ impl Client {
         self.get(self.route(&["models"])).await
     }
 
-    /// The same with the tiers of their prices.
+    /// The language models with the tiers of their prices.
     ///
     /// # Errors
     /// As [`Client::run`].

@@ -107,7 +107,7 @@ impl Additions {
         Ok(())
     }
 
-    /// The same additions for Responses, if they were written for Chat Completions.
+    /// Additions that were written for Chat Completions, in the form that Responses takes.
     pub(crate) fn for_responses(&self) -> Self {
         let mut moved = self.clone();
         for (old, group, name) in MOVED {

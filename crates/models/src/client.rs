@@ -57,7 +57,7 @@ enum Awaited {
 }
 
 impl Awaited {
-    /// The same, unless the answer `is_whole` already.
+    /// What the client waits for next: only the trailer if the answer `is_whole` already.
     fn unless_whole(self, is_whole: bool) -> Self {
         if is_whole { Self::Trailer } else { self }
     }
@@ -113,7 +113,7 @@ impl HttpModel {
         }
     }
 
-    /// The same client, whose model has these tiers in its price.
+    /// Gives the client the tiers of its model's price.
     #[must_use]
     pub fn with_price_tiers(self, price_tiers: Vec<PriceTier>) -> Self {
         Self {

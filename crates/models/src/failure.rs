@@ -66,6 +66,10 @@ const INVALID: &[&str] = &[
     "content_filter",
     "data_residency",
 ];
+/// The types of errors that are about the key. A message names them, since an event has no status that would.
+const OF_THE_KEY: [&str; 2] = ["authentication_error", "permission_error"];
+/// Bytes that a message shows of the text of a web page.
+const PAGE_BYTES: usize = 120;
 
 /// What a provider says in a refusal, in lower case, without the parts of the request that validators quote.
 #[derive(Debug)]
@@ -186,7 +190,14 @@ pub(crate) fn of_response(
 pub(crate) fn of_event(error: &Value) -> ModelFailure {
     let whole = error.to_string();
     let kind = kind(error["code"].as_u64(), &whole);
-    let mut failure = billed(kind, format!("{}{}", title(kind), detail(error, &whole)));
+    let of_the_key = OF_THE_KEY.iter().find(|name| error["type"] == **name);
+    let label = of_the_key
+        .map(|name| format!(" ({name})"))
+        .unwrap_or_default();
+    let mut failure = billed(
+        kind,
+        format!("{}{label}{}", title(kind), detail(error, &whole)),
+    );
     failure.error.retry_after = retry_delay(error);
     failure
 }
@@ -243,11 +254,37 @@ fn message(error: &Value, whole: &str) -> String {
         .as_str()
         .or(error.as_str())
         .unwrap_or(whole);
-    match message.trim().trim_end_matches('.') {
+    let message = match message.trim() {
+        page if page.starts_with('<') => headline(page),
+        text => text.to_owned(),
+    };
+    match message.trim_end_matches('.') {
         "" => String::new(),
-        page if page.starts_with('<') => String::new(),
         message => format!(": {}", message.replace(char::is_control, " ")),
     }
+}
+
+/// The title of a web page, or else its first text. It is cut between words, so that a key stays whole and is hidden.
+fn headline(page: &str) -> String {
+    let is = |tag: &str, name: &str| {
+        let first = tag.split_whitespace().next();
+        first.is_some_and(|first| first.eq_ignore_ascii_case(name))
+    };
+    let parts = page.split('<').filter_map(|part| part.split_once('>'));
+    let mut texts = parts
+        .filter(|(tag, text)| !text.trim().is_empty() && !is(tag, "script") && !is(tag, "style"));
+    let title = texts.clone().find(|(tag, _)| is(tag, "title"));
+    let (_, text) = title.or_else(|| texts.next()).unwrap_or_default();
+    let (mut words, mut bytes) = (Vec::new(), 0);
+    for word in text.split_whitespace() {
+        bytes += word.len() + 1;
+        if bytes > PAGE_BYTES {
+            words.push("…");
+            break;
+        }
+        words.push(word);
+    }
+    words.join(" ")
 }
 
 fn header<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h str> {

@@ -47,7 +47,7 @@ const HEAD: [&str; 5] = [
 #[derive(Debug, Default)]
 pub(crate) struct StaleReasoning(Mutex<Marks>);
 
-/// Those of blocks, and those of the openings of their conversations.
+/// The marks of refused blocks, and of the openings of their conversations.
 #[derive(Debug, Default)]
 struct Marks {
     all: HashSet<u64>,

@@ -304,6 +304,13 @@ pub struct Loaded {
 }
 
 impl Loaded {
+    /// The warnings that begin with the name of this setting.
+    #[doc(hidden)]
+    pub fn warnings_about<'a>(&'a self, setting: &'a str) -> impl Iterator<Item = &'a String> {
+        let is_about = move |warning: &&String| warning.split(": ").next() == Some(setting);
+        self.warnings.iter().filter(is_about)
+    }
+
     /// The settings in the form of a configuration file, each with its origin.
     pub fn text(&self) -> String {
         show::text(&self.settings)

@@ -71,7 +71,7 @@ const PASSWORD: &str = "pelican";
 
 /// What the checks of a model will spend. The error is the message about an unknown model.
 pub(crate) fn budget(runtime: &Runtime, name: &str) -> Result<ModelCheckBudget, String> {
-    Ok(Session::new(runtime, name)?.budget(REQUESTS, EXPECTED))
+    Ok(Session::new(runtime, name)?.budget(EXPECTED))
 }
 
 /// Runs all checks of a model. The error is the message about an unknown model.
@@ -81,7 +81,9 @@ pub(crate) async fn run(runtime: &Runtime, name: &str) -> Result<ModelChecks, St
     let mut is_reachable = true;
     for (check, name) in CHECKS {
         let verdict = match check {
-            _ if !is_reachable => Err(Finding::skipped("the first request got no answer")),
+            _ if !is_reachable => Err(Finding::skipped(
+                "the first request got no answer; fix that first",
+            )),
             Check::Text => text(&mut session, &mut conversation).await,
             Check::Stream => stream(&mut session).await,
             Check::Schema => schema(&mut session).await,
@@ -252,7 +254,9 @@ async fn changed(session: &mut Session<'_>, mut request: ModelRequest) -> Verdic
 
 async fn shortened(session: &mut Session<'_>, mut request: ModelRequest) -> Verdict {
     if request.tools.is_empty() {
-        return Err(Finding::skipped("there are no results of tools to shorten"));
+        return Err(Finding::skipped(
+            "there are no results to shorten; fix parallel tools first",
+        ));
     }
     for message in &mut request.messages {
         if let Message::Tool(result) = message

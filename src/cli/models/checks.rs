@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crane_api_types::{ModelCheck, ModelCheckBudget, ModelCheckOutcome, ModelChecks};
+use crane_core::money::Usd;
 
 use super::{One, dollars};
 use crate::cli::failure::{FAILED, Failure};
@@ -33,10 +34,21 @@ pub(super) async fn run(one: One) -> Result<u8, Failure> {
 fn announcement(name: &str, budget: &ModelCheckBudget) -> String {
     let [expected, most] = [&budget.expected, &budget.most].map(|spending| {
         let tokens = || format!("{} tokens", spending.tokens);
-        spending.cost_usd.map_or_else(tokens, dollars)
+        spending.cost_usd.map_or_else(tokens, rounded_up)
     });
     let requests = counted(budget.requests, "request");
     format!("checking {name} with {requests}, for about {expected} and at most {most}")
+}
+
+/// Dollars, rounded up to whole cents, or to two significant digits below a cent.
+fn rounded_up(amount: f64) -> String {
+    const CENT: u64 = 10_000_000;
+    let Usd(exact) = Usd::from_dollars(amount).unwrap_or_default();
+    let unit = match exact {
+        CENT.. => CENT,
+        _ => 10_u64.pow(exact.max(10).ilog10() - 1),
+    };
+    Usd(exact.div_ceil(unit).saturating_mul(unit)).to_string()
 }
 
 fn title(check: &ModelCheck) -> String {

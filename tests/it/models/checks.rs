@@ -162,9 +162,11 @@ fn announces_the_cost_before_the_first_answer_and_prints_a_table() {
     let held = hold.clone();
     let provider = FakeProvider::start(move |asked| obey(asked).held(&held));
     let priced = provider.toml("fast", Wire::Anthropic) + "price = { input = 2, output = 10 }\n";
-    let home = home_with(&(priced + &provider.toml("free", Wire::Gemini) + "max_output = 500\n"));
+    let cheap = provider.toml("tiny", Wire::OpenAi) + "price = { input = 0.01, output = 0.02 }\n";
+    let home =
+        home_with(&(priced + &cheap + &provider.toml("free", Wire::Gemini) + "max_output = 500\n"));
     let mut running = home.start("models try fast --all");
-    running.wait_for("checking fast with 7 requests, for about $0.018 and at most $0.14496");
+    running.wait_for("checking fast with 7 requests, for about $0.02 and at most $0.23");
     hold.release();
     let ended = running.end();
     assert_eq!(ended.code, Some(0), "{ended:?}");
@@ -182,6 +184,10 @@ fn announces_the_cost_before_the_first_answer_and_prints_a_table() {
     assert!(ended.stderr.contains(announced), "{ended:?}");
     let report: Value = serde_json::from_str(&ended.stdout).unwrap();
     assert!(ended.code == Some(0) && report["success"] == true && report["cost_usd"].is_null());
+
+    let ended = at_node("tiny --all");
+    let announced = "for about $0.00006 and at most $0.00053";
+    assert!(ended.stderr.contains(announced), "{ended:?}");
 
     let before = provider.count();
     let unknown = at_node("slow --all");
@@ -368,12 +374,8 @@ fn goes_on_without_tools_judges_the_usage_and_keeps_to_its_budget() {
     });
     let unlimited = except("schema", |asked| obey(asked).tokens(100, 4_097));
     let wordy = FakeProvider::start(|asked| obey(asked).tokens(100, 4_096));
-    let skipped = [
-        "schema",
-        "parallel_tools",
-        "changed_instructions",
-        "shortened_history",
-    ];
+    let thoughtful = FakeProvider::start(|asked| obey(asked).tokens(500, 2_500));
+    let skipped = ["changed_instructions", "shortened_history"];
     let cases = [
         (
             &no_tools,
@@ -384,21 +386,26 @@ fn goes_on_without_tools_judges_the_usage_and_keeps_to_its_budget() {
         ),
         (&uncounted, vec!["usage missed".to_owned()]),
         (&unlimited, vec!["usage missed".to_owned()]),
+        (&thoughtful, Vec::new()),
         (
             &wordy,
             skipped.map(|check| format!("{check} skipped")).to_vec(),
         ),
     ];
+    let price = "price = { input = 2, output = 10 }\n";
     let entries = (cases.iter().enumerate())
-        .map(|(place, (provider, _))| provider.toml(&format!("m{place}"), Wire::OpenAi));
+        .map(|(place, (provider, _))| provider.toml(&format!("m{place}"), Wire::OpenAi) + price);
     let home = home_with(&entries.collect::<String>());
     let node = Serving::start(&home);
     let reports = checked(&node, numbered(cases.len()));
-    for (place, report) in reports.into_iter().enumerate() {
+    for (place, report) in reports.iter().enumerate() {
         let expected = &cases[place].1;
-        assert_eq!(shortfalls(&report), *expected, "{place}: {report:#}");
+        assert_eq!(shortfalls(report), *expected, "{place}: {report:#}");
     }
-    assert_eq!(wordy.count(), 2);
+    assert_eq!(wordy.count(), 5);
+    let stopped = reports.last().unwrap();
+    assert_eq!(row(stopped, skipped[0])["advice"]["setting"], "body");
+    assert!(stopped["cost_usd"].as_f64().unwrap() <= 0.23);
 }
 
 #[test]

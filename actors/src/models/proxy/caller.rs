@@ -18,7 +18,7 @@ use crate::ports::wires::{Headers, ProxyRequest};
 
 /// The headers in which clients send keys.
 const KEYS: [&str; 4] = ["authorization", "api-key", "x-api-key", "x-goog-api-key"];
-/// Those that decide to whom a request is attributed, each with what the provider may do without it.
+/// The headers that decide to whom a request is attributed, each with what the provider may do without it.
 const ATTRIBUTIONS: [(&str, &str); 7] = [
     (
         "anthropic-user-profile-id",
@@ -48,7 +48,7 @@ pub(crate) struct CallerHeaders {
     pub(crate) timeout: Duration,
     /// The fingerprint of its key, unless that is the placeholder.
     key: Option<String>,
-    /// Those that some entry forwards, and the [`ATTRIBUTIONS`].
+    /// The headers that some entry forwards, and the [`ATTRIBUTIONS`].
     values: Headers,
 }
 

@@ -65,6 +65,7 @@ pub(super) const CAUSES: &[Cause] = &[
     Cause {
         signs: &[&[
             "http 401",
+            "(authentication_error)",
             "contains control characters",
             "api key not valid",
         ]],
@@ -76,7 +77,7 @@ pub(super) const CAUSES: &[Cause] = &[
         ..CAUSE
     },
     Cause {
-        signs: &[&["http 403"]],
+        signs: &[&["http 403", "(permission_error)"]],
         cause: "the key has no access to this model, or not from here",
         otherwise: (
             Some("key"),

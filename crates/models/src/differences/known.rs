@@ -23,7 +23,7 @@ pub(super) enum Scope {
     All,
     /// Those with the schema of the refused one.
     SameSchema,
-    /// Those that ask for as much reasoning as the refused one.
+    /// The requests that ask for as much reasoning as the refused one.
     SameReasoning,
     /// Those whose results have the images of the refused one.
     SameImages,

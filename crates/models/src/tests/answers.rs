@@ -213,3 +213,36 @@ fn a_leading_think_block_is_reasoning_and_goes_back_as_it_came() {
     let other = body_after(Wire::Anthropic, in_pieces("<think>a</think>b", 3, "stop"));
     assert_eq!(other["messages"][1]["content"][0]["text"], "b");
 }
+
+#[test]
+fn shows_the_title_or_the_first_words_of_a_web_page() {
+    let long = format!("<p>No entry for sk-{}</p>", "k".repeat(200));
+    for (page, shown) in [
+        (
+            "<html>Menu<TITLE lang=en>Bad\n Gateway</TITLE>",
+            ": Bad Gateway",
+        ),
+        (
+            "<style>p {}</style><script>go()</script>\n<h1>Back soon.</h1>Bye",
+            ": Back soon",
+        ),
+        (long.as_str(), ": No entry for …"),
+        ("<html> </html>", ""),
+    ] {
+        let error = failure::of_response(502, &HeaderMap::new(), page, Timestamp(0)).error;
+        assert_eq!(
+            *error.message,
+            format!("provider overloaded or failing (HTTP 502){shown}")
+        );
+    }
+}
+
+#[test]
+fn an_event_that_refuses_the_key_gets_advice_about_the_key() {
+    for name in ["authentication_error", "permission_error"] {
+        let event = json!({"type": "error", "error": {"type": name, "message": "No"}});
+        let error = of_event(Wire::Anthropic, &event).unwrap_err().error;
+        let advice = crate::advice::about(&error, &serde_json::Map::new(), &[]);
+        assert_eq!(advice.setting.as_deref(), Some("key"), "{name}");
+    }
+}

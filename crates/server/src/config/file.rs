@@ -97,7 +97,7 @@ pub(super) fn parse_value(text: &str) -> Option<Value> {
     Some(value_of(value.get_ref()))
 }
 
-/// The same for a value that may have any form.
+/// Parses a single value of any form, written as in a file, into JSON.
 pub(super) fn parse_json(text: &str) -> Option<Json> {
     Some(json_of(DeValue::parse(text.trim()).ok()?.get_ref()))
 }

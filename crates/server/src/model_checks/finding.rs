@@ -49,6 +49,19 @@ impl Finding {
         })
     }
 
+    /// A check whose request no longer fits into the announced maximum.
+    pub(super) fn too_costly() -> Box<Self> {
+        let mut finding = Self::skipped("it could exceed the announced cost");
+        finding.advice = Some(ModelAdvice {
+            cause: "the earlier checks used far more tokens than usual, most often for reasoning".to_owned(),
+            setting: Some("body".to_owned()),
+            change: "ask for less reasoning while you check the model, such as with reasoning_effort = \"low\" on \
+                     the wire openai"
+                .to_owned(),
+        });
+        finding
+    }
+
     /// An `answer` that is not what the check asked for.
     pub(super) fn missed(miss: Miss, detail: &str, answer: &str) -> Box<Self> {
         Box::new(Self {

@@ -17,12 +17,16 @@ use crane_core::model::{
 use crane_core::money::Usd;
 use serde_json::Value;
 
+use super::REQUESTS;
 use super::finding::{Finding, Miss, Verdict};
 use crate::{model_view, tool_view};
 
 /// The time between two requests. llama.cpp closes its connection just after a stream, which breaks a request that
 /// follows at once. A step would try again, but a check has only one attempt.
 const PAUSE: Duration = Duration::from_millis(200);
+/// The tokens of output that the budget has besides one longest answer: enough for a model that reasons for 2,500
+/// tokens in each answer.
+const OUTPUT_TOKENS: u64 = 2 * limits::MODEL_CHECK_OUTPUT_TOKENS;
 
 /// An answer that a step could use.
 pub(super) struct Answer {
@@ -66,28 +70,43 @@ impl<'a> Session<'a> {
         })
     }
 
-    /// What so many requests will spend, if a typical model needs the `expected` tokens for them.
-    pub(super) fn budget(&self, requests: u64, expected: TokenUsage) -> ModelCheckBudget {
-        let longest = self.max_output();
-        let output = longest.saturating_add(limits::MODEL_CHECK_OUTPUT_TOKENS);
-        let most = TokenUsage {
-            input: limits::MODEL_CHECK_INPUT_TOKENS,
-            output: output.min(longest.saturating_mul(requests)),
-            ..TokenUsage::default()
-        };
-        let price = self.runtime.model_price(&self.model);
-        let spending = |usage: TokenUsage| ModelCheckSpending {
-            tokens: usage.total(),
-            cost_usd: price.as_ref().map(|price| price.at_most(&usage).dollars()),
-        };
+    /// What the requests will spend, if a typical model needs the `expected` tokens for them.
+    pub(super) fn budget(&self, expected: TokenUsage) -> ModelCheckBudget {
+        let most = self.most();
         ModelCheckBudget {
-            requests,
-            expected: spending(TokenUsage {
+            requests: REQUESTS,
+            expected: self.spending(TokenUsage {
                 output: expected.output.min(most.output),
                 ..expected
             }),
-            most: spending(most),
+            most: self.spending(most),
         }
+    }
+
+    /// The tokens from which the announced maximum is computed.
+    fn most(&self) -> TokenUsage {
+        let longest = self.max_output();
+        let output = longest.saturating_add(OUTPUT_TOKENS);
+        TokenUsage {
+            input: limits::MODEL_CHECK_INPUT_TOKENS,
+            output: output.min(longest.saturating_mul(REQUESTS)),
+            ..TokenUsage::default()
+        }
+    }
+
+    fn spending(&self, usage: TokenUsage) -> ModelCheckSpending {
+        let price = self.runtime.model_price(&self.model);
+        ModelCheckSpending {
+            tokens: usage.total(),
+            cost_usd: price.map(|price| price.at_most(&usage).dollars()),
+        }
+    }
+
+    /// Whether the checks stay within the announced tokens and dollars if this call uses all that it may.
+    fn can_afford(&self, call: &ModelCall) -> bool {
+        let after = self.spending(self.spent.plus(call.estimate));
+        let most = self.spending(self.most());
+        after.tokens <= most.tokens && after.cost_usd <= most.cost_usd
     }
 
     /// The limit of each answer, in tokens. It is that of a step, since providers refuse some limits.
@@ -108,10 +127,8 @@ impl<'a> Session<'a> {
     /// Sends a request once, and again only in a form that Crane has learned from its refusal.
     pub(super) async fn ask(&mut self, request: &ModelRequest) -> Result<Answer, Box<Finding>> {
         let call = self.call(request);
-        if self.spent.plus(call.estimate).input > limits::MODEL_CHECK_INPUT_TOKENS
-            || self.spent.output > limits::MODEL_CHECK_OUTPUT_TOKENS
-        {
-            return Err(Finding::skipped("it could exceed the announced cost"));
+        if !self.can_afford(&call) {
+            return Err(Finding::too_costly());
         }
         // An open breaker is reported at once. Later requests wait, since the earlier ones use up the model's rate.
         let wait = match self.checks.is_empty() {

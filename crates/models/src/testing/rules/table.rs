@@ -12,7 +12,7 @@ use super::checks::{
 use crate::Wire::{Anthropic, Gemini, OpenAi, OpenAiResponses};
 use crate::wire::draft::{count, list, string};
 
-/// Those that bind thinking to all before it.
+/// The models that bind thinking to all before it.
 const BINDING: &[&str] = &[
     "claude-fable-5-1",
     "claude-fable-5-2",
@@ -23,7 +23,7 @@ const BINDING: &[&str] = &[
     "claude-sonnet-5-6",
     "claude-haiku-5-5",
 ];
-/// Those that choose for themselves how much they think.
+/// The models that choose for themselves how much they think.
 const ADAPTIVE_ONLY: &[&str] = &[
     "claude-fable-5",
     "claude-mythos-5",
@@ -33,9 +33,9 @@ const ADAPTIVE_ONLY: &[&str] = &[
     "claude-sonnet-5",
     "claude-haiku-5",
 ];
-/// Those that think only within a budget.
+/// The models that think only within a budget.
 const BUDGET_ONLY: &[&str] = &["claude-haiku-4-5", "claude-opus-4-5"];
-/// Those whose thinking cannot be switched off.
+/// The models whose thinking cannot be switched off.
 const ALWAYS_THINKING: &[&str] = &[
     "claude-fable-5",
     "claude-mythos-5",
@@ -43,7 +43,7 @@ const ALWAYS_THINKING: &[&str] = &[
     "claude-opus-5-6",
     "claude-sonnet-5-6",
 ];
-/// Those that cannot be made to call a tool.
+/// The models that cannot be made to call a tool.
 const NO_FORCING: &[&str] = &[
     "claude-fable-5-1",
     "claude-fable-5-2",
@@ -54,7 +54,7 @@ const NO_FORCING: &[&str] = &[
     "claude-sonnet-5-5",
     "claude-sonnet-5-6",
 ];
-/// Those with the limits on schemas that version 5.6 has lifted.
+/// The models with the limits on schemas that version 5.6 has lifted.
 const SMALL_SCHEMAS: &[&str] = &[
     "claude-fable",
     "claude-mythos",
@@ -64,9 +64,9 @@ const SMALL_SCHEMAS: &[&str] = &[
     "claude-sonnet-4",
     "claude-sonnet-5-5",
 ];
-/// Those that take no effort below medium.
+/// The models that take no effort below medium.
 const PRO: &[&str] = &["gpt-5.4-pro", "gpt-5.5-pro"];
-/// Those whose reasoning cannot be switched off.
+/// The models whose reasoning cannot be switched off.
 const ALWAYS_REASONING: &[&str] = &[
     "gpt-5.4-pro",
     "gpt-5.5-pro",

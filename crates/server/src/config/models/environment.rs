@@ -23,7 +23,7 @@ struct Known {
     wire: Wire,
     /// The usual variable of the key.
     key: &'static str,
-    /// Those that count without it, the strongest first.
+    /// The variables that count if the usual one is not set, the strongest first.
     other_keys: &'static [OtherKey],
     urls: &'static [&'static str],
     /// What the SDK adds to such a URL.
