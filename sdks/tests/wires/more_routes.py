@@ -23,6 +23,8 @@ def provider() -> Model:
 
 
 def _answer(request: Request, interactions: set[str]) -> Reply | Response:
+    if request.headers.get("content-encoding"):
+        return Response.json({})
     route, body = request.path.partition("?")[0].replace(":", "/").rpartition("/")[2], request.json
     text = f"Done {uuid.uuid4().hex}."
     if route == "interactions":

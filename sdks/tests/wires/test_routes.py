@@ -1,6 +1,7 @@
 """Where the requests of the providers' own clients go, in workflows that are replayed after each call."""
 
 import asyncio
+import gzip
 import json
 import threading
 from collections.abc import Callable, Iterator
@@ -8,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 import anthropic
+import httpx
 import openai
 import pytest
 from google import genai
@@ -187,6 +189,15 @@ def test_compaction_is_paid_once_and_so_is_what_builds_on_it(lab: Lab):
 
     seen = lab.run(continued)
     assert (seen.paths, seen.tokens, seen.warnings) == (["/v1/responses/compact", "/v1/responses"], 2 * TOKENS, {})
+
+
+def test_compressed_request_passes_with_a_warning(lab: Lab):
+    body = gzip.compress(json.dumps({"model": "m", "input": "Hi."}).encode())
+    url, headers = f"{lab.url}/v1/responses", {"Content-Encoding": "gzip"}
+    seen = lab.run(crane.step(name="send")(lambda: httpx.post(url, content=body, headers=headers).status_code))
+    assert (seen.result, seen.paths) == (200, ["/v1/responses"]) and "/v1/responses" in seen.warnings[
+        "unrecorded_tools"
+    ]
 
 
 def test_node_without_a_route_lets_its_requests_pass(lab: Lab, monkeypatch: pytest.MonkeyPatch):

@@ -12,6 +12,7 @@ import { after, beforeEach, it } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
+import { gzipSync } from 'node:zlib'
 import { current, type Flow, instrument, step, Transient } from 'crane-runtime'
 import { caught, prepare } from './flows.js'
 import { startModel } from './model.js'
@@ -219,6 +220,21 @@ for (const [name, send] of Object.entries({
     }
   })
 }
+
+it('lets a compressed request pass, with a warning', async () => {
+  const url = `${other}/v1beta/models/g:generateContent`
+  const options = { method: 'POST', headers: { 'Content-Encoding': 'gzip' } }
+  const body = gzipSync('{"contents": []}')
+  const senders = [
+    async () => (await responseOf(request(url, options).end(body))).resume().statusCode,
+    async () => (await fetch(url, { ...options, body })).status,
+  ]
+  for (const send of senders) {
+    const [status, ...warnings] = await watch(send)
+    assert.equal(status, 200)
+    assert.match(warnings.join('\n'), /^unrecorded_tools: .*g:generateContent[^\n]*$/)
+  }
+})
 
 it('advises HTTP for a WebSocket to a model', async () => {
   const headers = { connection: 'upgrade', upgrade: 'websocket' }

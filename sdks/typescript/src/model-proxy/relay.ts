@@ -120,11 +120,12 @@ export class Relay {
    */
   async send(url: URL, headers: Iterable<[string, string]>, body: Buffer): Promise<boolean> {
     try {
-      const route = await this.#route(url, body)
+      const given = new Map(headers)
+      const route = await this.#route(url, body, given.get('content-encoding'))
       if (!route) return false
       this.#checkScope()
       // An equal request could overtake this one during the check.
-      const traffic = this.#open(route, headers, body)
+      const traffic = this.#open(route, given, body)
       await this.#checkAwaited()
       this.#pending = await traffic.during(Promise.resolve(traffic.durable()).then(() => this.#receive()))
       this.#begin()
@@ -159,7 +160,7 @@ export class Relay {
   }
 
   /** Gives the request its place in the order, and finds its route. One that has none is reported. */
-  async #route(url: URL, body?: Buffer): Promise<Route | undefined> {
+  async #route(url: URL, body?: Buffer, encoding = 'identity'): Promise<Route | undefined> {
     const { scope } = this
     if (!this.#arrivals && !scope.isOver && !scope.attempt.isClosed) {
       this.#number = (this.#arrivals = Order.of(scope)).beginRequest()
@@ -170,11 +171,14 @@ export class Relay {
     const known = listed && (ownRoute(url, listed) ?? (isCounted ? configuredRoute(url, listed) : undefined))
     const route = known ?? (body && scriptedRoute(scope, url, body))
     if (route === 'refused') throw new Stuck()
-    if (route && !route.isRefused && !(route.isAdded && scope.attempt.record.usesLegacyRules)) return route
+    // The node reads no compressed body. Its refusal is still better than a test that reaches a real provider.
+    const isUnreadable = !!route?.origin && encoding.toLowerCase() !== 'identity' && !isScripted(scope)
+    if (route && !isUnreadable && !route.isRefused && !(route.isAdded && scope.attempt.record.usesLegacyRules))
+      return route
     this.#leaveOrder()
     if (route?.isRefused) reportRequest(scope, url.href, this.frames, ADVICE.oldNode)
     else if (!body) reportRequest(scope, url.href, this.frames, ADVICE.unlisted)
-    else if (listed && looksLikeModelCall(url, body)) reportModelCall(scope, url)
+    else if (isUnreadable || (listed && looksLikeModelCall(url, body))) reportModelCall(scope, url)
     else reportRequest(scope, url.href, this.frames)
     return undefined
   }
@@ -250,7 +254,7 @@ export class Relay {
     throw new Stuck()
   }
 
-  #open(route: Route, given: Iterable<[string, string]>, body: Buffer): Traffic {
+  #open(route: Route, given: Map<string, string>, body: Buffer): Traffic {
     const { attempt, id } = this.scope
     const traffic = Traffic.of(attempt)
     // A worker that stops begins nothing new, but lets its steps end.
@@ -259,7 +263,7 @@ export class Relay {
       attempt.wake()
       throw new Stuck()
     }
-    const headers = sentHeaders(route, new Map(given))
+    const headers = sentHeaders(route, given)
     // Equal requests get their answers in the order in which the node has them.
     this.#twin = `${id} ${createHash('sha1').update(body).digest('base64')}`
     const earlier = traffic.asking.get(this.#twin)

@@ -78,7 +78,7 @@ class Relay:
         self._order: Order | None = None
         """Set while the request has a place in that order."""
 
-    async def route(self, url: str, body: bytes) -> Route | None:
+    async def route(self, url: str, body: bytes, is_compressed: bool) -> Route | None:
         """Where the proxy serves a request. One for a model that it does not serve is reported."""
         if pool_jobs.has_outlived(self._scope):
             return None
@@ -100,6 +100,9 @@ class Relay:
             return unrecorded_io.report_old_node(url)
         if route and (route.is_added or route.deployment is not None):
             route = None if self._scope.attempt.record.follows_first_rules else route
+        # The node reads no compressed body. Its refusal is still better than a test that reaches a real provider.
+        if route and route.origin and is_compressed and not scripted.is_scripted(self._scope):
+            return unrecorded_io.report_model_call(self._scope, url)
         if not route and routes.looks_like_model_call(url, body):
             unrecorded_io.report_model_call(self._scope, url)
         return route

@@ -27,7 +27,9 @@ def is_routed(scope: Scope, method: object, path: str, is_new: bool = False) -> 
 
 async def relayed(relay: Relay, url: str, headers: Iterable[tuple[str, str]], body: bytes) -> Relay | None:
     """Sends a request to the node, if that serves it, and waits for the beginning of the answer."""
-    if route := await relay.route(url, body):
+    headers = list(headers)
+    is_compressed = any(name.lower() == "content-encoding" and text.lower() != "identity" for name, text in headers)
+    if route := await relay.route(url, body, is_compressed):
         await relay.send(route, headers, body)
         return relay
     if not routes.looks_like_model_call(url, body):
