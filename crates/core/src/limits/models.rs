@@ -38,8 +38,9 @@ pub const LONGEST_OUTAGE_PAUSE: Duration = Duration::from_secs(60);
 pub const MODEL_TRY_TOKENS: u64 = 1_024;
 /// Most tokens of input in all requests of a model's checks together.
 pub const MODEL_CHECK_INPUT_TOKENS: u64 = 12_000;
-/// The tokens of output after which those checks start no further request.
-pub const MODEL_CHECK_OUTPUT_TOKENS: u64 = 8_000;
+/// The tokens of output that a model's checks may use besides one longest answer: enough for a model that reasons for
+/// 2,500 tokens in each answer.
+pub const MODEL_CHECK_OUTPUT_TOKENS: u64 = 16_000;
 /// How long a request of those checks waits for a rate limit or a pause: a little more than a rate's minute.
 pub const MODEL_CHECK_WAIT: Duration = Duration::from_secs(70);
 /// How long a call waits for the budget of a label while only calls in progress are in its way.

@@ -24,9 +24,6 @@ use crate::{model_view, tool_view};
 /// The time between two requests. llama.cpp closes its connection just after a stream, which breaks a request that
 /// follows at once. A step would try again, but a check has only one attempt.
 const PAUSE: Duration = Duration::from_millis(200);
-/// The tokens of output that the budget has besides one longest answer: enough for a model that reasons for 2,500
-/// tokens in each answer.
-const OUTPUT_TOKENS: u64 = 2 * limits::MODEL_CHECK_OUTPUT_TOKENS;
 
 /// An answer that a step could use.
 pub(super) struct Answer {
@@ -86,7 +83,7 @@ impl<'a> Session<'a> {
     /// The tokens from which the announced maximum is computed.
     fn most(&self) -> TokenUsage {
         let longest = self.max_output();
-        let output = longest.saturating_add(OUTPUT_TOKENS);
+        let output = longest.saturating_add(limits::MODEL_CHECK_OUTPUT_TOKENS);
         TokenUsage {
             input: limits::MODEL_CHECK_INPUT_TOKENS,
             output: output.min(longest.saturating_mul(REQUESTS)),
