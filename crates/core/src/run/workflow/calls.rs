@@ -13,7 +13,6 @@ use super::request::{Reader, Request};
 use crate::event::{CallKind, Divergence, Event, Guard, RecordedCall, SLEEP};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::limits;
-use crate::model::LLM;
 use crate::plan::{Delivery, Plan, Step};
 use crate::run::StepStatus;
 use crate::run::machine::advance::failed;
@@ -119,8 +118,7 @@ impl Deciding<'_> {
             // The entry has it twice.
             Some(_) | None => return Ok(()),
         };
-        let asks_model = request.site.target.as_str() == LLM && !self.run.is_local(step);
-        if request.guard == Guard::AtMostOnce || asks_model {
+        if request.guard == Guard::AtMostOnce || self.run.asks_own_model(step) {
             self.serving().follow_errors_by_call(step);
         }
         if let Some(terms) = request.reconcile.take()

@@ -11,7 +11,6 @@ use std::time::Duration;
 use super::entry::{Deciding, Dropped};
 use crate::event::{Event, Fact, Guard, WaitKind};
 use crate::ids::StepIndex;
-use crate::model::{AGENT, LLM};
 use crate::plan::Delivery;
 use crate::run::machine::report::bounded;
 use crate::run::state::notes::Note;
@@ -208,22 +207,20 @@ impl Run {
         let caller = self.as_caller(ending);
         let sent = |step: StepIndex| {
             let call = self.recorded_call(step)?;
+            let state = record.calls.get(&step)?;
+            // Of requests side by side, a failed one counts however early it was sent.
+            let failed = self.final_error(step).map(|_| state.ended);
             let Some(request) = proxy.and_then(|proxy| proxy.requests.get(&step)) else {
-                let is_of_model =
-                    !self.is_local(step) && matches!(call.target.as_str(), LLM | AGENT);
-                return is_of_model.then_some(record.calls.get(&step)?.ended);
+                return self
+                    .asks_own_model(step)
+                    .then(|| failed.unwrap_or(state.added));
             };
             // An error of an earlier attempt that this one did not get again says nothing about this result.
             let is_outdated = call.parent == caller
                 && !self.can_answer(step)
                 && !self.is_failure_handled(step)
                 && request.asked != self.occasion(workflow, caller.as_deref());
-            // Of requests side by side, a failed one counts however early it was sent.
-            let failed = record
-                .calls
-                .get(&step)
-                .filter(|_| self.final_error(step).is_some());
-            (!is_outdated).then(|| failed.map_or(request.sent, |call| call.ended))
+            (!is_outdated).then(|| failed.unwrap_or(request.sent))
         };
         let with_time = |step: &StepIndex| Some((sent(*step)?, *step));
         let latest = match &caller {

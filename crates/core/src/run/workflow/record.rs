@@ -1,6 +1,7 @@
 //! What the steps of a workflow are, and the questions about its record that depend on that.
 
 use crate::ids::{PartIndex, StepIndex};
+use crate::model::{AGENT, LLM};
 use crate::plan::Delivery;
 use crate::run::graph::Executor;
 use crate::run::state::workflows::Stage;
@@ -25,6 +26,14 @@ impl Run {
     /// Whether the step is a request to a model that a function has sent through the proxy.
     pub fn is_proxied(&self, step: StepIndex) -> bool {
         self.executor(step) == Executor::Proxied
+    }
+
+    /// Whether the step is a function's call of `llm` or `agent`.
+    pub(super) fn asks_own_model(&self, step: StepIndex) -> bool {
+        let call = self.recorded_call(step);
+        call.is_some_and(|call| matches!(call.target.as_str(), LLM | AGENT))
+            && !self.is_local(step)
+            && !self.is_proxied(step)
     }
 
     /// The local call of this function with this id.

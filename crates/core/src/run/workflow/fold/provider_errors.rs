@@ -120,7 +120,17 @@ impl Run {
         let open = errors.open_on(self.occasion(workflow, caller.as_deref()));
         let failures = open.chain(record.calls.keys().copied().filter(is_unhandled));
         let ended = |step: StepIndex| record.calls.get(&step).map_or(Seq(0), |call| call.ended);
-        let latest = failures.map(ended).max();
+        // A model of the node that fails too is a failed fallback, unless the function had got further before it.
+        let has_completed = |step: &StepIndex| self.status_of(*step) == Some(StepStatus::Completed);
+        let progress = |failed: StepIndex| {
+            let mut earlier = record.calls.range(..failed).map(|(step, _)| *step);
+            earlier.rfind(has_completed).map_or(Seq(0), ended)
+        };
+        let explains = |failed: StepIndex| match self.asks_own_model(failed) {
+            true => progress(failed),
+            false => ended(failed),
+        };
+        let latest = failures.map(explains).max();
         let suspected = errors.followed.iter().filter(|(step, followed)| {
             !followed.error.has_stand_in && Some(ended(**step)) > latest
         });

@@ -143,21 +143,19 @@ impl Serving<'_> {
         })
     }
 
-    fn note_followed(&mut self, errors: Vec<FollowedError>) {
-        if self.run.phase == Phase::Running && !self.run.part_of(self.code).is_stopped {
-            for error in errors {
-                let failed = self
-                    .run
-                    .record(self.workflow)
-                    .and_then(|it| it.any_call(&error.call));
-                let request = failed.and_then(|step| self.run.facts.models.request(step));
-                let replaced = request
-                    .filter(|_| error.has_stand_in)
-                    .map(|it| entry_of(&it.model).into());
-                self.run.live.requests.replaced_models.extend(replaced);
-                let note = Note::ErrorFollowed(Arc::new(error));
-                self.apply(self.run.noted(self.workflow, &note));
-            }
+    /// Records errors. With `is_fallback`, the caller asks another model after all of them.
+    fn note_followed(&mut self, errors: Vec<FollowedError>, is_fallback: bool) {
+        if self.run.phase != Phase::Running || self.run.part_of(self.code).is_stopped {
+            return;
+        }
+        for error in errors {
+            let failed = (self.run.record(self.workflow)).and_then(|it| it.any_call(&error.call));
+            let replaced = failed.filter(|_| is_fallback || error.has_stand_in);
+            let request = replaced.and_then(|step| self.run.facts.models.request(step));
+            let model = request.map(|request| entry_of(&request.model).into());
+            self.run.live.requests.replaced_models.extend(model);
+            let note = Note::ErrorFollowed(Arc::new(error));
+            self.apply(self.run.noted(self.workflow, &note));
         }
     }
 
@@ -186,7 +184,7 @@ impl Serving<'_> {
             has_stand_in: true,
             ..FollowedError::clone(&followed.error)
         });
-        self.note_followed(open.chain(replaced).collect());
+        self.note_followed(open.chain(replaced).collect(), false);
         Some(())
     }
 
@@ -206,7 +204,7 @@ impl Serving<'_> {
                 earlier.filter_map(|it| run.error_to_follow(it, run.stands_in_for(step, it))),
             );
         }
-        self.note_followed(followed);
+        self.note_followed(followed, true);
     }
 
     /// Notes the errors that a new call follows, which is at most once or asks a model of the node: the errors of its
@@ -221,7 +219,7 @@ impl Serving<'_> {
         let errors = open
             .flatten()
             .filter_map(|it| run.error_to_follow(it, false));
-        self.note_followed(errors.collect());
+        self.note_followed(errors.collect(), run.asks_own_model(step));
     }
 
     /// Finds the error that a request without an answer got on an earlier occasion; `None` if the request has to wait.
@@ -294,7 +292,7 @@ impl Serving<'_> {
                 None => {}
             }
         }
-        self.note_followed(unnoted);
+        self.note_followed(unnoted, true);
         Some(self.next_error(input, &failed))
     }
 

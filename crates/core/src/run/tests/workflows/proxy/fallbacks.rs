@@ -157,10 +157,32 @@ fn a_fallback_through_a_step_or_a_model_of_the_node_is_followed() {
         let mut flow = opened();
         flow.meet(question("Hi"), down());
         fall_back(&mut flow);
+        assert_eq!(
+            Vec::from_iter(flow.bench.run.take_replaced_models()),
+            ["smart".into()]
+        );
         flow.restart(0);
         assert_eq!(flow.ask(question("Hi"), ""), "busy");
         flow.say(json!({"end": {}}));
         assert_eq!(flow.warned("kind"), [""; 0]);
+    }
+}
+
+#[test]
+fn a_retry_asks_the_first_model_again_if_its_fallback_has_failed_too() {
+    for (has_got_further, got) in [(false, "new"), (true, "busy")] {
+        let mut flow = opened();
+        flow.meet(question("Hi"), down());
+        if has_got_further {
+            flow.run_local(once("mail", "mail"));
+        }
+        flow.say(json!({"calls": [{"id": "a", "tool": "llm", "input": {"prompt": "Hi"}}]}));
+        flow.report(
+            "order.llm.1",
+            crate::run::tests::agents::refusal(ErrorKind::Permanent, None),
+        );
+        flow.raise_and_retry();
+        assert_eq!(flow.ask(question("Hi"), ""), got);
     }
 }
 

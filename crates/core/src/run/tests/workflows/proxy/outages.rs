@@ -77,6 +77,20 @@ fn a_failure_among_requests_side_by_side_warns_whichever_ends_first() {
 }
 
 #[test]
+fn a_failure_among_calls_of_llm_warns_although_it_ends_first() {
+    let mut flow = opened();
+    let call = |id: &str| json!({"id": id, "tool": "llm", "input": {"prompt": id}});
+    flow.say(json!({"calls": [call("a"), call("b")]}));
+    flow.report("order.llm.1", refusal(ErrorKind::OutOfMoney, None));
+    flow.report(
+        "order.llm.2",
+        Outcome::Answered(completion("ok", &[]).into()),
+    );
+    flow.say(returns());
+    assert_eq!(flow.warned("kind"), ["model_failed"]);
+}
+
+#[test]
 fn a_step_that_swallows_an_error_warns_once() {
     let mut flow = opened();
     flow.say(json!({"calls": [once("a", "agent")]}));
