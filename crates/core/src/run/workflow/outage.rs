@@ -235,7 +235,7 @@ impl Run {
         };
         let (_, latest) = latest?;
         let has_asked_inside = |later: StepIndex| {
-            self.model_use(later).is_some()
+            self.facts.models.request(later).is_some()
                 && self.status_of(later) == Some(StepStatus::Completed)
                 && self.parent_of(later) != Some(workflow)
                 && self.outward_steps(later).any(|around| around == workflow)
