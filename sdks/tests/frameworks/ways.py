@@ -28,7 +28,7 @@ from frameworks.workers import NO_TELEMETRY
 from workflows.sites import ENDS, until
 
 _CONVERSATION = ("instructions", "systemInstruction", "messages", "input", "contents")
-_RANDOM = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?<=[-_])[0-9a-f]{12,}")
+_RANDOM = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?:(?<=[-_])|(?<=sign))[0-9a-f]{12,}")
 # The first recipe for clouds in docs/models.md.
 _AZURE = """
     [models.azure]
@@ -128,7 +128,7 @@ class Way:
         assert len(plain.effects) == len(effects) and all(map(str.startswith, plain.effects, effects)), plain.effects
         seen = self.run(name)
         assert (seen.result, seen.effects) == (plain.result, plain.effects), seen
-        assert seen.requests == plain.requests
+        assert seen.requests == plain.requests, (seen.requests, plain.requests)
         assert list(seen.warnings) == warns.split(), seen.warnings
         assert self.attempts > 1 or not self.replays
 
