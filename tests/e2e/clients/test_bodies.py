@@ -124,7 +124,7 @@ def requests_for(client, values):
         named = path.replace("/chat/files/{id}", "/chat/files/{attachment}")
         named = named.replace("/files/{id}", "/files/{file}").replace("/follow/{token}", "/follow/{follow}")
         named = named.replace("{id}/case", "{source}/case").replace("{id}/comparison", "{replay}/comparison")
-        named = named.replace("/evals/{id}", "/evals/{evaluation}")
+        named = named.replace("/evals/{id}", "/evals/{evaluation}").replace("/models/{name}", "/models/m")
         url = str(client.base_url) + named.format(**values, address=address)
         given = {"accept": "*/*"}
         if path.startswith("/chat/"):
