@@ -49,6 +49,7 @@ pub trait Model: fmt::Debug + Send + Sync + 'static {
     }
 
     /// What its user can do about an error of [`Model::complete`], given the names of the `headers` in its entry.
+    #[doc(hidden)]
     fn advice(&self, _error: &ToolError, _headers: &[&str]) -> Option<Advice> {
         None
     }
@@ -105,6 +106,7 @@ pub trait Model: fmt::Debug + Send + Sync + 'static {
 
 /// Why a request to a model failed, and what to change.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct Advice {
     /// The likely cause.
     pub cause: String,

@@ -7,6 +7,7 @@ use crate::model::ModelTokens;
 
 /// What the checks of a model will spend.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[doc(hidden)]
 pub struct ModelCheckBudget {
     /// The requests that the provider answers. Those that it refuses are free.
     pub requests: u64,
@@ -18,6 +19,7 @@ pub struct ModelCheckBudget {
 
 /// Tokens of a model's checks, with their cost.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[doc(hidden)]
 pub struct ModelCheckSpending {
     /// Input and output together.
     pub tokens: u64,
@@ -27,6 +29,7 @@ pub struct ModelCheckSpending {
 
 /// The outcome of all checks of a model.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[doc(hidden)]
 pub struct ModelChecks {
     /// Whether every check passed.
     pub success: bool,
@@ -40,6 +43,7 @@ pub struct ModelChecks {
 
 /// One check of a model.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[doc(hidden)]
 pub struct ModelCheck {
     /// `text`, `stream`, `schema`, `parallel_tools`, `changed_instructions`, `shortened_history` or `usage`.
     pub name: String,
@@ -63,6 +67,7 @@ pub struct ModelCheck {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
+#[doc(hidden)]
 pub enum ModelCheckOutcome {
     /// The model did what was asked.
     Passed,
@@ -91,6 +96,7 @@ impl ModelCheckOutcome {
 
 /// Why a check did not pass, and what to change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[doc(hidden)]
 pub struct ModelAdvice {
     /// The likely cause.
     pub cause: String,

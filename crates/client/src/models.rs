@@ -42,6 +42,7 @@ impl Client {
     ///
     /// # Errors
     /// As [`Client::try_model`].
+    #[doc(hidden)]
     pub async fn model_check_budget(&self, name: &str) -> Result<ModelCheckBudget, Error> {
         self.get(self.route(&["models", name, "checks"])).await
     }
@@ -50,6 +51,7 @@ impl Client {
     ///
     /// # Errors
     /// As [`Client::try_model`].
+    #[doc(hidden)]
     pub async fn check_model(&self, name: &str) -> Result<ModelChecks, Error> {
         let url = self.route(&["models", name, "checks"]);
         let patient = self.patient(CHECKING)?;
