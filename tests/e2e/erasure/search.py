@@ -108,7 +108,7 @@ class Routes:
         for run in RUN.findall(response):
             self.steps.setdefault(run, set())
         self.files.update(FILE.findall(response))
-        if f"{route}/{{name}}" in self.routes:
+        if f"{route}/{{name}}" in self.routes or route == f"{API}/models":
             self.names[route].update(NAME.findall(response))
         if path.endswith("/events"):
             [run] = RUN.findall(path)
@@ -173,7 +173,7 @@ class Routes:
             return [link for link in self.links if link.startswith(before)]
         runs = self.runs_for(route)
         values = {f"{API}/runs": runs, f"{API}/evals": runs, f"{API}/files": self.files, f"{API}/work": self.tasks}
-        if after == "name}" and before in self.routes:
+        if after.startswith("name}") and before in self.routes:
             values[before] = self.names[before]
         assert before in values, f"the search does not know what to put into {route}; add that to Routes.filled"
         return [re.sub(r"\{\w+\}", quote(value, safe=""), route) for value in values[before]]
