@@ -50,7 +50,7 @@ impl Kind {
 /// A route, read from what follows the parent in an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Route<'a> {
-    /// That of its `api`.
+    /// The wire to which `api` belongs.
     pub(crate) wire: Wire,
     pub(crate) api: Api,
     pub(crate) kind: Kind,
