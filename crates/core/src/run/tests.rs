@@ -14,6 +14,7 @@ mod forks;
 mod growth;
 mod hostile;
 mod interruption;
+pub(super) mod journals;
 mod large_values;
 mod links;
 mod loops;

@@ -107,6 +107,8 @@ impl Run {
         self.answer_functions(&mut turn);
         self.end_claims(&mut turn);
         self.close_ended(&mut turn);
+        #[cfg(test)]
+        crate::run::tests::journals::add(&turn);
         (turn, answers)
     }
 
