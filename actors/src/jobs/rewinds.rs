@@ -6,7 +6,7 @@
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
-use crane_core::run::{Input, Rest, Rewinds};
+use crane_core::run::{Command, Rest, Rewinds};
 use crane_core::{Json, RunId, RunStatus, ShardId, limits};
 use crane_store::{Error, Fence, Filter, RowQuery, RowWrite, Table, Write, tables};
 use futures_util::{StreamExt as _, stream};
@@ -140,6 +140,6 @@ impl Waking {
             Ok(run) => run.is_some_and(|run| run.lags_rewinds(&self.marks)),
             Err(error) => return ReadError::from(error).is_damage(),
         };
-        !lags || matches!(self.shards.ask(id, Input::TimerFired).await, Ok(Ok(())))
+        !lags || matches!(self.shards.ask(id, Command::TimerFired).await, Ok(Ok(())))
     }
 }

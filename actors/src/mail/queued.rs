@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crane_core::run::{Input, Precondition};
+use crane_core::run::{Command, Precondition};
 use crane_core::workflow::Answer;
 use crane_core::{Run, ShardId};
 use tokio::sync::oneshot;
@@ -17,14 +17,14 @@ use crate::tools::tasks::token::TaskId;
 /// An input and who waits for its verdict.
 #[derive(Debug)]
 pub(crate) struct Queued {
-    pub(crate) input: Input,
+    pub(crate) input: Command,
     /// The person or client that it comes from, if it has a name.
     pub(crate) by: Option<Arc<str>>,
     pub(crate) reply: Reply,
 }
 
 impl Queued {
-    pub(crate) fn silent(input: Input) -> Self {
+    pub(crate) fn silent(input: Command) -> Self {
         Self {
             input,
             by: None,

@@ -1,6 +1,6 @@
 //! The messages of a run actor.
 
-use crane_core::run::Input;
+use crane_core::run::Command;
 use crane_core::{Json, Seq};
 use ractor::ActorId;
 
@@ -26,7 +26,7 @@ pub(crate) enum RunMsg {
     /// This step actor reports on the call that it is about to make.
     StepInput(ActorId, Queued),
     /// The response to an order for a child run, or to a look for messages.
-    Responded(Input),
+    Responded(Command),
     /// Stop if there is nothing to do until the next timer.
     Passivate,
     /// The shard is closing: start no step, stop when none is running.
@@ -59,7 +59,7 @@ pub(crate) trait Inlet: Send + Sync {
 }
 
 impl RunInputs for Mailbox<RunMsg> {
-    fn send_input(&self, actor: ActorId, input: Input, verdict: Option<Verdict>) {
+    fn send_input(&self, actor: ActorId, input: Command, verdict: Option<Verdict>) {
         let queued = Queued {
             reply: verdict.map_or(Reply::None, Reply::Durable),
             ..Queued::silent(input)

@@ -11,7 +11,7 @@ use std::fmt;
 
 use crane_core::cap::Stalled;
 use crane_core::model::{Conversation, EarlierStep};
-use crane_core::run::{ChildOrder, ChildReport, Signal};
+use crane_core::run::{ChildOrder, ChildReport, RunMessage, Signal};
 use crane_core::{Address, NodeName, RunId, ShardId};
 use futures_util::future::BoxFuture;
 
@@ -70,6 +70,12 @@ pub trait Runs: fmt::Debug + Send + Sync + 'static {
 
     /// Sends something to a run. A repeat is recognized by the signal's key, or by the step that it answers.
     fn signal(&self, id: RunId, signal: Signal) -> BoxFuture<'_, Result<(), Unreached>>;
+
+    /// Sends a message to a run. An implementation that knows only signals gets it as one.
+    #[doc(hidden)]
+    fn deliver(&self, id: RunId, message: RunMessage) -> BoxFuture<'_, Result<(), Unreached>> {
+        self.signal(id, message.pack())
+    }
 
     /// Applies the action of a bulk run to one run, whose last event was `seen` when it was selected.
     fn apply(

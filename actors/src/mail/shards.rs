@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, PoisonError, RwLock, Weak};
 
-use crane_core::run::Input;
+use crane_core::run::Command;
 use crane_core::tenant::Share;
 use crane_core::{Epoch, Run, RunId, ShardId, Timestamp, limits};
 use crane_store::{Fence, Unfinished};
@@ -84,7 +84,7 @@ impl Shards {
     pub(crate) fn ask(
         &self,
         run: RunId,
-        input: Input,
+        input: Command,
     ) -> oneshot::Receiver<Result<(), ChangeError>> {
         let (sender, verdict) = oneshot::channel();
         let (by, reply) = (None, Reply::Durable(sender));

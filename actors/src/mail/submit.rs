@@ -11,7 +11,7 @@ pub(crate) mod subject;
 use std::sync::Arc;
 
 use crane_core::plan::Finding;
-use crane_core::run::{Input, Submission};
+use crane_core::run::{Command, Submission};
 use crane_core::{Epoch, Run, RunId, ShardId};
 use tokio::sync::oneshot;
 
@@ -123,9 +123,9 @@ pub(crate) struct Submit {
     /// As [`Request::by`].
     pub(crate) by: Option<Arc<str>>,
     /// What follows the submission at once: its thread and its delay, and its admission to an idle thread.
-    pub(crate) opening: Vec<Input>,
+    pub(crate) opening: Vec<Command>,
     /// What is recorded with it: the plan of a prompt that needs no network, or the order of a parent.
-    pub(crate) next: Option<Input>,
+    pub(crate) next: Option<Command>,
     /// The epoch of its shard for which it has a place in a thread. In a later one that place may be given up.
     pub(crate) epoch: Option<Epoch>,
     pub(crate) reply: oneshot::Sender<Result<Run, SubmitError>>,

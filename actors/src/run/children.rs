@@ -1,7 +1,7 @@
 //! Sends the orders of a run to its children, and the hint of its end to its parent. The run repeats what is lost.
 
 use crane_core::StepIndex;
-use crane_core::run::{ChildOrder, ChildReport, Input};
+use crane_core::run::{ChildOrder, ChildReport, Command};
 use ractor::ActorStatus;
 use tokio::time::Instant;
 
@@ -21,13 +21,13 @@ impl RunState {
             let report = send(&services, order)
                 .await
                 .unwrap_or(ChildReport::Unreached);
-            me.send(RunMsg::Responded(Input::ChildReported(step, seq, report)));
+            me.send(RunMsg::Responded(Command::ChildReported(step, seq, report)));
         });
     }
 
-    pub(super) fn responded(&mut self, report: Input) {
+    pub(super) fn responded(&mut self, report: Command) {
         self.work.open_orders -= 1;
-        if matches!(report, Input::ChildReported(.., ChildReport::Ended(_))) {
+        if matches!(report, Command::ChildReported(.., ChildReport::Ended(_))) {
             self.work.worked_at = Some(Instant::now());
         }
         self.queue.push_back(Queued::silent(report));

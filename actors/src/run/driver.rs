@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crane_core::run::view::Digest;
-use crane_core::run::{Effect, Input, Phase, Rejected, Rest, SlotRule};
+use crane_core::run::{Command, Effect, Phase, Rejected, Rest, SlotRule};
 use crane_core::workflow::Answer;
 use crane_core::{Limits, Run, RunStatus, limits};
 use crane_store::Error;
@@ -55,7 +55,7 @@ impl Refused {
 }
 
 /// The place of an input in its turn, who waits for it, and a copy with its sender if it may have to be repeated.
-type Tracked = (usize, Reply, Option<(Option<Arc<str>>, Input)>);
+type Tracked = (usize, Reply, Option<(Option<Arc<str>>, Command)>);
 
 impl RunState {
     /// Takes turns as long as there is something to decide and nothing waits for the disk.
@@ -63,7 +63,7 @@ impl RunState {
         self.look_around();
         // The marks may have changed before a new run could be listed and woken.
         if self.queue.is_empty() && self.services.rewinds.is_ahead_of(&self.run) {
-            self.queue.push_back(Queued::silent(Input::TimerFired));
+            self.queue.push_back(Queued::silent(Command::TimerFired));
         }
         while self.has_turn() {
             if self.term.is_over() {
@@ -128,10 +128,10 @@ impl RunState {
             .drain(..count)
             .map(|queued| (queued.by, queued.input));
         let before = self.services.notifier.watch(&self.run);
-        let (mut turn, verdicts) = self.run.turn_by(inputs, now, limits);
+        let (mut turn, verdicts) = self.run.take_turn(inputs, now, limits);
         if turn.is_full() {
             // Brings the next turn, together with all that arrives until this one is on disk.
-            self.queue.push_back(Queued::silent(Input::TimerFired));
+            self.queue.push_back(Queued::silent(Command::TimerFired));
         }
         let mut replies = self.sort_out(tracked, verdicts, std::mem::take(&mut turn.answers));
         turn.eager |= self.follow_requests(&mut turn, &mut replies);
@@ -174,7 +174,7 @@ impl RunState {
     fn track(&mut self, count: usize) -> Vec<Tracked> {
         let mut tracked = Vec::new();
         for (position, queued) in self.queue.iter_mut().take(count).enumerate() {
-            let copy = self.run.may_need_payload(&queued.input);
+            let copy = self.run.may_read_payload(&queued.input);
             let copy = copy.then(|| (queued.by.clone(), queued.input.clone()));
             let reply = std::mem::replace(&mut queued.reply, Reply::None);
             if copy.is_some() || !matches!(reply, Reply::None) {
@@ -251,13 +251,13 @@ impl RunState {
     pub(super) fn leased(&mut self) {
         self.put_off = false;
         // Brings a turn, in which all that may start does.
-        self.queue.push_back(Queued::silent(Input::TimerFired));
+        self.queue.push_back(Queued::silent(Command::TimerFired));
     }
 
     /// The run leaves the quarantine.
     pub(super) fn released(&mut self) {
         self.quarantined = None;
-        self.queue.push_back(Queued::silent(Input::TimerFired));
+        self.queue.push_back(Queued::silent(Command::TimerFired));
     }
 
     /// This node does not own the shard any more: stops, and answers all callers that wait.

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use crane_core::event::{Addition, Event};
 use crane_core::plan::Step;
-use crane_core::run::{Effect, Input, Outcome, PlannerCall, Rejected, StartStep};
+use crane_core::run::{Command, Effect, Outcome, PlannerCall, Rejected, StartStep};
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Address, Record, StepIndex, notify};
 use futures_util::future::BoxFuture;
@@ -167,7 +167,7 @@ impl RunState {
                 _ = unwanted => return,
                 planned = planning::plan(&services, term.as_deref(), &run, round, Some(&payer)) => planning::for_run(planned),
             };
-            me.send(RunMsg::Input(Queued::silent(Input::Planned(planned))));
+            me.send(RunMsg::Input(Queued::silent(Command::Planned(planned))));
         });
     }
 
@@ -284,7 +284,7 @@ fn record_call(
 ) -> BoxFuture<'static, Result<(), ToolError>> {
     let (reply, recorded) = oneshot::channel();
     run.send(RunMsg::Input(Queued {
-        input: Input::Planning(call),
+        input: Command::Planning(call),
         by: None,
         reply: Reply::Durable(reply),
     }));

@@ -1,6 +1,6 @@
 //! The functions of a run's workflows: their entries before a turn, and the answers and news after it.
 
-use crane_core::run::Input;
+use crane_core::run::Command;
 use crane_core::workflow::{Answer, OverReason};
 use crane_core::{Attempt, StepIndex, StepStatus};
 use tokio::sync::oneshot;
@@ -28,7 +28,7 @@ impl RunState {
         self.work.worked_at = Some(Instant::now());
         let (mut queues, now) = (self.services.tasks.lock(), self.services.clock.now());
         for queued in entries {
-            let (Input::Entry(sent), &Reply::Entry(id, _)) = (&mut queued.input, &queued.reply)
+            let (Command::Entry(sent), &Reply::Entry(id, _)) = (&mut queued.input, &queued.reply)
             else {
                 continue;
             };
@@ -51,7 +51,7 @@ impl RunState {
                 // The run knows why the attempt is over.
                 None if !is_running => {}
                 None => {
-                    let refused = std::mem::replace(queued, Queued::silent(Input::TimerFired));
+                    let refused = std::mem::replace(queued, Queued::silent(Command::TimerFired));
                     if let Reply::Entry(_, sender) = refused.reply {
                         drop(sender.send(Answer::over(OverReason::Stale)));
                     }

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use crane_core::run::{Gathered, Gathering, InboxMessage, Input};
+use crane_core::run::{Command, Gathered, Gathering, InboxMessage};
 use crane_core::{RunId, Timestamp, limits};
 use futures_util::{StreamExt as _, stream};
 use tokio::sync::Notify;
@@ -38,7 +38,7 @@ impl RunState {
             turn,
             gathering,
         };
-        let input = move |gathered| Input::Gathered(step, attempt, gathered);
+        let input = move |gathered| Command::Gathered(step, attempt, gathered);
         let work = async move {
             let arrival = look.arrival();
             // Subscribes before it looks, so that no arrival is missed.

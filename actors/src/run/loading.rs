@@ -1,7 +1,7 @@
 //! Brings a run the payloads and conversations that its next decision needs.
 
 use crane_core::model::EarlierStep;
-use crane_core::run::Input;
+use crane_core::run::Command;
 use crane_core::tool::ToolError;
 use crane_core::{Json, StepIndex, limits};
 use crane_store::Error;
@@ -42,14 +42,15 @@ impl RunState {
                     tracing::error!(run_id = %self.run.id, %error, "a payload cannot be read");
                     // In this order, so that the run has ended when it could ask again.
                     self.queue
-                        .push_front(Queued::silent(Input::Loaded(Vec::new())));
+                        .push_front(Queued::silent(Command::Loaded(Vec::new())));
                     self.queue
-                        .push_front(Queued::silent(Input::Poison(DAMAGED.into())));
+                        .push_front(Queued::silent(Command::Poison(DAMAGED.into())));
                     return Ok(());
                 }
             }
         };
-        self.queue.push_front(Queued::silent(Input::Loaded(loaded)));
+        self.queue
+            .push_front(Queued::silent(Command::Loaded(loaded)));
         Ok(())
     }
 
@@ -91,7 +92,7 @@ impl RunState {
         let recalled = recalled
             .map_err(|error| ToolError::new(error.kind, format!("continue: {}", error.message)));
         self.queue
-            .push_front(Queued::silent(Input::Recalled(agent, recalled)));
+            .push_front(Queued::silent(Command::Recalled(agent, recalled)));
         Ok(())
     }
 }

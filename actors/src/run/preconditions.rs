@@ -1,6 +1,6 @@
 //! Commands that a run takes only if it is still as their senders saw it.
 
-use crane_core::run::{Input, Precondition, Rejected};
+use crane_core::run::{Command, Precondition, Rejected};
 
 use super::RunState;
 use crate::mail::queued::Queued;
@@ -22,7 +22,7 @@ impl RunState {
                 continue;
             }
             // A timer that is not due changes nothing.
-            let refused = std::mem::replace(queued, Queued::silent(Input::TimerFired));
+            let refused = std::mem::replace(queued, Queued::silent(Command::TimerFired));
             let (input, status) = ("this command", self.run.status());
             let conflict = Rejected::WrongStatus { input, status };
             refused.reply.refuse(conflict.into());

@@ -1,7 +1,7 @@
 //! Brings a replay that rehearses a function the copy of its source.
 
 use crane_core::Run;
-use crane_core::run::Input;
+use crane_core::run::Command;
 use crane_core::workflow::EntryInput;
 
 use super::RunState;
@@ -19,7 +19,7 @@ impl RunState {
             self.run.lend_to_source(payloads);
         }
         let first = self.queue.iter().find_map(|queued| match &queued.input {
-            Input::Entry(input) if self.run.needs_source(input) => Some(input.clone()),
+            Command::Entry(input) if self.run.needs_source(input) => Some(input.clone()),
             _ => None,
         });
         let Some(input) = first else { return };

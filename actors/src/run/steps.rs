@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use crane_core::Address;
-use crane_core::run::{Input, Outcome};
+use crane_core::run::{Command, Outcome};
 use ractor::{ActorId, ActorProcessingErr};
 
 use super::RunState;
@@ -151,7 +151,7 @@ impl RunState {
     pub(super) fn reported(&mut self, (step, attempt): AttemptId, report: Report) {
         self.queue
             .push_back(Queued::silent(match report.taken_until {
-                Some(until) => Input::StepTaken {
+                Some(until) => Command::StepTaken {
                     step,
                     attempt,
                     until,
@@ -159,7 +159,7 @@ impl RunState {
                     lease: None,
                     code_version: None,
                 },
-                None => Input::StepReported {
+                None => Command::StepReported {
                     step,
                     attempt,
                     outcome: report.outcome,

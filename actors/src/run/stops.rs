@@ -1,7 +1,7 @@
 //! The live text that a run records when a page stops it.
 
 use crane_core::Seq;
-use crane_core::run::Input;
+use crane_core::run::Command;
 
 use super::RunState;
 
@@ -14,10 +14,8 @@ impl RunState {
             return;
         }
         for queued in self.queue.iter_mut().take(count) {
-            if let Input::Signal(signal) = &mut queued.input
-                && signal.stops_turn()
-            {
-                run.add_streamed(signal, |step, attempt| {
+            if let Command::StopTurn { streamed, .. } = &mut queued.input {
+                *streamed = run.streamed(|step, attempt| {
                     let text = texts.find(run.id, step, Seq(0)..=run.seq);
                     text.filter(|text| text.attempt == attempt)?.stop()
                 });

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_core::run::{Effect, Input, Outcome, Phase};
+use crane_core::run::{Command, Effect, Outcome, Phase};
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Event, Record, ToolName, limits};
 use tokio::time::Instant;
@@ -78,7 +78,7 @@ impl RunState {
         for id in unwanted.map(|task| task.id).collect::<Vec<_>>() {
             queues.change(id, |task| task.is_ending = true);
             let error = ToolError::new(ErrorKind::Unavailable, "no worker has taken the task");
-            self.queue.push_back(Queued::silent(Input::StepReported {
+            self.queue.push_back(Queued::silent(Command::StepReported {
                 step: id.step,
                 attempt: id.attempt,
                 outcome: Outcome::Withdrawn(error),

@@ -1,6 +1,6 @@
 //! Messages between parents and children, and from turns to the runs that they take, at the node of their receiver.
 
-use crane_core::run::{ChildOrder, ChildReport, Input, NewChild};
+use crane_core::run::{ChildOrder, ChildReport, Command, NewChild};
 use crane_core::{Address, Run, RunId};
 
 use super::{ChangeError, Restore, Runtime};
@@ -28,10 +28,12 @@ impl Runtime {
         };
         run.watch_bodies(|| ReportedBodies::of(&self.services));
         if run.is_changed_by(&order.order) {
-            run = self.change(id, order.to_input(), None).await?;
+            run = self.change(id, order.to_command(), None).await?;
         }
-        if let Some(news) = run.news_in(order) {
-            run = self.change(id, news, None).await?;
+        if let Some(versions) = run.renewed_call(order) {
+            run = self
+                .change(id, Command::VersionsServed(versions), None)
+                .await?;
         }
         let mut report = (run.report_of_wait(order)).unwrap_or_else(|| run.report(&order.order));
         if let ChildReport::Ended(outcome) = &mut report {
@@ -66,13 +68,13 @@ impl Runtime {
     /// # Errors
     /// When the run is not here, or the store fails. The order can be repeated.
     pub async fn join(&self, id: RunId, turn: RunId) -> Result<bool, ChangeError> {
-        let run = self.change(id, Input::Join(turn), None).await?;
+        let run = self.change(id, Command::Join(turn), None).await?;
         Ok(run.joined() == Some(turn) && !run.status().is_ended())
     }
 
     /// Lets a run ask for the child of this step now.
     pub fn notify_parent(&self, parent: RunId, step: Address) {
-        let changed = Queued::silent(Input::ChildChanged(step));
+        let changed = Queued::silent(Command::ChildChanged(step));
         self.shards.deliver(parent, changed);
     }
 }

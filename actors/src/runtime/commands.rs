@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crane_core::model::FixedArguments;
-use crane_core::run::{Control, Input, Precondition, Rejected, RetryOptions, Signal, SignalTo};
+use crane_core::run::{
+    Command, Control, Precondition, Rejected, RetryOptions, RunMessage, Signal, SignalTo,
+};
 use crane_core::{Address, Json, Run, RunCommand, RunId};
 
 use super::signal::{addressed, asking_call, check_signal, edits_call};
@@ -13,16 +15,16 @@ use crate::mail::queued::{Queued, Reply};
 use crate::mail::shards::until_answered;
 use crate::mail::viewer::Viewer;
 
-/// An input for an existing run.
+/// A command for an existing run.
 pub(super) struct Change {
-    pub(super) input: Input,
+    pub(super) input: Command,
     /// The person or client that it comes from, if it has a name.
     by: Option<Arc<str>>,
     precondition: Option<Precondition>,
 }
 
 impl Change {
-    fn new(input: Input, by: Option<Arc<str>>) -> Self {
+    fn new(input: Command, by: Option<Arc<str>>) -> Self {
         Self {
             input,
             by,
@@ -154,14 +156,33 @@ impl Runtime {
         signal: Signal,
         show: impl Fn(&Run) -> T + Clone + Send + Sync + 'static,
     ) -> Result<T, ChangeError> {
-        let input = Input::Signal(Box::new(self.checked(id, signal).await?));
-        // It has the name of its sender in it.
-        self.change_and_show(id, Change::new(input, None), show)
+        self.deliver(id, RunMessage::unpack(Box::new(signal)), show)
             .await
     }
 
-    /// The signal as its run gets it.
-    async fn checked(&self, id: RunId, mut signal: Signal) -> Result<Signal, ChangeError> {
+    /// Gives a message to a run, and returns what `show` makes of the run once that is durable.
+    ///
+    /// # Errors
+    /// As for [`Runtime::signal`].
+    #[doc(hidden)]
+    pub async fn deliver<T: Send + 'static>(
+        &self,
+        id: RunId,
+        mut message: RunMessage,
+        show: impl Fn(&Run) -> T + Clone + Send + Sync + 'static,
+    ) -> Result<T, ChangeError> {
+        match &mut message {
+            RunMessage::Signal(signal) => self.check_and_complete(id, signal).await?,
+            RunMessage::SettleLate(late) => hide_links(&mut late.output),
+            RunMessage::ClearRewind { .. } | RunMessage::StopTurn { .. } => {}
+        }
+        // A message has the name of its sender in it.
+        self.change_and_show(id, Change::new(message.into(), None), show)
+            .await
+    }
+
+    /// Checks the data of a signal, and adds what its run needs to know about the sender.
+    async fn check_and_complete(&self, id: RunId, signal: &mut Signal) -> Result<(), ChangeError> {
         let (aliases, is_owner) = signal.sender.take_marks();
         let (sent, tools) = (signal.clone(), self.services.tools.current());
         let check = move |run: &Run, fixed: &FixedArguments| {
@@ -179,7 +200,7 @@ impl Runtime {
             Some(checked) => checked,
             None => {
                 let mut known = self.load(id).await?.ok_or(ChangeError::NotFound(id))?;
-                let fixed = self.fixed_arguments(&mut known, &signal).await?;
+                let fixed = self.fixed_arguments(&mut known, signal).await?;
                 check(&known, &fixed)
             }
         };
@@ -197,10 +218,8 @@ impl Runtime {
             signal.sender.is_submitter = by.map(|by| people.include(by, &aliases));
         }
         // Webhooks often contain the URL that they are sent to.
-        if let Some(hidden) = crate::ports::links::hidden(signal.data.as_str()) {
-            signal.data = Json::from_trusted(hidden);
-        }
-        Ok(signal)
+        hide_links(&mut signal.data);
+        Ok(())
     }
 
     /// Those of the call whose approval a signal answers.
@@ -221,7 +240,7 @@ impl Runtime {
     pub(super) async fn change(
         &self,
         id: RunId,
-        input: Input,
+        input: Command,
         by: Option<Arc<str>>,
     ) -> Result<Run, ChangeError> {
         self.apply(id, Change::new(input, by)).await
@@ -254,7 +273,7 @@ impl Runtime {
                 return Err(ChangeError::NotFound(id));
             };
             // It would otherwise be woken for nothing, and could get ahead of others that wait.
-            if matches!(input, Input::Retry(options) if options.budget.is_none() || known.waits.is_empty())
+            if matches!(input, Command::Retry(retry) if retry.options.budget.is_none() || known.waits.is_empty())
                 && !known.status.is_reopenable()
             {
                 let (input, status) = ("retry", known.status);
@@ -281,15 +300,21 @@ impl Runtime {
     }
 }
 
-/// Whether a run may get an input twice. For commands, this agrees with [`RunCommand::is_idempotent`].
-fn is_idempotent(input: &Input) -> bool {
+fn hide_links(data: &mut Json) {
+    if let Some(hidden) = crate::ports::links::hidden(data.as_str()) {
+        *data = Json::from_trusted(hidden);
+    }
+}
+
+/// Whether a run may get a command twice. For commands, this agrees with [`RunCommand::is_idempotent`].
+fn is_idempotent(input: &Command) -> bool {
     match input {
-        Input::Retry(_)
-        | Input::Control(Control::Undo)
-        | Input::TryNow(_)
-        | Input::TryAllNow
-        | Input::SkipTimer => false,
-        Input::Signal(signal) => {
+        Command::Retry(_)
+        | Command::Control(Control::Undo)
+        | Command::TryNow(_)
+        | Command::TryAllNow
+        | Command::SkipTimer => false,
+        Command::Signal(signal) => {
             signal.key.is_some() || !matches!(signal.to, SignalTo::Name(_) | SignalTo::Step(_))
         }
         _ => true,

@@ -2,7 +2,7 @@
 
 use crane_core::concurrency::Claim;
 use crane_core::event::Labels;
-use crane_core::run::{Input, Rejected, Run};
+use crane_core::run::{Command, Rejected, Run};
 use crane_core::{Round, RunId};
 
 use super::commands::Change;
@@ -61,8 +61,8 @@ impl Runtime {
         let Some(run) = known.filter(|run| run.status().is_reopenable()) else {
             return self.apply(id, change).await;
         };
-        if let Input::Retry(options) = &change.input {
-            run.check_late_results(options)?;
+        if let Command::Retry(retry) = &change.input {
+            run.check_against_late_results(retry)?;
         }
         let round = run.round.next();
         // A delayed run joins its lines when it is due.

@@ -4,7 +4,7 @@ use std::borrow::Borrow;
 use std::sync::Arc;
 
 use crane_core::plan::Finding;
-use crane_core::run::{Input, Submission};
+use crane_core::run::{Command, Submission};
 use crane_core::trace::trace_id;
 use crane_core::{Plan, Round, Run, RunId};
 use tokio::sync::oneshot;
@@ -205,12 +205,15 @@ impl Runtime {
     }
 
     /// What is recorded with a new run: the plan of a prompt that needs no network, or the order of a parent.
-    async fn recorded_with(&self, request: &Request) -> Option<Input> {
+    async fn recorded_with(&self, request: &Request) -> Option<Command> {
         match &request.prompt {
             Some(prompt) => planning::plan_at_once(&self.services, prompt)
                 .await
-                .map(|planned| Input::Planned(planning::for_run(planned))),
-            None => request.order.clone().map(|order| Input::Order(order, None)),
+                .map(|planned| Command::Planned(planning::for_run(planned))),
+            None => request
+                .order
+                .clone()
+                .map(|order| Command::Order(order, None)),
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crane_core::bulk::BulkAction;
 use crane_core::concurrency::thread::{Opening, Thread};
 use crane_core::file::FileId;
-use crane_core::run::Input;
+use crane_core::run::Command;
 use crane_core::{Round, Run, RunId, Timestamp, limits};
 use crane_store::Error;
 use tokio::sync::oneshot;
@@ -217,7 +217,7 @@ impl Runtime {
             let scope = Scope::of(&self.services, Some(&accepted.labels));
             delayed::announce(&self.services, (id, Round(1)), (&scope, claim), at).await?;
         }
-        submit.opening.push(Input::Open(opening));
+        submit.opening.push(Command::Open(opening));
         let mut entry = None;
         if let Some(thread) = &thread {
             let term = self.services.terms.get(id.shard());
@@ -225,7 +225,7 @@ impl Runtime {
             let new = Entry::new(&self.services, thread, ((id, Round(1)), epoch), kind);
             let new = new.sent_as(sent.as_ref()).due_at(due);
             match entry.insert(new).enter().await.map_err(read_to_submit)? {
-                Entered::Admitted(with) => submit.opening.push(Input::AdmitTurn(Round(1), with)),
+                Entered::Admitted(with) => submit.opening.push(Command::AdmitTurn(Round(1), with)),
                 Entered::Waits => {}
                 Entered::Exists => return Err(SubmitError::Exists(id)),
                 Entered::Reused => return Err(SubmitError::KeyReused(id)),

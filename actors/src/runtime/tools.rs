@@ -6,7 +6,7 @@ use std::time::Duration;
 use crane_core::breaker::{self, Mode, Snapshot};
 use crane_core::ids::SHARD_COUNT;
 use crane_core::model::{AGENT, LLM};
-use crane_core::run::{self, Input};
+use crane_core::run::{self, Command};
 use crane_core::tenant::Share;
 use crane_core::tool::{ErrorKind, ToolError, ToolSpec};
 use crane_core::{Json, ShardId};
@@ -147,7 +147,7 @@ impl Runtime {
         result: Result<Value, ToolError>,
         took: Duration,
     ) -> Result<(), ChangeError> {
-        let input = Input::StepReported {
+        let input = Command::StepReported {
             step: attempt.index,
             attempt: attempt.attempt,
             outcome: match self.services.secrets.mask(result) {

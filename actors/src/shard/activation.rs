@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use crane_core::run::{Input, Phase};
+use crane_core::run::{Command, Phase};
 use crane_core::tenant::Share;
 use crane_core::{Epoch, Run, RunId, Timestamp, limits};
 use crane_store::Error;
@@ -33,8 +33,10 @@ pub(super) struct Activation {
 
 /// Whether an input is refused while its run cannot have a slot. The result of a worker is recorded without one.
 fn needs_slot(queued: &Queued) -> bool {
-    matches!(queued.input, Input::Retry(_) | Input::StepReported { .. })
-        && !matches!(queued.reply, Reply::Durable(_))
+    matches!(
+        queued.input,
+        Command::Retry(_) | Command::StepReported { .. }
+    ) && !matches!(queued.reply, Reply::Durable(_))
 }
 
 /// The tools of the tasks that workers hold.
@@ -212,7 +214,7 @@ impl ShardState {
         let (mut requests, mut inputs): (VecDeque<_>, VecDeque<_>) =
             std::mem::take(&mut hold.buffer)
                 .into_iter()
-                .partition(|queued| matches!(queued.input, Input::Proxy(_)));
+                .partition(|queued| matches!(queued.input, Command::Proxy(_)));
         for input in Sweeper::new(&self.services, &self.shards).adopt(&run, hold.term()) {
             inputs.push_front(Queued::silent(input));
         }
@@ -227,13 +229,13 @@ impl ShardState {
         // An actor that has failed here took its attempts with it; all others were lost with a node.
         let has_failed = self.budgets.contains_key(&id);
         let alone = has_failed || was_on_trial || self.services.ran_alone.load(Relaxed);
-        inputs.insert(place, Queued::silent(Input::Recovered { alone }));
+        inputs.insert(place, Queued::silent(Command::Recovered { alone }));
         if run.phase == Phase::Pending {
             let waited = self.services.clock.now().since(run.created_at);
             if !run.was_delayed() {
                 self.services.metrics.queue_wait.record(waited);
             }
-            inputs.insert(place + 1, Queued::silent(Input::Start));
+            inputs.insert(place + 1, Queued::silent(Command::Start));
         }
         inputs.append(&mut requests);
         // Without a slot it starts nothing, and is loaded again.
@@ -275,10 +277,10 @@ impl ShardState {
         for (run, share) in due {
             match self.runs.get_mut(&run) {
                 Some(Slot::Active(actor, _)) => {
-                    actor.send(RunMsg::Input(Queued::silent(Input::TimerFired)));
+                    actor.send(RunMsg::Input(Queued::silent(Command::TimerFired)));
                 }
                 Some(Slot::Passivating(_, hold) | Slot::Loading(hold) | Slot::Backoff(hold)) => {
-                    hold.buffer.push_back(Queued::silent(Input::TimerFired));
+                    hold.buffer.push_back(Queued::silent(Command::TimerFired));
                 }
                 None => self.enqueue(run, self.wish(share, Rank::Usual), None),
             }

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crane_core::run::{Input, Rest};
+use crane_core::run::{Command, Rest};
 use crane_core::run::{RunKind, SlotRule};
 use crane_core::tenant::Share;
 use crane_core::{Epoch, Run, RunId, RunStatus, Timestamp};
@@ -58,13 +58,13 @@ impl ShardState {
         };
         let mut inputs = VecDeque::with_capacity(3);
         inputs.push_back(Queued {
-            input: Input::Submit(submit.submission),
+            input: Command::Submit(submit.submission),
             by: submit.by,
             reply: Reply::Accepted(submit.reply),
         });
         let further = submit.opening.into_iter().chain(submit.next);
         inputs.extend(further.map(Queued::silent));
-        inputs.push_back(Queued::silent(Input::Start));
+        inputs.push_back(Queued::silent(Command::Start));
         let mut hold = Hold::new(term, Some(permit));
         hold.share = share;
         let run = Run::empty(run);
@@ -82,11 +82,11 @@ impl ShardState {
             }
         };
         let mut run = Run::empty(submit.run);
-        let mut inputs = vec![(submit.by, Input::Submit(submit.submission))];
+        let mut inputs = vec![(submit.by, Command::Submit(submit.submission))];
         let further = submit.opening.into_iter().chain(submit.next);
         inputs.extend(further.map(|next| (None, next)));
         run.make_spans(self.services.spans.is_some());
-        let (turn, _) = run.turn_by(inputs, self.services.clock.now(), &self.services.limits);
+        let (turn, _) = run.take_turn(inputs, self.services.clock.now(), &self.services.limits);
         let epoch = term.epoch();
         let append = Append::new(epoch, &run, &turn.records);
         let (services, shards) = (Arc::clone(&self.services), self.shards.clone());

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crane_core::restart::{RestartIntensity, RestartPolicy, Verdict};
-use crane_core::run::Input;
+use crane_core::run::Command;
 use crane_core::{Epoch, RunId, limits};
 use crane_store::{Append, Error};
 use ractor::actor::messages::BoxedState;
@@ -215,14 +215,14 @@ async fn fail(
     if let Some(marks) = services.rewinds.for_runs() {
         run.use_rewinds(&marks);
     }
-    let inputs = [Input::Poison(message.into())];
+    let inputs = [(None, Command::Poison(message.into()))];
     run.make_spans(services.spans.is_some());
     let nothing_starts = crane_core::Limits {
         parallel_steps: 0,
         ..services.limits.clone()
     };
     let before = services.notifier.watch(&run);
-    let (turn, _) = run.turn(inputs, services.clock.now(), &nothing_starts);
+    let (turn, _) = run.take_turn(inputs, services.clock.now(), &nothing_starts);
     if turn.records.is_empty() || term.is_over() {
         return Ok(());
     }

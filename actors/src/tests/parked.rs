@@ -1,6 +1,6 @@
 //! A parked run is handed out only while it must equal the stored one.
 
-use crane_core::run::Input;
+use crane_core::run::Command;
 use crane_core::{Epoch, limits};
 use crane_store::Fence;
 
@@ -78,7 +78,7 @@ async fn a_queued_run_is_parked_only_if_it_is_new_and_its_actor_has_written() {
 
     parts
         .shards
-        .ask(id, Input::TimerFired)
+        .ask(id, Command::TimerFired)
         .await
         .unwrap()
         .unwrap();

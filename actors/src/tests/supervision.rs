@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crane_core::RunStatus;
 use crane_core::event::FailureReason;
-use crane_core::run::Input;
+use crane_core::run::Command;
 use crane_core::tool::ErrorKind;
 use serde_json::json;
 
@@ -74,7 +74,7 @@ async fn a_panic_in_the_place_of_a_run_actor_fails_that_actor_and_not_the_caller
         .submit(json!({ "steps": [{ "id": "t", "workflow": "t" }] }))
         .await;
     let inlet = || service.0.shards.inlets.find(id)?.upgrade();
-    let input = || Queued::silent(Input::TimerFired);
+    let input = || Queued::silent(Command::TimerFired);
     let failures = || {
         let kind = crate::observe::metrics::ActorKind::Run;
         service.0.services.metrics.kind(kind).failures.get()

@@ -12,7 +12,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use crane_core::run::Input;
+use crane_core::run::Command;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Attempt, StepIndex, limits};
 use futures_util::FutureExt as _;
@@ -30,7 +30,7 @@ pub(crate) type Verdict = oneshot::Sender<Result<(), ChangeError>>;
 /// The port through which a call reaches the actor of its run.
 pub(crate) trait RunInputs: std::fmt::Debug + Sync {
     /// Gives the run an input from this step actor.
-    fn send_input(&self, actor: ActorId, input: Input, verdict: Option<Verdict>);
+    fn send_input(&self, actor: ActorId, input: Command, verdict: Option<Verdict>);
 }
 
 /// The way from an attempt to its run, for recording that its call waits.
@@ -69,7 +69,7 @@ impl WaitRecorder<'_> {
             let blocked = entry.obstacle(admission, request);
             let kind = blocked.kind();
             if recorded.replace(kind) != Some(kind) {
-                let input = Input::CallQueued {
+                let input = Command::CallQueued {
                     step,
                     attempt,
                     kind,
@@ -87,7 +87,7 @@ impl WaitRecorder<'_> {
 
     /// Records that the call begins, and returns when it may.
     async fn record_permit(self, clock: &Clock) -> Result<(), Refused> {
-        let input = Input::CallAdmitted {
+        let input = Command::CallAdmitted {
             step: self.step,
             attempt: self.attempt,
             until: clock.now().after(self.timeout),

@@ -1,7 +1,7 @@
 //! Concurrency keys: no more runs of a key are active than its limit, and the others wait in order.
 //!
 //! ```text
-//!   submit, retry ── entry ──> line (shared rows) <── keeper ── Input::Admit ──> the run
+//!   submit, retry ── entry ──> line (shared rows) <── keeper ── Command::Admit ──> the run
 //!   run actor: queued, ended ──> local ──────────────────^
 //! ```
 //!

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use crane_core::cap::Stalled;
-use crane_core::run::Input;
+use crane_core::run::Command;
 use crane_core::warning::{Warning, WarningKind};
 use crane_core::{StepIndex, limits};
 
@@ -38,7 +38,7 @@ pub(super) async fn watch(services: &Weak<Services>, shards: &Weak<Shards>) {
                 let (((run, _), code), circle) = &member;
                 shards.deliver(
                     *run,
-                    Queued::silent(Input::Warn(*code, [warning(circle)].into())),
+                    Queued::silent(Command::Warn(*code, [warning(circle)].into())),
                 );
             }
             looks.insert(member, count);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crane_core::event::TaskLease;
 use crane_core::limits;
-use crane_core::run::Input;
+use crane_core::run::Command;
 use crane_core::workflow::{Answer, AnswerStatus, Entry, EntryInput, OverReason};
 use crane_store::Error;
 use futures_util::future::join_all;
@@ -127,7 +127,7 @@ impl TaskService {
     fn send(&self, input: Box<EntryInput>, id: TaskId) -> oneshot::Receiver<Answer> {
         let (sender, answer) = oneshot::channel();
         let queued = Queued {
-            input: Input::Entry(input),
+            input: Command::Entry(input),
             by: None,
             reply: Reply::Entry(id, sender),
         };
@@ -174,7 +174,7 @@ impl TaskService {
     pub(crate) fn note_unreadable(&self, id: TaskId, error: &ReadError) {
         tracing::warn!(run_id = %id.run, %error, "the record of a workflow cannot be read");
         if error.is_damage() {
-            let poison = Queued::silent(Input::Poison(crate::support::payloads::DAMAGED.into()));
+            let poison = Queued::silent(Command::Poison(crate::support::payloads::DAMAGED.into()));
             self.0.shards.deliver(id.run, poison);
         }
     }

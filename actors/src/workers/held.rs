@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use crane_core::event::WaitKind;
-use crane_core::run::Input;
+use crane_core::run::Command;
 use crane_core::run::view::Lineage;
 use crane_core::workflow::ServedVersion;
 use crane_core::{RunId, ShardId, limits};
@@ -87,7 +87,9 @@ impl Sweeper {
     /// Returns whether the run has decided on these versions, or is gone.
     pub(super) async fn offer_versions(&self, run: RunId, served: Arc<[ServedVersion]>) -> bool {
         let offer = || async {
-            let verdict = self.shards.ask(run, Input::VersionsServed(served.clone()));
+            let verdict = self
+                .shards
+                .ask(run, Command::VersionsServed(served.clone()));
             verdict.await.ok().transpose()
         };
         matches!(

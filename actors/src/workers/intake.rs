@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crane_core::plan::Delivery;
-use crane_core::run::{Input, Outcome, Phase, StartStep};
+use crane_core::run::{Command, Outcome, Phase, StartStep};
 use crane_core::tool::{ToolCatalog as _, ToolError};
 use crane_core::trace::SpanKey;
 use crane_core::{Json, Run, StepIndex, StepStatus, limits};
@@ -118,7 +118,7 @@ impl Sweeper {
 
     /// Makes the queues agree with a run that was loaded. Returns the inputs that keep its tasks from being taken
     /// for lost attempts.
-    pub(crate) fn adopt(&self, run: &Run, term: &Arc<ShardTerm>) -> Vec<Input> {
+    pub(crate) fn adopt(&self, run: &Run, term: &Arc<ShardTerm>) -> Vec<Command> {
         let services = &self.services;
         let calls = run
             .running_calls()
@@ -173,7 +173,7 @@ impl Sweeper {
     }
 
     /// The inputs that record what the journal lacks about the tasks of a run.
-    pub(crate) fn unrecorded(&self, run: &Run) -> Vec<Input> {
+    pub(crate) fn unrecorded(&self, run: &Run) -> Vec<Command> {
         let (queues, now) = (self.services.tasks.lock(), self.services.clock.now());
         let is_unknown = |task: &&Task| {
             run.step(task.id.step).is_some_and(|state| {
@@ -193,7 +193,10 @@ impl Sweeper {
             while self.services.tasks.lock().task(id).is_some() && !self.services.is_stopping() {
                 // No task leaves without its input, and the record of a rewind ends those that must not leave.
                 if lags {
-                    lags = !matches!(self.shards.ask(id.run, Input::TimerFired).await, Ok(Ok(())));
+                    lags = !matches!(
+                        self.shards.ask(id.run, Command::TimerFired).await,
+                        Ok(Ok(()))
+                    );
                     if lags {
                         tokio::time::sleep(limits::RELOAD_PAUSE).await;
                     }

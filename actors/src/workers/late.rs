@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crane_core::run::{LateResult, Signal};
+use crane_core::run::{LateOutput, LateResult, RunMessage};
 use crane_core::workflow::{CallResult, RaisedKind};
 use crane_core::{Attempt, Cause, Json, Run, RunId, StepIndex, StepStatus, limits};
 use crane_store::{Error, attach, attachment, late_results_name};
@@ -170,23 +170,23 @@ async fn keep_one(
     }
     tracing::warn!(run_id = %run.id, step = %late.step, "a late result of an at-most-once call is kept with its run");
     if let Some(output) = settling {
-        settle(
-            services,
-            run.id,
-            Signal::late_result(late.step, attempt, &output),
-        )
-        .await?;
+        let late = LateOutput {
+            step: late.step,
+            attempt,
+            output,
+        };
+        settle(services, run.id, late).await?;
     }
     Ok(Keeping::Kept)
 }
 
 /// Brings a late success to its call in doubt. If the run cannot be reached, the worker has to send it again.
-async fn settle(services: &Services, run: RunId, signal: Signal) -> Result<(), Error> {
+async fn settle(services: &Services, run: RunId, late: LateOutput) -> Result<(), Error> {
     let stopping = || Error::Unavailable("the node is stopping".into());
     match services
         .runs()
         .ok_or_else(stopping)?
-        .signal(run, signal)
+        .deliver(run, RunMessage::SettleLate(Box::new(late)))
         .await
     {
         Err(error) if error.is_retryable => Err(Error::Unavailable(error.message.into())),

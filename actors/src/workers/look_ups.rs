@@ -4,7 +4,7 @@
 use std::sync::{Arc, Weak};
 
 use crane_core::event::WaitKind;
-use crane_core::run::{Input, Outcome, RunningBodies, StartStep};
+use crane_core::run::{Command, Outcome, RunningBodies, StartStep};
 use crane_core::{Json, Run, StepIndex, ToolName, limits};
 use serde_json::json;
 
@@ -83,7 +83,7 @@ impl Sweeper {
     }
 
     /// The inputs that tell a loaded run which of its look-ups have ended with its earlier owner.
-    pub(super) fn lost_look_ups(&self, run: &Run) -> Vec<Input> {
+    pub(super) fn lost_look_ups(&self, run: &Run) -> Vec<Command> {
         let lost = |step| {
             let attempt = run.look_up(step)?;
             let id = TaskId {
@@ -92,7 +92,7 @@ impl Sweeper {
                 attempt,
             };
             let is_here = self.services.tasks.lock().task(id).is_some();
-            (!is_here).then_some(Input::StepReported {
+            (!is_here).then_some(Command::StepReported {
                 step,
                 attempt,
                 outcome: Outcome::Interrupted,

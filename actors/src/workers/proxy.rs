@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use crane_core::model::entry_of;
 use crane_core::proxy::{self, ProxiedCall, ProxyAnswer, ProxyInput, RequestDigest, StoredAnswer};
-use crane_core::run::Input;
+use crane_core::run::Command;
 use crane_core::tool::ToolCatalog;
 use crane_core::{Json, RunId, limits};
 use tokio::sync::oneshot;
@@ -141,7 +141,7 @@ impl TaskService {
             warning.step = Some(call.address.clone());
         }
         if !warnings.is_empty() {
-            let queued = Queued::silent(Input::Warn(id.step, warnings.into()));
+            let queued = Queued::silent(Command::Warn(id.step, warnings.into()));
             self.0.shards.deliver(id.run, queued);
         }
     }
@@ -158,7 +158,7 @@ impl TaskService {
         let ticket = services.proxy.tickets.fetch_add(1, Ordering::Relaxed);
         let ((sender, decided), request) = (oneshot::channel(), request.clone());
         let queued = Queued {
-            input: Input::Proxy(Box::new(ProxyInput {
+            input: Command::Proxy(Box::new(ProxyInput {
                 ticket,
                 ..input.clone()
             })),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crane_core::limits;
-use crane_core::run::{Input, Outcome};
+use crane_core::run::{Command, Outcome};
 use futures_util::future::{FutureExt as _, join_all, ready};
 
 use crate::mail::shards::{Shards, until_answered};
@@ -142,7 +142,7 @@ impl Sweeper {
     pub(super) async fn deliver(
         &self,
         id: TaskId,
-        mut make: impl FnMut(&mut TaskQueues) -> Option<Input>,
+        mut make: impl FnMut(&mut TaskQueues) -> Option<Command>,
     ) -> Result<(), ChangeError> {
         let attempt = || {
             // Under the lock, so that the run gets the states of a task in their order.
@@ -203,7 +203,7 @@ impl Sweeper {
             });
             let TaskId { step, attempt, .. } = id;
             let (outcome, duration_us) = (outcome.clone(), duration_us.unwrap_or(0));
-            Some(Input::StepReported {
+            Some(Command::StepReported {
                 step,
                 attempt,
                 outcome,

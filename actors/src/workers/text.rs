@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crane_core::run::Input;
+use crane_core::run::Command;
 use crane_store::Error;
 use tokio::sync::oneshot;
 
@@ -60,7 +60,7 @@ impl TaskService {
     fn locate(&self, id: TaskId, call: Arc<str>) -> oneshot::Receiver<Option<TextPlace>> {
         let (sender, place) = oneshot::channel();
         let queued = Queued {
-            input: Input::TimerFired,
+            input: Command::TimerFired,
             by: None,
             reply: Reply::Place(id, call, sender),
         };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_core::event::WaitKind;
-use crane_core::run::{Input, Outcome};
+use crane_core::run::{Command, Outcome};
 use crane_core::tool::{ApprovalRule, ErrorKind, ToolCatalog as _, ToolError};
 use crane_core::{Address, Attempt, Event, Json, RunId, StepIndex, ToolName, limits};
 use serde_json::Value;
@@ -113,8 +113,8 @@ fn with_warning(mut error: ToolError) -> ToolError {
 }
 
 /// Takes the place of the run for an input about a dry run.
-pub(super) fn decide(queues: &mut TaskQueues, id: TaskId, input: Input) {
-    let Input::StepReported {
+pub(super) fn decide(queues: &mut TaskQueues, id: TaskId, input: Command) {
+    let Command::StepReported {
         outcome,
         duration_us,
         ..

@@ -1,6 +1,6 @@
 //! The question of a worker whether a call may run with its input as validation has changed it. The run decides.
 
-use crane_core::run::{Outcome, ValidatedInput};
+use crane_core::run::{Command, Outcome, ValidatedInput};
 use crane_core::tool::ToolCatalog as _;
 use crane_core::{Json, ToolName};
 use serde::{Deserialize, Serialize};
@@ -58,7 +58,11 @@ impl Sweeper {
         let Ok(input) = input else {
             return Clearance::NotNow;
         };
-        let sent = ValidatedInput::new(id.step, id.attempt, input).to_input();
+        let sent = Command::JudgeValidated(Box::new(ValidatedInput {
+            step: id.step,
+            attempt: id.attempt,
+            input,
+        }));
         let delivered = self.deliver(id, |_| Some(sent.clone())).await;
         // The queues follow the events of a turn before its inputs are answered.
         let queues = self.services.tasks.lock();
@@ -75,7 +79,7 @@ impl Sweeper {
         if !(tools.approval(tool.as_str())).is_some_and(|rule| rule.applies(input)) {
             return Clearance::Run;
         }
-        let refusal = crane_core::run::Input::StepReported {
+        let refusal = Command::StepReported {
             step: id.step,
             attempt: id.attempt,
             outcome: Outcome::Failed(trial::unapproved(tool)),

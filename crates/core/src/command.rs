@@ -12,7 +12,7 @@ use crate::bulk::BulkAction;
 use crate::event::{Event, Record};
 use crate::ids::Address;
 use crate::json::Json;
-use crate::run::{Control, Input, RetryOptions, Run};
+use crate::run::{Command, Control, Retry, RetryOptions, Run};
 
 /// An operation on a run. It is sent to other nodes as it stands here, unless it has a message of its own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -198,16 +198,16 @@ impl From<BulkAction> for RunCommand {
     }
 }
 
-impl From<RunCommand> for Input {
+impl From<RunCommand> for Command {
     fn from(command: RunCommand) -> Self {
         match command {
             RunCommand::Abort => Self::Abort,
             RunCommand::Cancel => Self::Cancel,
-            RunCommand::Retry(options) => Self::Retry(options),
-            RunCommand::GuardedRetry(mut options) => {
-                options.repeat.insert(RetryOptions::GUARD.to_owned());
-                Self::Retry(options)
-            }
+            RunCommand::Retry(options) => Self::Retry(Box::new(Retry::from(*options))),
+            RunCommand::GuardedRetry(options) => Self::Retry(Box::new(Retry {
+                is_guarded: true,
+                ..Retry::from(*options)
+            })),
             RunCommand::Pause => Self::Control(Control::Pause),
             RunCommand::Resume => Self::Control(Control::Resume),
             RunCommand::Undo => Self::Control(Control::Undo),

@@ -5,7 +5,7 @@
 //! reads a clock, draws a random number or touches a file: times and seeds are arguments.
 //!
 //! ```text
-//!   Input ──> turn(&mut Run, now) ───────> events + effects      what should happen
+//!   Command ──> take_turn(&mut Run, now) ──> events + effects    what should happen
 //!   Event ──> apply(&mut Run, &Event)                            the fold, the same live and on replay
 //!   Run   ──> resume(&Run) ──> effects                           what is owed after a restart
 //! ```
@@ -19,7 +19,9 @@ pub mod budget;
 pub mod bulk;
 pub mod cap;
 pub mod cause;
+mod codec;
 mod command;
+mod compat;
 pub mod concurrency;
 pub mod delta;
 pub mod evaluation;

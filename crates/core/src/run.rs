@@ -58,10 +58,15 @@ pub use machine::check::FoldError;
 pub use machine::messages::child::{
     ChildOrder, ChildOutcome, ChildReport, ChildRetry, ChildSource, NewChild,
 };
+#[doc(hidden)]
+pub use machine::messages::command::{
+    Command, LateOutput, Retry, RunMessage, Streamed, ValidatedInput,
+};
 pub use machine::messages::inbox::{Gathered, Gathering, InboxMessage};
+pub use machine::messages::input::Input;
 pub use machine::messages::{
-    Control, Decision, Effect, Input, Outcome, PlannerCall, Rejected, RetryOptions, Signal,
-    SignalKind, SignalTo, StartStep, Submission, Turn,
+    Control, Decision, Effect, Outcome, PlannerCall, Rejected, RetryOptions, Signal, SignalKind,
+    SignalTo, StartStep, Submission, Turn,
 };
 pub use machine::repeats::Repetition;
 pub use machine::rest::Rest;
@@ -70,8 +75,6 @@ pub use machine::sequence_check as order;
 #[doc(hidden)]
 pub use machine::uncertain::{Precondition, Uncertainty};
 pub use machine::unknown::OutcomeCheck;
-#[doc(hidden)]
-pub use machine::validated::ValidatedInput;
 pub use state::doubts::{Doubt, RunningBodies};
 pub use state::kind::{RunKind, SlotRule, Traits, Unlisted};
 pub use state::late::LateResult;

@@ -139,7 +139,7 @@ impl RouteError {
             Request::Command(..)
             | Request::CommandIf(..)
             | Request::Family(_)
-            | Request::Signal(_) => ChangeError::Lost(run).into(),
+            | Request::Message(_) => ChangeError::Lost(run).into(),
             Request::Load(_)
             | Request::Summarize
             | Request::Outcome

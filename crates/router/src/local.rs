@@ -17,7 +17,7 @@ use crane_actors::follow::{Piece, Tail, TailItem};
 use crane_actors::runtime::{ChangeError, ReadError};
 use crane_actors::submit::{SubmitError, Submitted};
 use crane_core::run::view::ValueBudget;
-use crane_core::run::{Precondition, Repetition, Signal};
+use crane_core::run::{Precondition, Repetition, RunMessage};
 use crane_core::{NodeName, Run, RunCommand, RunId, limits};
 use crane_store::{Filter, Page};
 use futures_util::FutureExt as _;
@@ -214,10 +214,10 @@ impl Local {
     }
 
     /// Responds with the run without its payloads.
-    async fn signal(&self, run: RunId, signal: &Signal, node: &NodeName) -> Answered {
+    async fn deliver(&self, run: RunId, message: &RunMessage, node: &NodeName) -> Answered {
         let (runtime, node) = (self.runtime.clone(), node.clone());
         let show = move |run: &Run| summarized(&runtime, run, &node);
-        let sent = self.runtime.signal_and_show(run, signal.clone(), show);
+        let sent = self.runtime.deliver(run, message.clone(), show);
         sent.await.or_else(|error| self.of_change(error))
     }
 
@@ -300,7 +300,7 @@ impl Responder for Local {
                     Box::pin(self.command(run, Some(*precondition), command, by, node)).await
                 }
                 Request::Family(message) => Box::pin(self.family(run, message)).await,
-                Request::Signal(signal) => Box::pin(self.signal(run, signal, node)).await,
+                Request::Message(message) => Box::pin(self.deliver(run, message, node)).await,
                 Request::Steps(query) => self.read(run, |run| self.steps(run, query)).await,
                 Request::Payload(query) => self.read(run, |run| self.piece(run, query)).await,
                 Request::Waits(query) => {

@@ -9,7 +9,7 @@ use crane_actors::links::LinkAnswer;
 use crane_actors::submit;
 use crane_core::event::WaitKind;
 use crane_core::run::view::ValueBudget;
-use crane_core::run::{ChildOrder, Precondition, Signal, SignalTo};
+use crane_core::run::{ChildOrder, Precondition, RunMessage, SignalTo};
 use crane_core::{Address, RunCommand, RunId, RunStatus, Seq, StepStatus, Timestamp};
 use crane_store::{Paged, Position, Summary};
 use futures_util::FutureExt as _;
@@ -40,7 +40,7 @@ pub(crate) enum Request {
     /// Hand it a message of its parent or of a child.
     Family(FamilyMessage),
     /// Hand it what was sent to it, or to one of its steps.
-    Signal(Box<Signal>),
+    Message(RunMessage),
     /// Return steps of it.
     Steps(Box<StepQuery>),
     /// Return one of its views.
@@ -366,8 +366,13 @@ impl Request {
                 let answer = link.answer.as_ref();
                 answer.is_none_or(|answer| answer.key.is_some() || answer.step.is_some())
             }
+            Self::Message(
+                RunMessage::SettleLate(_)
+                | RunMessage::ClearRewind { .. }
+                | RunMessage::StopTurn { .. },
+            ) => true,
             // The answer to one step counts once, and so does a request with a key.
-            Self::Signal(signal) => {
+            Self::Message(RunMessage::Signal(signal)) => {
                 signal.key.is_some()
                     || matches!(signal.to, SignalTo::Step(_) | SignalTo::Question(..))
             }
@@ -389,7 +394,7 @@ impl Request {
             | Self::Command(..)
             | Self::CommandIf(..)
             | Self::Family(_)
-            | Self::Signal(_)
+            | Self::Message(_)
             | Self::Steps(_)
             | Self::Payload(_)
             | Self::Inspect(_)

@@ -20,8 +20,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use crane_actors::runs::Runs;
 use crane_actors::{Runtime, submit};
-use crane_core::run::Signal;
 use crane_core::run::view::ValueBudget;
+use crane_core::run::{RunMessage, Signal};
 use crane_core::{NodeName, RunId, Seq, Timestamp, limits};
 use crane_store::{Filter, Page, Position};
 use serde::Deserialize;
@@ -279,7 +279,16 @@ impl Router {
     /// There is no such run, nothing in it waits for that, it was answered otherwise before, the data is
     /// not valid, or no node can do it at the moment.
     pub async fn signal(&self, id: RunId, signal: Signal) -> Result<Bytes, RouteError> {
-        self.change(id, Request::Signal(Box::new(signal))).await
+        self.deliver(id, RunMessage::unpack(Box::new(signal))).await
+    }
+
+    /// Hands a message to a run; durable when this returns. The answer is the run without payloads.
+    ///
+    /// # Errors
+    /// As [`Router::signal`].
+    #[doc(hidden)]
+    pub async fn deliver(&self, id: RunId, message: RunMessage) -> Result<Bytes, RouteError> {
+        self.change(id, Request::Message(message)).await
     }
 
     /// Steps of a run as a JSON array, the newest first.

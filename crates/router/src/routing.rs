@@ -6,6 +6,7 @@ mod owner_view;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crane_core::run::RunMessage;
 use crane_core::{NodeName, RunCommand, RunId, RunStatus, limits};
 use crane_store::{Filter, Page};
 
@@ -158,7 +159,7 @@ impl Routing {
             | Request::Command(..)
             | Request::CommandIf(..)
             | Request::Family(_)
-            | Request::Signal(_) => self.budget,
+            | Request::Message(_) => self.budget,
             Request::End { .. } | Request::Events(_) => RetryBudget::of_poll(),
             Request::Link(_) => self.budget,
         };
@@ -166,14 +167,14 @@ impl Routing {
             Ok(delivered) => delivered,
             Err(why) => return self.without_owner(run, request, why).await,
         };
-        let cancels = || match request {
-            Request::Signal(signal) => signal.stops_turn(),
-            other => matches!(other, Request::Command(RunCommand::Cancel, _)),
-        };
+        let cancels = matches!(
+            request,
+            Request::Command(RunCommand::Cancel, _) | Request::Message(RunMessage::StopTurn { .. })
+        );
         match &delivered.response {
             // An earlier attempt of this very request may have ended it.
             Response::Refused(error)
-                if delivered.again && error.kind == ErrorKind::Conflict && cancels() =>
+                if delivered.again && error.kind == ErrorKind::Conflict && cancels =>
             {
                 self.cancelled(run, delivered.response).await
             }
@@ -219,7 +220,7 @@ impl Routing {
             | Request::CommandIf(..)
             | Request::Steps(_)
             | Request::Payload(_)
-            | Request::Signal(_)
+            | Request::Message(_)
             | Request::Family(_) => {}
             // Its owner makes sure that the link is valid.
             Request::Link(_) => {}

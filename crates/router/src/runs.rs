@@ -6,7 +6,7 @@ use crane_core::bulk::{BulkAction, EffectAction};
 use crane_core::cap::Stalled;
 use crane_core::event::WaitKind;
 use crane_core::model::{Conversation, EarlierStep};
-use crane_core::run::{ChildOrder, ChildReport, Signal};
+use crane_core::run::{ChildOrder, ChildReport, RunMessage, Signal};
 use crane_core::{Address, RunCommand, RunId, Seq, ShardId, limits};
 use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
@@ -47,7 +47,11 @@ impl Runs for Routing {
     }
 
     fn signal(&self, id: RunId, signal: Signal) -> BoxFuture<'_, Result<(), Unreached>> {
-        let request = Request::Signal(Box::new(signal));
+        self.deliver(id, RunMessage::unpack(Box::new(signal)))
+    }
+
+    fn deliver(&self, id: RunId, message: RunMessage) -> BoxFuture<'_, Result<(), Unreached>> {
+        let request = Request::Message(message);
         Box::pin(async move { Ok(done(id, self.send(id, &request).await?)?) })
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crane_core::bulk::BulkAction;
 use crane_core::concurrency::thread::Thread;
 use crane_core::model::{Conversation, EarlierStep};
-use crane_core::run::{ChildOrder, ChildReport, Input, Signal};
+use crane_core::run::{ChildOrder, ChildReport, Command, Signal};
 use crane_core::{Address, Json, Limits, Run, RunCommand, RunId, Seq, ShardId, ToolName};
 use crane_store::double::Double;
 use crane_store::memory::MemoryStore;
@@ -198,7 +198,7 @@ pub(super) async fn join(runtime: &Runtime, id: RunId, turn: RunId) -> bool {
     let (viewer, joined) = Viewer::new(move |run: &Run| run.joined() == Some(turn));
     let queued = Queued {
         reply: Reply::Verdict(viewer),
-        ..Queued::silent(Input::Join(turn))
+        ..Queued::silent(Command::Join(turn))
     };
     runtime.send(id, ShardMsg::Deliver(id, queued));
     matches!(joined.await, Ok(Ok(true)))

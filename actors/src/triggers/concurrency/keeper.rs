@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crane_core::concurrency::Claim;
-use crane_core::run::Input;
+use crane_core::run::Command;
 use crane_core::tenant::Tenant;
 use crane_core::{Round, Run};
 use crane_store::rows::Conflicts;
@@ -343,7 +343,7 @@ impl LineKeeper {
 
     /// Tells a run that it has its place; returns whether that is durable.
     async fn start(&self, (run, round): RunRound, claim: &Claim) -> bool {
-        let verdict = self.shards.ask(run, Input::Admit(claim.line(), round));
+        let verdict = self.shards.ask(run, Command::Admit(claim.line(), round));
         matches!(verdict.await, Ok(Ok(())))
     }
 

@@ -5,7 +5,7 @@ use std::mem::take;
 use std::sync::Arc;
 
 use crane_core::concurrency::thread::JoinEnd;
-use crane_core::run::Input;
+use crane_core::run::Command;
 use crane_core::{Json, Run, RunId, RunStatus, limits};
 use crane_store::rows::Conflicts;
 use futures_util::FutureExt as _;
@@ -86,7 +86,7 @@ struct Keeper {
 /// What a keeper has to do once its change of the line is durable.
 #[derive(Default)]
 struct Orders {
-    inputs: Vec<(RunId, Vec<Input>)>,
+    inputs: Vec<(RunId, Vec<Command>)>,
     /// The runs to cancel, in this order.
     cancel: Vec<RunId>,
 }
@@ -264,7 +264,7 @@ impl Keeper {
         left: Option<RunId>,
         orders: &mut Orders,
     ) {
-        let release = |turn| Input::JoinEnded(turn, JoinEnd::Released);
+        let release = |turn| Command::JoinEnded(turn, JoinEnd::Released);
         let is_same = |local: &LocalLine| local.waiters.get(&run) == Some(&waiter);
         match found {
             Found::Waiting(number) => {
@@ -280,7 +280,7 @@ impl Keeper {
                 let by = turn.joined.unwrap_or(run);
                 // It may have been released by a late message, and even be joined by a late one.
                 let other = waiter.joined.filter(|other| *other != by).map(release);
-                let ending = [Input::Join(by), Input::JoinEnded(by, end_of(*turn))];
+                let ending = [Command::Join(by), Command::JoinEnded(by, end_of(*turn))];
                 orders
                     .inputs
                     .push((run, other.into_iter().chain(ending).collect()));
@@ -293,7 +293,7 @@ impl Keeper {
     }
 
     /// The admission of the holder, if it waits here. What it gets cannot change while it is the holder.
-    async fn admission(&self, line: &Line<'_>) -> Result<Option<(RunId, Vec<Input>)>, ReadError> {
+    async fn admission(&self, line: &Line<'_>) -> Result<Option<(RunId, Vec<Command>)>, ReadError> {
         let waits = |holder: &&Place| {
             let waiter = self.local(|local| local.waiters.get(&holder.run).copied());
             waiter.is_some_and(|waiter| waiter.round == holder.round)
@@ -302,7 +302,7 @@ impl Keeper {
             return Ok(None);
         };
         let handover = line.handover(holder.number.unwrap_or(0)).await?;
-        let input = Input::AdmitTurn(holder.round, Box::new(handover));
+        let input = Command::AdmitTurn(holder.round, Box::new(handover));
         Ok(Some((holder.run, vec![input])))
     }
 
@@ -339,7 +339,7 @@ impl Keeper {
     }
 
     /// Hands inputs to a run. Its actor notes how it then stands, in order with its own reports.
-    fn send(&self, run: RunId, mut inputs: Vec<Input>) -> (RunId, Answer) {
+    fn send(&self, run: RunId, mut inputs: Vec<Command>) -> (RunId, Answer) {
         let (services, line) = (self.services.clone(), self.line);
         let (viewer, answer) = Viewer::new(move |run: &Run| {
             if let Some(local) = services.threads.lock().get_mut(&line) {

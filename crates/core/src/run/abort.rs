@@ -3,20 +3,21 @@
 //! Its children get no order, since a cancel would start their undos. The caller aborts them afterwards.
 
 use crate::event::Event;
-use crate::run::{Decision, Phase, Rejected, Run};
+use crate::run::machine::context::Context;
+use crate::run::{Phase, Rejected, Run};
 
 impl Run {
     /// Cancels everything that is in progress, and then the run.
-    pub(super) fn abort(&self, decision: &mut Decision) -> Result<(), Rejected> {
+    pub(super) fn abort(&self, cx: &mut Context<'_>) -> Result<(), Rejected> {
         if self.phase == Phase::Empty || self.status().is_ended() {
             return self.refuse("cancel");
         }
-        self.abort_running(None, decision);
-        self.cancel_active(|_| true, decision);
+        self.abort_running(cx, None);
+        self.cancel_active(cx, |_| true);
         if self.phase != Phase::Cancelling && !self.is_undoing() {
-            decision.note(Event::RunCancelRequested);
+            cx.note(Event::RunCancelRequested);
         }
-        decision.note(Event::RunCancelled);
+        cx.note(Event::RunCancelled);
         Ok(())
     }
 }

@@ -16,9 +16,10 @@ use crate::ids::StepIndex;
 use crate::limits::Limits;
 use crate::plan::Plan;
 use crate::run::machine::advance::failed;
+use crate::run::machine::context::Context;
 use crate::run::machine::spending::Shortfall;
 use crate::run::state::ledger::BudgetOwner;
-use crate::run::{Decision, Effect, Hold, Rejected, Run, StepStatus};
+use crate::run::{Effect, Hold, Rejected, Run, StepStatus};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
@@ -36,14 +37,7 @@ impl Run {
     }
 
     /// A call does not fit: it waits, asks for more, or fails.
-    pub(super) fn lack_budget(
-        &self,
-        step: StepIndex,
-        short: Shortfall,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) {
+    pub(super) fn lack_budget(&self, cx: &mut Context<'_>, step: StepIndex, short: Shortfall) {
         let owner = short.owner;
         let wait = |text| {
             self.about(
@@ -57,14 +51,14 @@ impl Run {
         };
         if short.may_pass || self.budget_questions().any(|(_, asked)| asked == owner) {
             if !self.facts.agenda.held.contains(&step) || self.is_held_for_parent(step) {
-                decision.note(wait(None));
+                cx.note(wait(None));
             }
             return;
         }
         let limit = self
             .budget(owner)
             .and_then(|budget| budget.limit(short.kind));
-        let raised = self.raised(owner, None, limits).limit(short.kind);
+        let raised = self.raised(owner, None, cx.limits).limit(short.kind);
         let can_be_raised =
             raised > limit && self.facts.ledger.account(owner).exhausted != Some(OnExhausted::Fail);
         let mut around = self
@@ -78,9 +72,9 @@ impl Run {
             }
             _ => OnExhausted::Fail,
         };
-        decision.note(self.exhaustion(step, owner, short.kind, action));
-        let problem = self.describe_shortfall(short, now);
-        decision.note(match action {
+        cx.note(self.exhaustion(step, owner, short.kind, action));
+        let problem = self.describe_shortfall(short, cx.now);
+        cx.note(match action {
             OnExhausted::Ask => {
                 let raised = short.kind.describe(raised.unwrap_or_default());
                 let budget = self.budget(owner).unwrap_or_default();
@@ -245,12 +239,7 @@ impl Run {
     }
 
     /// The time of a budget is over: everything under it is given up.
-    pub(super) fn run_out_of_time(
-        &self,
-        owner: BudgetOwner,
-        now: Timestamp,
-        decision: &mut Decision,
-    ) {
+    pub(super) fn run_out_of_time(&self, cx: &mut Context<'_>, owner: BudgetOwner) {
         let (kind, action) = (BudgetKind::Time, OnExhausted::Fail);
         let problem = self.describe_shortfall(
             Shortfall {
@@ -259,23 +248,25 @@ impl Run {
                 need: 1,
                 may_pass: false,
             },
-            now,
+            cx.now,
         );
         let Some((step, state)) = owner.and_then(|step| Some((step, self.step(step)?))) else {
-            decision.note(Event::BudgetExhausted {
+            cx.note(Event::BudgetExhausted {
                 kind,
                 action,
                 levels_up: None,
             });
-            return self.end_at_once(FailureReason::Budget, problem.into(), None, decision);
+            return self.end_at_once(cx, FailureReason::Budget, problem.into(), None);
         };
         let attempt = state.attempt;
-        decision.note(self.exhaustion(step, owner, kind, action));
-        self.give_up(&self.active_inside(step), decision);
+        cx.note(self.exhaustion(step, owner, kind, action));
+        self.give_up(cx, &self.active_inside(step));
         if state.status == StepStatus::Running && self.has_own_attempts(step) {
-            decision.effects.push(Effect::AbortStep { step, attempt });
+            cx.decision
+                .effects
+                .push(Effect::AbortStep { step, attempt });
         }
-        decision.note(failed(
+        cx.note(failed(
             step,
             attempt,
             ToolError::new(ErrorKind::Budget, problem),

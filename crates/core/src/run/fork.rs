@@ -29,9 +29,10 @@ use crate::ids::{RunId, Seq, StepIndex};
 use crate::json::Json;
 use crate::plan::Step;
 use crate::replay::Miss;
+use crate::run::Run;
 use crate::run::graph::Part;
+use crate::run::machine::context::Context;
 use crate::run::state::workflows::Changes;
-use crate::run::{Decision, Run};
 use crate::time::Timestamp;
 pub use from::Forgotten;
 use items::ItemPool;
@@ -70,14 +71,14 @@ struct Done {
 }
 
 impl Done {
-    fn note(self, decision: &mut Decision) {
-        decision.note(Event::RunRemembered(Box::new(self.step)));
+    fn note(self, cx: &mut Context<'_>) {
+        cx.note(Event::RunRemembered(Box::new(self.step)));
         if let Some(Changes {
             paths,
             value: changes,
         }) = self.changes
         {
-            decision.note(Event::ChangesRemembered { paths, changes });
+            cx.note(Event::ChangesRemembered { paths, changes });
         }
     }
 }
@@ -97,24 +98,24 @@ impl Inheritance {
     }
 
     /// A fork that has no plan yet cannot take forms, and so no records.
-    pub(super) fn note(self, has_plan: bool, decision: &mut Decision) {
-        decision.note(Event::RunForked {
+    pub(super) fn note(self, cx: &mut Context<'_>, has_plan: bool) {
+        cx.note(Event::RunForked {
             source: self.source,
         });
         if let Some((thread, handover)) = self.thread {
-            decision.note(Event::RunAddressed(thread));
-            decision.hand_over(handover);
+            cx.note(Event::RunAddressed(thread));
+            cx.decision.hand_over(handover);
         }
         if let Some((terms, obstacle)) = self.replay {
-            decision.note(Event::RunReplayed(Arc::new(terms)));
-            decision.events.extend(self.rehearsed.map(Into::into));
+            cx.note(Event::RunReplayed(Arc::new(terms)));
+            cx.decision.events.extend(self.rehearsed.map(Into::into));
             if let Some(miss) = obstacle {
-                return decision.note(Event::ReplayDiverged(Arc::new(miss)));
+                return cx.note(Event::ReplayDiverged(Arc::new(miss)));
             }
         }
         if has_plan {
-            note_records(self.records, decision);
-            note_left(self.left, decision);
+            note_records(cx, self.records);
+            note_left(cx, self.left);
         }
         // An agent finds its later turns and its calls by address, and items of different sources can have the same
         // index. The later of these get the number of their source in front, which leaves their place as it is.
@@ -126,7 +127,7 @@ impl Inheritance {
                 if *owners.entry(index).or_insert(number) != number {
                     step.source_step = format!("{number}.{}", step.source_step).into();
                 }
-                done.note(decision);
+                done.note(cx);
             }
         }
     }

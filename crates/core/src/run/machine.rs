@@ -1,11 +1,11 @@
 //! The state machine that every run passes through. It calls the features beside it where a plan uses them.
 //!
 //! ```text
-//!   Input ──> decide ──> events ──> check, fold ──> state
-//!               │          ▲                          │
-//!               │     start, advance, ending <────────┘   what may start, grow or end next
-//!               └──> effects
-//!   turn: all of the above for a batch of inputs, numbered and ready to be appended
+//!   Command ──> decide ──> events ──> check, fold ──> state
+//!                 │          ▲                          │
+//!                 │     start, advance, ending <────────┘   what may start, grow or end next
+//!                 └──> effects
+//!   turn: all of the above for a batch of commands, numbered and ready to be appended
 //! ```
 
 mod additions;
@@ -14,6 +14,7 @@ mod announce;
 pub(super) mod approval;
 mod attempts;
 pub(super) mod check;
+pub(super) mod context;
 mod decide;
 mod doubt;
 mod durability;

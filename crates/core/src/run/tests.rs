@@ -55,8 +55,8 @@ use serde_json::{Value, json};
 use super::read::record_of;
 use super::view::event_views;
 use super::{
-    Control, Effect, Input, Outcome, Phase, Rejected, Run, RunStatus, StartStep, StepStatus,
-    Submission, Turn,
+    Command, Control, Effect, Input, Outcome, Phase, Rejected, Run, RunStatus, StartStep,
+    StepStatus, Submission, Turn,
 };
 use crate::event::{Accepted, Event, Fact, Record};
 use crate::ids::{Attempt, Round, RunId, Seq, StepIndex};
@@ -197,7 +197,7 @@ impl Bench {
         &mut self,
         inputs: impl IntoIterator<Item = Input>,
     ) -> (Turn, Vec<Result<(), Rejected>>) {
-        let (turn, answers) = self.turn_with_loads(inputs.into_iter().collect());
+        let (turn, answers) = self.turn_with_loads(inputs.into_iter().map(Command::from).collect());
         if turn.eager {
             self.run.saved(self.run.seq);
         }

@@ -10,8 +10,9 @@
 use crate::event::{Event, Fact};
 use crate::ids::{PartIndex, Round, StepIndex};
 use crate::json::Json;
+use crate::run::machine::context::Context;
 use crate::run::state::undos::{Failure, Undoing, UndoneBy};
-use crate::run::{CallHistory, Decision, Phase, Rejected, Run, StepState, StepStatus, UndoCounts};
+use crate::run::{CallHistory, Phase, Rejected, Run, StepState, StepStatus, UndoCounts};
 use crate::time::Timestamp;
 
 impl Run {
@@ -83,11 +84,11 @@ impl Run {
     }
 
     /// Opens an ended run to repeat the undos that have failed.
-    pub(super) fn undo_again(&self, decision: &mut Decision) -> Result<(), Rejected> {
+    pub(super) fn undo_again(&self, cx: &mut Context<'_>) -> Result<(), Rejected> {
         if self.facts.undos.done.is_empty() {
             return Err(Rejected::NothingToUndo);
         }
-        decision.note(Event::RunReopened {
+        cx.note(Event::RunReopened {
             round: self.round.next(),
             undo: true,
             restart: None,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use crane_core::run::{Control, RetryOptions, Signal};
+use crane_core::run::{Control, RetryOptions, RunMessage};
 use crane_core::{Address, RunCommand, RunId, StepIndex};
 
 use super::Router;
@@ -65,7 +65,7 @@ impl Router {
     /// # Errors
     /// As [`Router::signal`].
     pub async fn clear_rewind(&self, id: RunId, by: Option<Arc<str>>) -> Result<Bytes, RouteError> {
-        let clear = |run| self.signal(run, Signal::clear_rewind(by.clone()));
+        let clear = |run| self.deliver(run, RunMessage::ClearRewind { by: by.clone() });
         // Parents come first, so that their later children need no clearing.
         let (cleared, mut parents) = (clear(id).await?, vec![id]);
         while let Some(parent) = parents.pop() {

@@ -185,7 +185,7 @@ impl Responder for FakeNode {
                 | Request::Command(..)
                 | Request::CommandIf(..)
                 | Request::Family(_)
-                | Request::Signal(_)
+                | Request::Message(_)
                 | Request::Link(_)
                 | Request::End { .. } => true,
             };
@@ -208,7 +208,7 @@ impl Responder for FakeNode {
                 | Request::Steps(_)
                 | Request::Payload(_) => Ok(self.rendered(run, node, false)),
                 Request::Command(RunCommand::Cancel, _) => Ok(self.change(run, false)),
-                Request::Signal(_) => Ok(self.signaled(run)),
+                Request::Message(_) => Ok(self.signaled(run)),
                 Request::Command(..) | Request::CommandIf(..) | Request::Family(_) => {
                     Ok(self.change(run, true))
                 }

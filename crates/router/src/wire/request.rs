@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crane_actors::submit;
 use crane_cluster::gateway::envelope::{self, Trace};
+use crane_core::run::RunMessage;
 use crane_core::run::view::ValueBudget;
 use crane_core::run::{Control, Precondition, RetryOptions};
 use crane_core::trace::TraceContext;
@@ -75,7 +76,7 @@ pub(crate) fn encode(run: RunId, request: &Request) -> envelope::Request {
             };
             (kind::ORDER, json(&body))
         }
-        Request::Signal(signal) => (kind::SIGNAL, json(signal)),
+        Request::Message(message) => (kind::SIGNAL, json(&message.clone().pack())),
         Request::Steps(query) => (kind::STEPS, json(query)),
         Request::Payload(query) => (kind::PAYLOAD, json(query)),
         Request::Waits(query) => (kind::OPEN_WAITS, json(query)),
@@ -222,7 +223,12 @@ pub(crate) fn decode(message: &envelope::Request) -> Result<(RunId, Request), No
         kind::RETRY => about_run(message, Request::retried(message)),
         kind::ORDER => about_run(message, parse(&message.body).map(Request::ordered)),
         kind::COMMAND => about_run(message, parse(&message.body).map(Request::commanded)),
-        kind::SIGNAL => about_run(message, parse(&message.body).map(Request::Signal)),
+        kind::SIGNAL => about_run(
+            message,
+            parse(&message.body)
+                .map(RunMessage::unpack)
+                .map(Request::Message),
+        ),
         kind::STEPS => about_run(message, parse(&message.body).map(Request::Steps)),
         kind::PAYLOAD => about_run(message, parse(&message.body).map(Request::Payload)),
         kind::OPEN_WAITS => about_run(message, parse(&message.body).map(Request::Waits)),

@@ -7,7 +7,7 @@ use crane_actors::links::LinkAnswer;
 use crane_actors::submit;
 use crane_core::event::WaitKind;
 use crane_core::run::view::ValueBudget;
-use crane_core::run::{RetryOptions, Signal, SignalKind, SignalTo};
+use crane_core::run::{RetryOptions, RunMessage, Signal, SignalKind, SignalTo};
 use crane_core::trace::TraceContext;
 use crane_core::{Address, Attempt, Json, RunCommand, RunId, RunStatus, Seq, StepStatus};
 use proptest::prelude::*;
@@ -162,7 +162,7 @@ fn questions_arrive_as_they_were_sent() {
             after: Some(Address::new("page.3.ask")),
             limit: 17,
         })),
-        Request::Signal(Box::new(Signal {
+        Request::Message(RunMessage::Signal(Box::new(Signal {
             to: SignalTo::Name("paid".into()),
             data: Json::from_trusted("{\"cents\":1.50}"),
             by: Some("anna".into()),
@@ -172,15 +172,15 @@ fn questions_arrive_as_they_were_sent() {
                 message: terms().message.map(|(_, sent)| sent),
                 ..Default::default()
             },
-        })),
-        Request::Signal(Box::new(Signal {
+        }))),
+        Request::Message(RunMessage::Signal(Box::new(Signal {
             to: SignalTo::Step(Address::new("page.3.ask")),
             data: Json::null(),
             by: None,
             key: None,
             kind: SignalKind::Any,
             sender: Default::default(),
-        })),
+        }))),
     ] {
         assert_eq!(format!("{:?}", sent(&request)), format!("{request:?}"));
     }

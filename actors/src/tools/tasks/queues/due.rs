@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crane_core::event::WaitKind;
-use crane_core::run::{Input, Outcome};
+use crane_core::run::{Command, Outcome};
 use crane_core::tool::{BREAKER, ErrorKind, ToolError, UNAVAILABLE};
 use crane_core::workflow::ServedVersion;
 use crane_core::{RunId, Timestamp, ToolName, limits};
@@ -175,10 +175,10 @@ impl TaskQueues {
     }
 
     /// The input for its run that records the present state of a task.
-    pub(crate) fn state_of(&self, task: &Task, now: Timestamp) -> Input {
+    pub(crate) fn state_of(&self, task: &Task, now: Timestamp) -> Command {
         let TaskId { step, attempt, .. } = task.id;
         match &task.holder {
-            Some(holder) => Input::StepTaken {
+            Some(holder) => Command::StepTaken {
                 step,
                 attempt,
                 until: holder.until,
@@ -186,7 +186,7 @@ impl TaskQueues {
                 lease: Some(holder.lease.clone()),
                 code_version: holder.code_version.clone(),
             },
-            None => Input::StepQueued {
+            None => Command::StepQueued {
                 step,
                 attempt,
                 kind: self.reason_of(task, now),

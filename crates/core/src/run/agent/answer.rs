@@ -28,8 +28,9 @@ use crate::model::grant::wire_name;
 use crate::model::task::ModelTask;
 use crate::model::{Completion, StopReason};
 use crate::plan::Delivery;
+use crate::run::machine::context::Context;
 use crate::run::machine::report::bounded;
-use crate::run::{Decision, Outcome, Phase, Run};
+use crate::run::{Outcome, Phase, Run};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
@@ -46,17 +47,16 @@ impl Run {
     /// Settles the request of a model step. Returns the outcome that is left to decide as for any other call.
     pub(in crate::run) fn settle_model(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         outcome: Outcome,
         duration_us: u64,
-        now: Timestamp,
-        decision: &mut Decision,
     ) -> Option<Outcome> {
         let Some(state) = self.facts.models.calls.get(&step) else {
             return Some(outcome);
         };
         if let Some(error) = self.stopped_before_request(step, &outcome) {
-            decision.note(self.about(step, Event::ModelSettled(Box::default())));
+            cx.note(self.about(step, Event::ModelSettled(Box::default())));
             return Some(Outcome::Withdrawn(error));
         }
         let task = match self.task(self.agent_of(step).unwrap_or(step)) {
@@ -68,7 +68,7 @@ impl Run {
             step,
             task: &task,
             state,
-            now,
+            now: cx.now,
         };
         let mut end = Settlement::default();
         let result = match outcome {
@@ -103,14 +103,14 @@ impl Run {
         };
         let is_over_label = end.failure == Some(ErrorKind::Budget) && !end.is_billed;
         let limit = matches!(outcome, Some(Outcome::Completed(_))).then(|| call.own_limit());
-        decision
+        cx.decision
             .events
             .extend(self.warnings_of_answer(step, &end, limit.flatten()));
-        decision.note(self.about(step, Event::ModelSettled(Box::new(end))));
-        decision.events.extend(
+        cx.note(self.about(step, Event::ModelSettled(Box::new(end))));
+        cx.decision.events.extend(
             is_over_label.then(|| self.exhaustion(step, None, BudgetKind::Usd, OnExhausted::Fail)),
         );
-        decision
+        cx.decision
             .events
             .extend(event.map(|event| self.about(step, event)));
         outcome

@@ -6,14 +6,13 @@ use super::sentences;
 use crate::Address;
 use crate::ids::StepIndex;
 use crate::json::Json;
-use crate::limits::Limits;
 use crate::model::conversation::arguments;
 use crate::model::grant::{Grant, wire_name};
 use crate::model::task::ModelTask;
 use crate::model::{FixedArguments, ToolCall};
+use crate::run::machine::context::Context;
 use crate::run::values::hide;
-use crate::run::{Decision, Run, StepState, StepStatus};
-use crate::time::Timestamp;
+use crate::run::{Run, StepState, StepStatus};
 use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
@@ -47,15 +46,13 @@ impl Run {
     /// approval instead.
     pub(super) fn input_of_call(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
     ) -> Result<Option<Json>, ToolError> {
         let agent = self.agent_of(step).unwrap_or(step);
         let task = self.task(agent)?;
         if let Some(input) = self.edited_input(step) {
-            let is_held = self.hold_for_approval(step, &input, None, now, limits, decision);
+            let is_held = self.hold_for_approval(cx, step, &input, None);
             return Ok((!is_held).then_some(input));
         }
         let call = self.asked_call(agent, step).unwrap_or_default();
@@ -96,7 +93,7 @@ impl Run {
         if terms.validated_from.is_some() {
             input = crate::tool::cut_each(&terms.arguments).into();
         }
-        self.ask_approval(step, terms, &input, now, limits, decision)?;
+        self.ask_approval(cx, step, terms, &input)?;
         Ok(None)
     }
 

@@ -7,12 +7,11 @@ use super::thread::STEERING;
 use crate::event::{AddedCall, INBOX};
 use crate::ids::{StepId, StepIndex};
 use crate::json::Json;
-use crate::limits::Limits;
 use crate::model::conversation::arguments;
 use crate::plan::{Delivery, Plan, Step};
+use crate::run::Run;
 use crate::run::graph::dynamic::{Drive, NewStep, Next};
-use crate::run::{Decision, Run};
-use crate::time::Timestamp;
+use crate::run::machine::context::Context;
 use crate::tool::ToolError;
 use crate::trace::Operation;
 
@@ -66,15 +65,13 @@ impl Drive for AgentDriver {
 
     fn added_input(
         &self,
+        cx: &mut Context<'_>,
         run: &Run,
         added: StepIndex,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
     ) -> Result<Option<Json>, ToolError> {
         match run.begins_turn(added) {
             true => Ok(Some(run.input_of_turn(added))),
-            false => run.input_of_call(added, now, limits, decision),
+            false => run.input_of_call(cx, added),
         }
     }
 

@@ -13,8 +13,9 @@ use crate::limits;
 use crate::model::task::ModelTask;
 use crate::model::{History, LLM, ModelCall, ModelRequest, TokenUsage};
 use crate::money::Usd;
+use crate::run::machine::context::Context;
 use crate::run::machine::spending::Shortfall;
-use crate::run::{Decision, Effect, Run};
+use crate::run::{Effect, Run};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
@@ -104,9 +105,9 @@ impl Run {
     /// The messages that come before those of a model step's agent; `None` if it has to ask for them first.
     fn history(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         task: &ModelTask,
-        decision: &mut Decision,
     ) -> Result<Option<Arc<History>>, ToolError> {
         let agent = self
             .agent_of(step)
@@ -120,7 +121,7 @@ impl Run {
         };
         let recalled = self.live.recalled.get(&agent).cloned();
         if recalled.is_none() {
-            decision.effects.push(Effect::Recall(agent, earlier));
+            cx.decision.effects.push(Effect::Recall(agent, earlier));
         }
         recalled.transpose()
     }
@@ -129,10 +130,9 @@ impl Run {
     /// it from starting, if there is one.
     pub(in crate::run) fn start_model(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         input: Json,
-        now: Timestamp,
-        decision: &mut Decision,
     ) -> Result<Option<Shortfall>, ToolError> {
         let task = match self.agent_of(step) {
             Some(agent) => self.task(agent)?,
@@ -140,10 +140,10 @@ impl Run {
                 .check_task(LLM, &input.to_value())
                 .and_then(|()| read_task(&input))?,
         };
-        let Some(earlier) = self.history(step, &task, decision)? else {
+        let Some(earlier) = self.history(cx, step, &task)? else {
             return Ok(None);
         };
-        let candidates = self.candidates(step, &task, None, now)?;
+        let candidates = self.candidates(step, &task, None, cx.now)?;
         let models = self.catalog()?.models();
         let chosen = candidates
             .first()
@@ -163,11 +163,11 @@ impl Run {
             draft,
             max_output,
             last_for,
-        } = match prompter.allowance(now) {
+        } = match prompter.allowance(cx.now) {
             Ok(allowance) => allowance,
             Err(short) => return Ok(Some(short)),
         };
-        decision.events.extend(
+        cx.decision.events.extend(
             last_for
                 .map(|short| self.exhaustion(step, short.owner, short.kind, OnExhausted::Finish)),
         );
@@ -191,10 +191,10 @@ impl Run {
             has_fallback,
         });
         self.start_call(
+            cx,
             step,
             input,
             Some(Event::ModelCalled(Box::new(reservation))),
-            decision,
             |start| start.model = Some(call),
         );
         Ok(None)

@@ -17,7 +17,8 @@ use crate::model::attachment::limit_files;
 use crate::model::part::{listed_file, text_of};
 use crate::model::task::{ModelTask, THREAD};
 use crate::model::{ContentPart, Conversation, Message, Reply, state};
-use crate::run::{Decision, Run};
+use crate::run::Run;
+use crate::run::machine::context::Context;
 use crate::tool::{ErrorKind, ToolError};
 
 /// The place of the inbox call in a turn of an agent: behind all calls of its model.
@@ -138,23 +139,19 @@ impl Run {
     }
 
     /// Notes the thread's new state, if agents of this turn or of interrupted ones have continued its conversation.
-    pub(in crate::run) fn keep_conversation(
-        &self,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) -> Result<(), ToolError> {
+    pub(in crate::run) fn keep_conversation(&self, cx: &mut Context<'_>) -> Result<(), ToolError> {
         let Some((turn, code)) = self.turn_facts().zip(self.code_of(StepIndex(0))) else {
             return Ok(());
         };
         let agents = self.thread_agents();
         if agents.iter().any(|(_, _, agent)| self.still_counts(*agent)) {
-            self.note_state(code, self.conversation_state(0, limits)?, decision);
+            self.note_state(cx, code, self.conversation_state(0, cx.limits)?);
         } else if turn.new_state.is_none()
             && self.continues_cut_off()
             // No model has tried these messages, and one that it refuses would stay in the state.
-            && let Ok(state) = self.conversation_state(limits::REFUSAL_STRIKES, limits)
+            && let Ok(state) = self.conversation_state(limits::REFUSAL_STRIKES, cx.limits)
         {
-            self.note_state(code, state, decision);
+            self.note_state(cx, code, state);
         }
         Ok(())
     }

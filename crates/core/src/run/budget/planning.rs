@@ -3,22 +3,22 @@
 use crate::budget::{Amounts, BudgetKind};
 use crate::event::{Event, Reservation, Settlement};
 use crate::limits::Limits;
-use crate::run::{Decision, Phase, PlannerCall, Rejected, Run};
+use crate::run::machine::context::Context;
+use crate::run::{Phase, PlannerCall, Rejected, Run};
 
 impl Run {
     /// Records the beginning or the end of a call; refuses one that does not fit.
     pub(in crate::run) fn planner_call(
         &self,
+        cx: &mut Context<'_>,
         call: PlannerCall,
-        limits: &Limits,
-        decision: &mut Decision,
     ) -> Result<(), Rejected> {
         if self.phase != Phase::Pending || self.plan.is_some() {
             return self.refuse("plan");
         }
-        decision.note(match call {
+        cx.note(match call {
             PlannerCall::Begins(request) => {
-                self.check_planning(&request, limits)
+                self.check_planning(&request, cx.limits)
                     .map_err(|problem| Rejected::OverBudget(problem.into()))?;
                 Event::ModelCalled(request)
             }

@@ -3,31 +3,24 @@
 use std::collections::BTreeSet;
 
 use crate::ids::StepIndex;
-use crate::limits::Limits;
+use crate::run::machine::context::Context;
 use crate::run::state::ledger::BudgetOwner;
-use crate::run::{Decision, Hold, Run, Turn};
-use crate::time::Timestamp;
+use crate::run::{Hold, Run};
 
 impl Run {
     /// Starts the calls that have room in their budgets by now. Under the same budgets they keep their order.
-    pub(in crate::run) fn start_held(
-        &mut self,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-        turn: &mut Turn,
-    ) {
+    pub(in crate::run) fn start_held(&mut self, cx: &mut Context<'_>) {
         let mut full: BTreeSet<Vec<BudgetOwner>> = BTreeSet::new();
         for step in self.held_for_room().collect::<Vec<_>>() {
             let owners = self
                 .budget_owners(step)
                 .filter(|owner| self.budget(*owner).is_some())
                 .collect();
-            if self.has_place(limits, turn)
+            if self.has_place(cx.limits, &cx.turn)
                 && self.hold(step) == Some(Hold::Room)
                 && (!full.contains(&owners) || self.is_held_for_parent(step))
             {
-                self.try_start(step, now, limits, decision, turn);
+                self.try_start(cx, step);
                 full.extend(self.hold(step).map(|_| owners));
             }
         }

@@ -14,9 +14,9 @@ use crate::ids::{Attempt, PartIndex, StepIndex};
 use crate::limits::Limits;
 use crate::plan::{Delivery, OnError, Step};
 use crate::quarantine::Suspect;
+use crate::run::machine::context::Context;
 use crate::run::machine::report::{CRASHED, cancelled, is_poison, unanswered, unknown};
-use crate::run::{Decision, Effect, Phase, Run, StepState};
-use crate::time::Timestamp;
+use crate::run::{Effect, Phase, Run, StepState};
 
 /// The effects that are owed for a run that was loaded from the store: the plan it waits for, its
 /// timer, or the end of its actor. [`Input::Recovered`](crate::run::Input::Recovered) brings them into a
@@ -103,32 +103,26 @@ impl Run {
     }
 
     /// The run was loaded from the store after its actor or process died.
-    pub(in crate::run) fn recovered(
-        &self,
-        alone: bool,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) {
+    pub(in crate::run) fn recovered(&self, cx: &mut Context<'_>, alone: bool) {
         match self.phase {
-            Phase::Running | Phase::Failing => self.lose_running(alone, now, limits, decision),
-            Phase::Cancelling => self.cancel_running(decision),
+            Phase::Running | Phase::Failing => self.lose_running(cx, alone),
+            Phase::Cancelling => self.cancel_running(cx),
             Phase::Empty | Phase::Pending | Phase::Completed | Phase::Failed | Phase::Cancelled => {
             }
         }
-        decision.effects.extend(resume(self));
+        cx.decision.effects.extend(resume(self));
     }
 
     /// In the middle of a cancellation what was running is cancelled with it.
-    fn cancel_running(&self, decision: &mut Decision) {
+    fn cancel_running(&self, cx: &mut Context<'_>) {
         for (step, state) in self.running_calls() {
-            decision.note(cancelled(step, state.attempt));
+            cx.note(cancelled(step, state.attempt));
         }
     }
 
     /// Every attempt that was running ended with the run's actor or process, but for those that
     /// continue elsewhere. Calls that had not begun are not lost.
-    fn lose_running(&self, alone: bool, now: Timestamp, limits: &Limits, decision: &mut Decision) {
+    fn lose_running(&self, cx: &mut Context<'_>, alone: bool) {
         let lost: Vec<(StepIndex, &Step, &StepState)> = self
             .calls_running_here()
             .filter_map(|(step, state)| Some((step, self.definition(step)?, state)))
@@ -144,34 +138,34 @@ impl Run {
             let may_repeat = !once(*step)
                 && self.executor(*step).repeats_by_itself()
                 && !self.part_of(*step).is_stopped;
-            may_repeat && alone && is_poison(state, limits)
+            may_repeat && alone && is_poison(state, cx.limits)
         };
         let poison = lost.iter().find(is_poisonous).filter(|_| !failing);
         if poison.is_none() {
             // Before a loss can stop their part.
-            self.requeue(now, limits, decision);
+            self.requeue(cx);
         }
         for (step, _, state) in &lost {
-            decision.note(Event::StepAttemptLost { suspected: alone }.of(*step, state.attempt));
+            cx.note(Event::StepAttemptLost { suspected: alone }.of(*step, state.attempt));
         }
         let mut ended = Vec::new();
         for (step, _, state) in lost.iter().filter(|lost| once(lost.0)) {
-            decision.note(unknown(*step, state.attempt, CRASHED));
+            cx.note(unknown(*step, state.attempt, CRASHED));
             ended.push(*step);
         }
         for (step, ..) in lost
             .iter()
             .filter(|lost| !self.executor(lost.0).repeats_by_itself())
         {
-            decision.note(self.failure(*step, unanswered()));
+            cx.note(self.failure(*step, unanswered()));
             ended.push(*step);
         }
         let Some((poison, _, state)) = poison else {
             return;
         };
-        let error = self.poison(*poison, state, decision);
+        let error = self.poison(cx, *poison, state);
         ended.push(*poison);
-        self.cancel_active(|step| !ended.contains(&step), decision);
-        decision.note(Event::run_failed(FailureReason::Poisoned, error));
+        self.cancel_active(cx, |step| !ended.contains(&step));
+        cx.note(Event::run_failed(FailureReason::Poisoned, error));
     }
 }

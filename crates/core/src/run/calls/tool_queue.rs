@@ -11,9 +11,10 @@
 
 use crate::event::WaitKind;
 use crate::ids::StepIndex;
-use crate::limits::{BREAKER_WAIT, Limits};
+use crate::limits::BREAKER_WAIT;
 use crate::plan::Delivery;
-use crate::run::{Decision, Outcome, Run, StepStatus, StepWait};
+use crate::run::machine::context::Context;
+use crate::run::{Outcome, Run, StepStatus, StepWait};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
@@ -42,14 +43,14 @@ impl Run {
     }
 
     /// After a crash, lets the calls that had not begun start again as the same attempt.
-    pub(super) fn requeue(&self, now: Timestamp, limits: &Limits, decision: &mut Decision) {
+    pub(super) fn requeue(&self, cx: &mut Context<'_>) {
         let calls = self.running_calls();
         for (step, _) in calls.filter(|(step, _)| self.is_in_tool_queue(*step)) {
             let error = ToolError::new(
                 ErrorKind::Unavailable,
                 "the tool was not called before the crash",
             );
-            self.reported(step, Outcome::Withdrawn(error), 0, now, limits, decision);
+            self.reported(cx, step, Outcome::Withdrawn(error), 0);
         }
     }
 

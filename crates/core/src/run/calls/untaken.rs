@@ -7,31 +7,32 @@
 use crate::event::{Event, Fact, WaitKind};
 use crate::ids::StepIndex;
 use crate::plan::Delivery;
-use crate::run::{Decision, Phase, Run, StepStatus};
+use crate::run::machine::context::Context;
+use crate::run::{Phase, Run, StepStatus};
 
 impl Run {
     /// Begins a decision with the record of each untaken task that it cancels. A run that is cancelling takes no such
     /// record any more.
-    pub(in crate::run) fn record_untaken(&self, decision: &mut Decision) {
+    pub(in crate::run) fn record_untaken(&self, cx: &mut Context<'_>) {
         let cancels = |fact: &Fact| {
             matches!(
                 fact.event,
                 Event::RunCancelRequested | Event::StepCancelled { .. }
             )
         };
-        if !decision.events.iter().any(cancels)
+        if !cx.decision.events.iter().any(cancels)
             || !matches!(self.phase, Phase::Running | Phase::Failing)
         {
             return;
         }
         let mut steps = std::collections::BTreeSet::new();
-        for fact in decision.events.iter().filter(|fact| cancels(fact)) {
+        for fact in cx.decision.events.iter().filter(|fact| cancels(fact)) {
             match fact.step {
                 Some((step, _)) => steps.extend([step]),
                 None => steps.extend(self.running_calls().map(|(step, _)| step)),
             }
         }
-        decision
+        cx.decision
             .events
             .splice(..0, steps.into_iter().filter_map(|step| self.untaken(step)));
     }

@@ -14,21 +14,23 @@ use crate::event::{Event, TaskLease};
 use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
+use crate::run::machine::context::Context;
 use crate::run::machine::report::cancelled;
-use crate::run::{
-    Decision, Input, Phase, Rejected, Rest, Run, StartStep, StepState, StepStatus, StepWait,
-};
+use crate::run::{Command, Phase, Rejected, Rest, Run, StartStep, StepState, StepStatus, StepWait};
 use crate::time::Timestamp;
 
 impl Run {
     /// An attempt waits for a worker or in the queue of its tool, has got its permit, or continues outside the node.
     pub(in crate::run) fn moved(
         &self,
-        input: Input,
-        decision: &mut Decision,
+        cx: &mut Context<'_>,
+        command: Command,
     ) -> Result<(), Rejected> {
-        let has_actor = matches!(input, Input::CallQueued { .. } | Input::CallAdmitted { .. });
-        let Some((step, attempt, event)) = self.event_of_move(input) else {
+        let has_actor = matches!(
+            command,
+            Command::CallQueued { .. } | Command::CallAdmitted { .. }
+        );
+        let Some((step, attempt, event)) = self.event_of_move(command) else {
             return Ok(());
         };
         self.check_current(step, attempt)?;
@@ -36,15 +38,15 @@ impl Run {
             // Its actor is being killed, and that cancels the step.
             (Phase::Cancelling, _) if has_actor => return Err(Rejected::Stale { step, attempt }),
             // It was to be aborted, and its report would come to nothing.
-            (Phase::Cancelling, _) => decision.note(cancelled(step, attempt)),
+            (Phase::Cancelling, _) => cx.note(cancelled(step, attempt)),
             (_, None) => {}
             (_, Some(event)) => {
                 let is_later = !has_actor && matches!(event, Event::StepTaken { lease: None, .. });
                 if is_later && self.is_in_tool_queue(step) {
                     // The end of its actor has overtaken `CallAdmitted`. The first such event only ends the wait.
-                    decision.note(event.clone().of(step, attempt));
+                    cx.note(event.clone().of(step, attempt));
                 }
-                decision.note(event.of(step, attempt));
+                cx.note(event.of(step, attempt));
             }
         }
         Ok(())
@@ -52,12 +54,12 @@ impl Run {
 
     /// The attempt that an input moves, and its event. What is known already has no event, and neither has a new reason
     /// to wait for a worker: that would wake every run that waits. Readers get the current one from the queues.
-    fn event_of_move(&self, input: Input) -> Option<(StepIndex, Attempt, Option<Event>)> {
+    fn event_of_move(&self, command: Command) -> Option<(StepIndex, Attempt, Option<Event>)> {
         let queued = |step: StepIndex| self.step(step).and_then(StepState::queued);
         let waiting =
             |kind, text: Option<Arc<str>>, until| Event::StepWaiting { kind, text, until };
-        Some(match input {
-            Input::StepQueued {
+        Some(match command {
+            Command::StepQueued {
                 step,
                 attempt,
                 kind,
@@ -65,7 +67,7 @@ impl Run {
                 let event = queued(step).is_none().then(|| waiting(kind, None, None));
                 (step, attempt, event)
             }
-            Input::CallQueued {
+            Command::CallQueued {
                 step,
                 attempt,
                 kind,
@@ -76,7 +78,7 @@ impl Run {
                     tool.map(|tool| waiting(kind, Some(tool.as_str().into()), next_call_at));
                 (step, attempt, event)
             }
-            Input::StepTaken {
+            Command::StepTaken {
                 step,
                 attempt,
                 until,
@@ -96,7 +98,7 @@ impl Run {
                 };
                 (step, attempt, (!is_known).then_some(event))
             }
-            Input::CallAdmitted {
+            Command::CallAdmitted {
                 step,
                 attempt,
                 until,

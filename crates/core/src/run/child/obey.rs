@@ -7,13 +7,12 @@ use crate::event::{
     ChildEnd, Command, ErrorDetail, Event, FailedItem, FailureReason, ParentOrder, Restart,
 };
 use crate::ids::{Address, PartIndex, StepIndex};
-use crate::limits::{FAILED_ITEM_CHARS, LISTED_FAILED_ITEMS, Limits};
+use crate::limits::{FAILED_ITEM_CHARS, LISTED_FAILED_ITEMS};
 use crate::plan::{Delivery, Step};
+use crate::run::machine::context::Context;
 use crate::run::machine::round::with_advice_for;
 use crate::run::state::notes::{HAS_ASKED, HAS_DOUBT, RECONCILES};
-use crate::run::{
-    ChildOutcome, ChildReport, ChildRetry, Decision, Phase, Repetition, Run, StepStatus,
-};
+use crate::run::{ChildOutcome, ChildReport, ChildRetry, Phase, Repetition, Run, StepStatus};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
@@ -71,10 +70,9 @@ impl Run {
     /// Follows an order. One that retries and cancels does both, so that an earlier one cannot retry the run later.
     pub(in crate::run) fn ordered(
         &self,
+        cx: &mut Context<'_>,
         mut order: Box<ParentOrder>,
         retry: Option<ChildRetry>,
-        limits: &Limits,
-        decision: &mut Decision,
     ) {
         if !self.is_changed_by(&order) {
             return;
@@ -100,35 +98,35 @@ impl Run {
             let is_unasked = !may_repeat && matches!(order.command, Command::Run | Command::Pause);
             let warnings =
                 is_unasked.then(|| self.warn_of_repeats(restart.is_some(), &BTreeSet::new()));
-            decision.note(Event::RunReopened {
+            cx.note(Event::RunReopened {
                 round: self.round.next(),
                 undo: order.command == Command::Undo,
                 restart,
             });
             let released = released.into_iter().flatten();
-            decision
+            cx.decision
                 .events
                 .extend(released.map(|step| self.release_of(step)));
-            decision.events.extend(warnings.into_iter().flatten());
+            cx.decision.events.extend(warnings.into_iter().flatten());
         }
         let is_retry = self
             .parent()
             .is_some_and(|last| order.attempt > last.attempt);
         if is_retry && !order.budget.is_unlimited() && self.phase != Phase::Cancelling {
-            decision.note(self.budget_set(None, order.budget, limits));
+            cx.note(self.budget_set(None, order.budget, cx.limits));
         }
         let command = order.command;
         let only_confirms = !is_retry
             && self.is_confirmed_by(&order)
             && (self.parent()).is_some_and(|it| it.command == command && !self.is_confirmed_by(it));
-        decision.note(Event::ParentOrdered(order));
+        cx.note(Event::ParentOrdered(order));
         match command {
             _ if self.phase == Phase::Cancelling => {}
             Command::Undo => {}
             Command::Run | Command::Pause if only_confirms => {}
-            Command::Run | Command::Pause => self.set_paused(command == Command::Pause, decision),
+            Command::Run | Command::Pause => self.set_paused(cx, command == Command::Pause),
             Command::Stop if !has_ended && self.phase != Phase::Pending => {}
-            Command::Stop | Command::Cancel => self.cancel(decision),
+            Command::Stop | Command::Cancel => self.cancel(cx),
         }
     }
 

@@ -2,33 +2,37 @@
 
 use crate::concurrency::Claim;
 use crate::event::{CallKind, Command, ParentOrder};
-use crate::ids::StepIndex;
+use crate::ids::{Address, StepIndex};
 use crate::limits::{
     CHILD_CREATION_WINDOW, CHILD_ORDER_PAUSE, FIRST_CHILD_CHECK, LAST_CHILD_CHECK,
 };
 use crate::plan::Delivery;
+use crate::run::machine::context::Context;
 use crate::run::state::children::Child;
-use crate::run::{ChildOrder, ChildReport, Effect, Input, NewChild, Run, Turn};
+use crate::run::{ChildOrder, ChildReport, Effect, NewChild, Run};
 use crate::time::Timestamp;
 use crate::trace::SpanKey;
 use crate::workflow::Caller;
 
 impl Run {
-    /// Notes which orders are to be sent again because of an input.
-    pub(in crate::run) fn note_child_input(&mut self, input: &Input, now: Timestamp) {
-        match input {
-            Input::ChildChanged(address) => {
-                if let Some(step) = self.find(address.as_str()) {
-                    self.live.due_children.entry(step).or_default();
-                }
-            }
-            Input::ChildReported(step, _, ChildReport::Missing) => {
-                _ = self.live.due_children.insert(*step, true)
-            }
-            Input::ChildReported(.., ChildReport::Unreached) => {
-                self.check_children_by(now.after(CHILD_ORDER_PAUSE))
-            }
-            _ => {}
+    /// Asks a child for its state at the end of the turn, since it seems to have ended.
+    pub(in crate::run) fn child_changed(&mut self, child: &Address) {
+        if let Some(step) = self.find(child.as_str()) {
+            self.live.due_children.entry(step).or_default();
+        }
+    }
+
+    /// Plans the next order to a child that the last one has not reached.
+    pub(in crate::run) fn order_again(
+        &mut self,
+        step: StepIndex,
+        report: &ChildReport,
+        now: Timestamp,
+    ) {
+        if matches!(report, ChildReport::Missing) {
+            self.live.due_children.insert(step, true);
+        } else if matches!(report, ChildReport::Unreached) {
+            self.check_children_by(now.after(CHILD_ORDER_PAUSE));
         }
     }
 
@@ -41,7 +45,7 @@ impl Run {
     }
 
     /// Sends the orders that are due at the end of a turn.
-    pub(in crate::run) fn order_children(&mut self, now: Timestamp, turn: &mut Turn) {
+    pub(in crate::run) fn order_children(&mut self, cx: &mut Context<'_>) {
         // Only an aborted run is cancelled before its children.
         if !self.facts.children.are_open() || self.phase == crate::run::Phase::Cancelled {
             self.live.check_children_at = None;
@@ -51,7 +55,7 @@ impl Run {
         if self
             .live
             .check_children_at
-            .take_if(|at| *at <= now)
+            .take_if(|at| *at <= cx.now)
             .is_some()
         {
             for step in &self.facts.children.open {
@@ -68,12 +72,13 @@ impl Run {
             else {
                 continue;
             };
-            let order = self.order_for(step, child, may_create, now);
-            turn.effects
+            let order = self.order_for(step, child, may_create, cx.now);
+            cx.turn
+                .effects
                 .extend(order.map(|order| Effect::OrderChild(step, Box::new(order))));
             let pause =
-                (now.since(child.requested_at) / 2).clamp(FIRST_CHILD_CHECK, LAST_CHILD_CHECK);
-            self.check_children_by(now.after(pause));
+                (cx.now.since(child.requested_at) / 2).clamp(FIRST_CHILD_CHECK, LAST_CHILD_CHECK);
+            self.check_children_by(cx.now.after(pause));
         }
     }
 

@@ -6,14 +6,13 @@ use crate::event::{
 };
 use crate::ids::{RunId, Seq, StepIndex};
 use crate::json::Json;
-use crate::limits::Limits;
 use crate::replay::Miss;
+use crate::run::machine::context::Context;
 use crate::run::machine::report::cancelled;
 use crate::run::machine::spending::Shortfall;
 use crate::run::state::children::Child;
 use crate::run::state::notes::{HAS_ASKED, HAS_DOUBT, RECONCILES};
-use crate::run::{ChildOutcome, ChildReport, Decision, Run};
-use crate::time::Timestamp;
+use crate::run::{ChildOutcome, ChildReport, Run};
 use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
@@ -21,11 +20,9 @@ impl Run {
     /// take steps from. Returns the limit that keeps it from starting, if there is one.
     pub(in crate::run) fn start_child(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         sources: impl FnOnce() -> (Option<Seq>, Box<[TakenItems]>),
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
     ) -> Result<Option<Shortfall>, ToolError> {
         let earlier = self.facts.children.all.get(&step);
         let input = match earlier
@@ -36,15 +33,15 @@ impl Run {
             None => self.input_of_child(step)?,
         };
         if let Some(kept) = self.kept_for_input(step, &input) {
-            decision.note(kept);
+            cx.note(kept);
             return Ok(None);
         }
-        self.check_value("input", &input, limits)?;
+        self.check_value("input", &input, cx.limits)?;
         let attempt = self.last_attempt(step).next();
         match self.grant(
             step,
             earlier.map(|child| child.grant.spent).unwrap_or_default(),
-            now,
+            cx.now,
         ) {
             Ok(budget) => {
                 let child_run = earlier.map_or_else(|| self.child_id(step), |child| child.run);
@@ -52,8 +49,8 @@ impl Run {
                     None => sources(),
                     Some(_) => (None, Box::default()),
                 };
-                decision.note(Event::StepStarted { input }.of(step, attempt));
-                decision.note(
+                cx.note(Event::StepStarted { input }.of(step, attempt));
+                cx.note(
                     Event::ChildRequested {
                         child_run,
                         budget: Box::new(budget),
@@ -91,12 +88,10 @@ impl Run {
     /// The response to an order has come. One for an earlier attempt, or a repeated one, changes nothing.
     pub(in crate::run) fn child_reported(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         order: Seq,
         report: ChildReport,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
     ) {
         let is_current = self.facts.children.open.contains(&step) && !self.status().is_ended();
         let Some(child) = self
@@ -108,14 +103,14 @@ impl Run {
         else {
             return;
         };
-        let report = self.take_reconciling(step, report, decision);
+        let report = self.take_reconciling(cx, step, report);
         if !child.exists
             && matches!(
                 report,
                 ChildReport::Unfinished | ChildReport::Ended(_) | ChildReport::Removed
             )
         {
-            decision.note(self.about(step, Event::ChildAccepted));
+            cx.note(self.about(step, Event::ChildAccepted));
         }
         let Some(ChildOutcome {
             mut end,
@@ -127,41 +122,41 @@ impl Run {
         else {
             return;
         };
-        decision.events.extend(self.take_mark(step, &mut detail));
+        cx.decision.events.extend(self.take_mark(step, &mut detail));
         let tolerated = self.tolerate_items(step, &mut end);
         let result = result.and_then(|output| {
             tolerated
-                .and(self.check_value("output", &output, limits))
+                .and(self.check_value("output", &output, cx.limits))
                 .map(|()| output)
         });
         let spent = end.spent;
         if let Some(approvers) = approvers {
-            decision.note(self.about(step, Event::ApproversNamed(approvers)));
+            cx.note(self.about(step, Event::ApproversNamed(approvers)));
         }
         if let Some(miss) = miss.filter(|_| {
             self.is_replay() && self.awaits_child(step) && !self.part_of(step).is_stopped
         }) {
-            decision.note(self.diverged_in_child(step, &miss));
+            cx.note(self.diverged_in_child(step, &miss));
         }
-        decision.note(self.about(step, Event::ChildEnded(Box::new(end))));
+        cx.note(self.about(step, Event::ChildEnded(Box::new(end))));
         match result {
             _ if !self.awaits_child(step) => {}
-            Ok(output) => decision.note(self.about(step, self.group_done(step, output, now))),
+            Ok(output) => cx.note(self.about(step, self.group_done(step, output, cx.now))),
             Err(_) if self.part_of(step).is_stopped => {
-                decision.note(cancelled(step, self.last_attempt(step)))
+                cx.note(cancelled(step, self.last_attempt(step)))
             }
             Err(error) => {
                 let exhausted = self.grant_exhausted(step, &child.grant, spent);
-                decision
+                cx.decision
                     .events
                     .extend(exhausted.filter(|_| error.kind == ErrorKind::Budget));
                 let is_workflow = |call: &RecordedCall| call.kind == CallKind::Workflow;
                 if let Some(detail) =
                     detail.filter(|_| self.recorded_call(step).is_some_and(is_workflow))
                 {
-                    decision.note(self.about(step, Event::ErrorRaised(Box::new(detail))));
+                    cx.note(self.about(step, Event::ErrorRaised(Box::new(detail))));
                 }
-                decision.note(self.failure(step, error));
+                cx.note(self.failure(step, error));
             }
         }
     }
@@ -169,16 +164,16 @@ impl Run {
     /// Notes that an unfinished child has reached a call with `reconcile`, if its report says so.
     fn take_reconciling(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         report: ChildReport,
-        decision: &mut Decision,
     ) -> ChildReport {
         if !matches!(&report, ChildReport::Refused(text) if &**text == RECONCILES) {
             return report;
         }
         let is_news = !self.facts.calls.doubts.reconciling_children.contains(&step);
         if is_news && self.awaits_child(step) {
-            decision.note(self.added(step, Addition::ChildReconciles {}));
+            cx.note(self.added(step, Addition::ChildReconciles {}));
         }
         ChildReport::Unfinished
     }

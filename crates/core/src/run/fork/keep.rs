@@ -6,25 +6,20 @@ use super::key::place;
 use crate::event::{Event, WaitKind};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::json::Json;
-use crate::limits::Limits;
 use crate::plan::{Action, Repeat};
-use crate::run::{Decision, LinkPlace, Run, StepStatus};
+use crate::run::machine::context::Context;
+use crate::run::{LinkPlace, Run, StepStatus};
 
 impl Run {
     /// Keeps a step that has not begun, if the source has done it. Returns whether it did.
-    pub(in crate::run) fn try_keep(
-        &self,
-        step: StepIndex,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) -> bool {
+    pub(in crate::run) fn try_keep(&self, cx: &mut Context<'_>, step: StepIndex) -> bool {
         let found = self
             .find_done(step)
-            .filter(|(input, _)| self.check_value("input", input, limits).is_ok());
+            .filter(|(input, _)| self.check_value("input", input, cx.limits).is_ok());
         let Some((input, source)) = found else {
             return false;
         };
-        decision.note(Event::StepKept { input, source }.of(step, Attempt(0)));
+        cx.note(Event::StepKept { input, source }.of(step, Attempt(0)));
         true
     }
 

@@ -10,7 +10,8 @@ use super::source::Selection;
 use crate::event::{CallKind, Event, Guard, RecordedCall, RememberedCall};
 use crate::ids::{RunId, Seq, StepIndex};
 use crate::json::Json;
-use crate::run::{Decision, Run};
+use crate::run::Run;
+use crate::run::machine::context::Context;
 
 /// Such a call of the source.
 #[derive(Clone, Debug)]
@@ -23,11 +24,11 @@ pub(super) struct Left {
 }
 
 /// The events that bring these into a new fork, for each function that has one with an effect.
-pub(super) fn note_left(all: Vec<Left>, decision: &mut Decision) {
+pub(super) fn note_left(cx: &mut Context<'_>, all: Vec<Left>) {
     let guarded = all.iter().filter(|it| it.call.guard == Guard::AtMostOnce);
     let keys = BTreeSet::from_iter(guarded.map(|left| left.key));
     for left in all.into_iter().filter(|left| keys.contains(&left.key)) {
-        decision.note(Event::CallRemembered(Box::new(RememberedCall {
+        cx.note(Event::CallRemembered(Box::new(RememberedCall {
             key: Some(left.key),
             call: left.call,
             is_value: true,

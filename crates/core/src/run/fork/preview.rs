@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use crate::ids::{RunId, StepIndex};
 use crate::limits::Limits;
-use crate::run::{Decision, Effect, Input, Phase, Run, StepStatus, Submission};
+use crate::run::machine::context::Context;
+use crate::run::{Command, Effect, Phase, Run, StepStatus, Submission};
 use crate::time::Timestamp;
 use crate::tool::ToolCatalog;
 
@@ -43,22 +44,26 @@ impl Preview {
         let source = submission.inheritance.as_ref();
         let unknown = source.map_or_else(Vec::new, |source| source.unknown_outcomes.clone());
         let mut run = Run::empty(id);
-        run.turn([Input::Submit(Box::new(submission))], now, &limits);
+        run.take_turn(
+            [(None, Command::Submit(Box::new(submission)))],
+            now,
+            &limits,
+        );
         run.facts
             .memory
             .iter_mut()
             .for_each(|memory| memory.is_preview = true);
-        let mut input = Input::Start;
+        let mut command = Command::Start;
         loop {
             run.use_catalog(catalog.clone());
-            let (turn, _) = run.turn([input], now, &limits);
+            let (turn, _) = run.take_turn([(None, command)], now, &limits);
             let recalled = turn.effects.iter().find_map(|effect| match effect {
-                Effect::Recall(agent, _) => Some(Input::Recalled(*agent, Ok(Arc::default()))),
+                Effect::Recall(agent, _) => Some(Command::Recalled(*agent, Ok(Arc::default()))),
                 _ => None,
             });
-            input = match recalled {
+            command = match recalled {
                 Some(recalled) => recalled,
-                None if turn.is_full() || run.keep_ahead(now, &limits) => Input::TimerFired,
+                None if turn.is_full() || run.keep_ahead(now, &limits) => Command::TimerFired,
                 None => return run.preview().with_unknown(unknown),
             };
         }
@@ -87,12 +92,13 @@ impl Preview {
 impl Run {
     /// Keeps the calls and questions that wait for a new call and do not use its output. Returns whether there was one.
     fn keep_ahead(&mut self, now: Timestamp, limits: &Limits) -> bool {
-        let (before, mut decision) = (self.seq, Decision::default());
+        let before = self.seq;
+        let mut cx = Context::new(now, limits);
         for step in (0..self.steps.len()).map(StepIndex::from_position) {
             if self.phase == Phase::Running && !self.part_of(step).is_stopped {
-                self.try_keep(step, limits, &mut decision);
+                self.try_keep(&mut cx, step);
             }
-            for fact in decision.events.drain(..) {
+            for fact in cx.decision.events.drain(..) {
                 self.absorb(&fact.record(self.seq.next(), now));
             }
         }

@@ -18,8 +18,9 @@ use crate::event::{
 };
 use crate::ids::{Attempt, Seq, StepIndex, ToolName};
 use crate::json::Json;
+use crate::run::machine::context::Context;
 use crate::run::state::workflows::{Changes, DrawnValue, Stage};
-use crate::run::{Decision, Run, StepStatus};
+use crate::run::{Run, StepStatus};
 
 /// A call or a value that a new fork takes over.
 #[derive(Clone, Debug)]
@@ -37,20 +38,20 @@ impl Inherited {
 }
 
 /// The events that bring these into a new fork. It numbers the forms anew, since they may be of several sources.
-pub(super) fn note_records(records: Vec<Inherited>, decision: &mut Decision) {
+pub(super) fn note_records(cx: &mut Context<'_>, records: Vec<Inherited>) {
     let mut forms = HashMap::new();
     for Inherited { mut call, outcome } in records {
         let Some((form, outcome)) = outcome else {
-            decision.note(Event::CallRemembered(Box::new(call)));
+            cx.note(Event::CallRemembered(Box::new(call)));
             continue;
         };
         let next = u32::try_from(forms.len()).unwrap_or(u32::MAX);
         call.call.form = *forms.entry(form.fingerprint()).or_insert_with(|| {
-            decision.note(Event::FormAdded { form });
+            cx.note(Event::FormAdded { form });
             next
         });
-        decision.note(Event::CallRemembered(Box::new(call)));
-        outcome.note(decision);
+        cx.note(Event::CallRemembered(Box::new(call)));
+        outcome.note(cx);
     }
 }
 
@@ -281,11 +282,7 @@ impl Run {
     }
 
     /// In the fork: lets a workflow that has begun take over the next part of its record. Returns whether there is one.
-    pub(in crate::run) fn inherit_next(
-        &self,
-        workflow: StepIndex,
-        decision: &mut Decision,
-    ) -> bool {
+    pub(in crate::run) fn inherit_next(&self, cx: &mut Context<'_>, workflow: StepIndex) -> bool {
         let record = self.record(workflow).filter(|record| record.code.is_none());
         let Some((memory, record)) = self.facts.memory.as_ref().zip(record) else {
             return false;
@@ -303,7 +300,7 @@ impl Run {
                     .range((key, Seq(0))..=(key, Seq(u64::MAX)))
                     .next()
             });
-            decision.events.extend(found.map(|(_, source)| {
+            cx.decision.events.extend(found.map(|(_, source)| {
                 self.about(workflow, Event::RecordInherited { source: *source })
             }));
             return found.is_some();
@@ -316,14 +313,14 @@ impl Run {
                 input: value,
                 ..
             } = call;
-            decision.note(self.about(workflow, Event::ValueRecorded { id, parent, value }));
+            cx.note(self.about(workflow, Event::ValueRecorded { id, parent, value }));
         } else {
             let kept = Event::StepKept {
                 input: Json::null(),
                 source: source.next(),
             };
-            decision.note(self.about(workflow, Event::CallAdded(Arc::new(call))));
-            decision.note(kept.of(StepIndex::from_position(self.steps.len()), Attempt(0)));
+            cx.note(self.about(workflow, Event::CallAdded(Arc::new(call))));
+            cx.note(kept.of(StepIndex::from_position(self.steps.len()), Attempt(0)));
         }
         true
     }

@@ -20,9 +20,10 @@ use crate::ids::{BodyIndex, StepId, StepIndex};
 use crate::json::Json;
 use crate::limits::{Limits, WORKFLOW_LEVELS};
 use crate::plan::{Delivery, Driver, Plan, Step};
+use crate::run::Run;
 use crate::run::agent::driver::AgentDriver;
+use crate::run::machine::context::Context;
 use crate::run::workflow::driver::WorkflowDriver;
-use crate::run::{Decision, Run};
 use crate::time::Timestamp;
 use crate::tool::ToolError;
 use crate::trace::Operation;
@@ -65,11 +66,9 @@ pub(in crate::run) trait Drive {
     /// The checked input of an added step; `None` if the driver has decided that it waits for approval instead.
     fn added_input(
         &self,
+        cx: &mut Context<'_>,
         run: &Run,
         added: StepIndex,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
     ) -> Result<Option<Json>, ToolError>;
 
     /// That input as it was asked for, before any check or approval. A fork recognizes the step by it.

@@ -10,7 +10,7 @@
 
 use serde_json::{Map, Value};
 
-use super::messages::{Decision, Outcome};
+use super::messages::Outcome;
 use super::report::bounded;
 use crate::cause::NOT_DONE;
 use crate::event::{Event, Numbers};
@@ -20,6 +20,7 @@ use crate::json::{Json, kind};
 use crate::limits::Limits;
 use crate::plan::{Action, BodyKind, Repeat, Step};
 use crate::run::graph::dynamic::drive;
+use crate::run::machine::context::Context;
 use crate::run::state::part::Items;
 use crate::run::{Phase, Run, StepState, StepStatus};
 use crate::time::Timestamp;
@@ -27,25 +28,19 @@ use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
     /// Decides what follows of this step.
-    pub(super) fn advance(
-        &self,
-        step: StepIndex,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) {
+    pub(super) fn advance(&self, cx: &mut Context<'_>, step: StepIndex) {
         let Some((definition, state)) = self.definition(step).zip(self.step(step)) else {
             return;
         };
         let cause = self.facts.groups.get(&step).and_then(|group| group.cause);
         if let Some(cause) = cause.filter(|_| self.phase != Phase::Cancelling) {
-            return self.fail_with(step, state, cause, decision);
+            return self.fail_with(cx, step, state, cause);
         }
         let orphaned = self.was_orphaned_by_loss(step);
         let is_doubted =
             orphaned.is_some() && self.reconcile(step).is_some() && self.phase != Phase::Cancelling;
         if self.part_of(step).is_stopped && !is_doubted {
-            return self.give_up(&[step], decision);
+            return self.give_up(cx, &[step]);
         }
         if let Some(was_lost) = orphaned {
             let outcome = if was_lost {
@@ -53,39 +48,37 @@ impl Run {
             } else {
                 Outcome::Released
             };
-            return self.reported(step, outcome, 0, now, limits, decision);
+            return self.reported(cx, step, outcome, 0);
         }
         if let Some(hold) = self.hold(step) {
-            return self.follow_hold(step, hold, limits, decision);
+            return self.follow_hold(cx, step, hold);
         }
         match (&definition.action, state.status) {
             (Action::Call(_), _) => {}
             (_, StepStatus::Pending) => {
-                if let Err(error) = self.begin(step, definition, state, now, limits, decision) {
-                    decision.note(failed(step, Attempt(0), error));
+                if let Err(error) = self.begin(cx, step, definition, state) {
+                    cx.note(failed(step, Attempt(0), error));
                 }
             }
             (Action::Child(..), _) => {}
-            (Action::Wait(wait), _) => self.answered(step, wait, state, decision),
-            (Action::Dynamic(_), _) if self.inherit_next(step, decision) => {}
+            (Action::Wait(wait), _) => self.answered(cx, step, wait, state),
+            (Action::Dynamic(_), _) if self.inherit_next(cx, step) => {}
             (Action::Dynamic(driver), _) => {
-                let next = self.advance_dynamic(step, *driver, now, limits);
+                let next = self.advance_dynamic(step, *driver, cx.now, cx.limits);
                 let next = next.and_then(|event| {
                     if step == StepIndex(0) && matches!(event, Event::StepCompleted { .. }) {
-                        self.keep_conversation(limits, decision)?;
+                        self.keep_conversation(cx)?;
                     }
                     Ok(event)
                 });
-                decision.note(match next {
+                cx.note(match next {
                     Ok(event) => event.of(step, state.attempt),
                     Err(error) => failed(step, state.attempt, error),
                 })
             }
             (Action::Steps(body), _) => {
-                if let Err(error) =
-                    self.continue_group(step, definition, *body, now, limits, decision)
-                {
-                    decision.note(failed(step, state.attempt, error));
+                if let Err(error) = self.continue_group(cx, step, definition, *body) {
+                    cx.note(failed(step, state.attempt, error));
                 }
             }
         }
@@ -94,53 +87,51 @@ impl Run {
     /// A wait, a group, a loop or another plan begins, or is skipped.
     fn begin(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         definition: &Step,
         state: &StepState,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
     ) -> Result<(), ToolError> {
         if !self.is_wanted(step)? {
-            decision.note(Event::StepSkipped.of(step, Attempt(0)));
+            cx.note(Event::StepSkipped.of(step, Attempt(0)));
             return Ok(());
         }
-        if self.facts.memory.is_some() && self.try_keep(step, limits, decision) {
+        if self.facts.memory.is_some() && self.try_keep(cx, step) {
             return Ok(());
         }
         let attempt = state.attempt.next();
         let event = match &definition.action {
-            Action::Wait(_) if self.is_replay() && self.replay_wait(step, decision) => {
+            Action::Wait(_) if self.is_replay() && self.replay_wait(cx, step) => {
                 return Ok(());
             }
-            Action::Wait(_) if self.is_inbox(step) => return self.begin_inbox(step, now, decision),
+            Action::Wait(_) if self.is_inbox(step) => return self.begin_inbox(cx, step),
             Action::Wait(wait) => {
-                let event = self.begin_wait(step, definition, wait, now)?;
-                let event = self.without_time(step, event, now);
-                self.check_room(&event, limits)?;
+                let event = self.begin_wait(step, definition, wait, cx.now)?;
+                let event = self.without_time(step, event, cx.now);
+                self.check_room(&event, cx.limits)?;
                 event
             }
             Action::Steps(body) => {
-                let Some(input) =
-                    self.input_of_group(step, definition, *body, now, limits, decision)?
-                else {
+                let Some(input) = self.input_of_group(cx, step, definition, *body)? else {
                     return Ok(());
                 };
-                self.check_value("input", &input, limits)?;
+                self.check_value("input", &input, cx.limits)?;
                 Event::StepStarted { input }
             }
             Action::Dynamic(driver) => {
-                self.check_growth(1, driver.body(), limits)?;
+                self.check_growth(1, driver.body(), cx.limits)?;
                 let resolved = self.resolve_input(step, definition)?;
                 let input = drive(*driver).input(self, step, resolved)?;
-                self.check_value("input", &input, limits)?;
-                decision.events.extend(self.declared_budget(step, limits));
+                self.check_value("input", &input, cx.limits)?;
+                cx.decision
+                    .events
+                    .extend(self.declared_budget(step, cx.limits));
                 Event::StepStarted { input }
             }
-            Action::Child(..) => return self.begin_child(step, now, limits, decision),
+            Action::Child(..) => return self.begin_child(cx, step),
             Action::Call(_) => return Ok(()),
         };
-        decision.note(
+        cx.note(
             self.kept_instead(step, &event)
                 .unwrap_or_else(|| event.of(step, attempt)),
         );
@@ -150,12 +141,10 @@ impl Run {
     /// The items of a loop, or the input of another plan; `None` if the step waits for approval instead.
     fn input_of_group(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         definition: &Step,
         body: BodyIndex,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
     ) -> Result<Option<Json>, ToolError> {
         if let Some(Repeat::Each { items, .. }) = definition.repeat.as_deref() {
             let list = self.resolve(step, "for_each", items)?;
@@ -168,13 +157,13 @@ impl Run {
             self.check_growth(
                 parts.saturating_sub(self.facts.graph.ever_inside(step).len()),
                 body,
-                limits,
+                cx.limits,
             )?;
             return Ok(Some(list));
         }
-        self.check_growth(1, body, limits)?;
+        self.check_growth(1, body, cx.limits)?;
         let input = match self.driver_around(step) {
-            Some(driver) => driver.added_input(self, step, now, limits, decision)?,
+            Some(driver) => driver.added_input(cx, self, step)?,
             None => Some(self.resolve(step, "input", &definition.input)?),
         };
         Ok(match self.plan.as_ref().map(|plan| &plan.body(body).kind) {
@@ -222,12 +211,10 @@ impl Run {
     /// A step with steps of its own begins the next of them, or ends.
     fn continue_group(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         definition: &Step,
         body: BodyIndex,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
     ) -> Result<(), ToolError> {
         let Some((group, state)) = self.facts.groups.get(&step).zip(self.step(step)) else {
             return Ok(());
@@ -265,8 +252,8 @@ impl Run {
                 } else if every.is_zero() || !self.is_fresh(step) || self.is_replay() {
                     self.next_turn(step)
                 } else {
-                    let at = now.after(*every);
-                    decision.note(Event::StepRepeats { at }.of(step, state.attempt));
+                    let at = cx.now.after(*every);
+                    cx.note(Event::StepRepeats { at }.of(step, state.attempt));
                     return Ok(());
                 }
             }
@@ -274,7 +261,7 @@ impl Run {
         let event = if next.count > 0 {
             // The items of a list were counted when the loop began, and others may be in progress.
             if group.items.is_none() {
-                self.check_growth(1, body, limits)?;
+                self.check_growth(1, body, cx.limits)?;
             }
             Event::StepsAdded {
                 numbers: next,
@@ -286,11 +273,11 @@ impl Run {
                 _ => self.joined_slices(step)?,
             };
             if let Some(output) = &output {
-                self.check_value("output", output, limits)?;
+                self.check_value("output", output, cx.limits)?;
             }
-            self.group_done(step, output.unwrap_or_else(Json::null), now)
+            self.group_done(step, output.unwrap_or_else(Json::null), cx.now)
         };
-        decision.note(event.of(step, state.attempt));
+        cx.note(event.of(step, state.attempt));
         Ok(())
     }
 
@@ -321,10 +308,10 @@ impl Run {
     /// Fails a step with the failure of a step inside of it.
     fn fail_with(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         state: &StepState,
         cause: StepIndex,
-        decision: &mut Decision,
     ) {
         let error = self.step(cause).and_then(|state| state.error.as_ref());
         let (kind, message) = match error {
@@ -332,7 +319,7 @@ impl Run {
             None => (ErrorKind::Permanent, "failed"),
         };
         let error = ToolError::new(kind, self.blame(cause, message));
-        decision.note(failed(step, state.attempt, error));
+        cx.note(failed(step, state.attempt, error));
     }
 }
 

@@ -13,7 +13,8 @@
 
 use crate::event::{Addition, Command, Event, ParentOrder, WaitKind};
 use crate::ids::StepIndex;
-use crate::run::{Decision, Hold, Run};
+use crate::run::machine::context::Context;
+use crate::run::{Hold, Run};
 
 impl Run {
     /// Whether this order lets the run make calls with `reconcile`.
@@ -30,11 +31,11 @@ impl Run {
     }
 
     /// Holds a call that is about to start, if it needs the confirmation. Returns whether it does.
-    pub(in crate::run) fn hold_for_parent(&self, step: StepIndex, decision: &mut Decision) -> bool {
+    pub(in crate::run) fn hold_for_parent(&self, cx: &mut Context<'_>, step: StepIndex) -> bool {
         if !self.lacks_confirmation() {
             return false;
         } else if let Some(how) = self.declared_reconcile(step) {
-            decision.note(self.added(step, Addition::ReconcileSet { how, retry: None }));
+            cx.note(self.added(step, Addition::ReconcileSet { how, retry: None }));
         } else if self.reconcile(step).is_none() {
             return false;
         }
@@ -43,7 +44,7 @@ impl Run {
             text: None,
             until: None,
         };
-        decision.note(self.about(step, wait));
+        cx.note(self.about(step, wait));
         true
     }
 

@@ -13,17 +13,16 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value, json};
 
-use super::messages::Decision;
 use crate::event::{Addition, Event, WaitKind};
 use crate::ids::{StepIndex, ToolName};
 use crate::json::Json;
-use crate::limits::{self, Limits};
+use crate::limits::{self};
 use crate::payload::PayloadHash;
 use crate::plan::{Delivery, Step, parse_duration};
+use crate::run::machine::context::Context;
 use crate::run::state::approval::{Consent, Granted};
 use crate::run::values::hide;
 use crate::run::{Hold, Run};
-use crate::time::Timestamp;
 use crate::tool::{ApprovalRule, ApprovalTerms, ErrorKind, ToolError, cut_each};
 
 impl Run {
@@ -177,12 +176,10 @@ impl Run {
     /// Lets a call ask on these terms. Without a text, the question has its input as it is `shown`.
     pub(in crate::run) fn ask_approval(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         terms: ApprovalTerms,
         shown: &Value,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
     ) -> Result<(), ToolError> {
         let sentence = match &terms.text {
             Some(text) if text.len() > limits::QUESTION_BYTES => {
@@ -211,7 +208,7 @@ impl Run {
         let mut events = vec![Event::StepWaiting {
             kind: WaitKind::Approval,
             text: Some(Vec::from_iter(words).join(" ").into()),
-            until: timeout.map(|timeout| now.after(timeout)),
+            until: timeout.map(|timeout| cx.now.after(timeout)),
         }];
         events.extend(
             terms
@@ -224,8 +221,8 @@ impl Run {
         }
         events
             .iter()
-            .try_for_each(|event| self.check_room(event, limits))?;
-        decision
+            .try_for_each(|event| self.check_room(event, cx.limits))?;
+        cx.decision
             .events
             .extend(events.into_iter().map(|event| self.about(step, event)));
         Ok(())
@@ -234,12 +231,10 @@ impl Run {
     /// Holds or fails a call that may not start with this input yet. Returns false if it may.
     pub(in crate::run) fn hold_for_approval(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         input: &Json,
         own: Option<ApprovalTerms>,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
     ) -> bool {
         let Some(terms) = self.missing_approval(step, input, own) else {
             return false;
@@ -251,8 +246,8 @@ impl Run {
             true => hide::json(input).to_value(),
             false => cut_each(&terms.arguments).into(),
         };
-        if let Err(error) = self.ask_approval(step, terms, &shown, now, limits, decision) {
-            decision.note(self.failure(step, error));
+        if let Err(error) = self.ask_approval(cx, step, terms, &shown) {
+            cx.note(self.failure(step, error));
         }
         true
     }

@@ -1,62 +1,54 @@
-//! What should happen: one exhaustive match over where a run stands and what arrives.
+//! The dispatch: one exhaustive match over where a run stands and which command arrives.
 //!
-//! A decision covers the input alone. What follows from the run's new state (a step that may start,
-//! a run that has come to its end) is decided in [`super::start`], after each input; what the rest
-//! of a turn makes superfluous (a question that is answered, a timer that is not the next any more) is
-//! taken out of it by [`super::turn`].
+//! A decision covers the command alone. What follows from the run's new state (a step that may start, a run that has
+//! come to its end) is decided in [`super::start`], after each command. What the rest of a turn makes superfluous (a
+//! question that is answered, a timer that is not the next any more) is taken out of it by [`super::turn`].
 
 use std::sync::Arc;
 
-use super::messages::{Control, Decision, Effect, Input, Rejected, RetryOptions, Submission};
-use super::validated::ValidatedInput;
+use super::context::Context;
+use super::messages::{Control, Effect, Rejected, Submission};
 use crate::cause::Cause;
 use crate::event::{Event, FailureReason};
-use crate::limits::Limits;
 use crate::plan::Plan;
 use crate::run::Phase::{
     Cancelled, Cancelling, Completed, Empty, Failed, Failing, Pending, Running,
 };
-use crate::run::Run;
-use crate::time::Timestamp;
+use crate::run::{Command, Retry, Run, Signal};
 
 impl Run {
-    /// What `input` leads to, into a buffer that a turn uses again for each input; the run is not changed. On
-    /// refusal the buffer is as it was.
-    #[expect(clippy::too_many_lines, reason = "one arm for each input")]
-    pub(super) fn decide_into(
-        &self,
-        input: Input,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
+    /// Decides a command. A refused one leaves the decision empty.
+    ///
+    /// The facts of the run change only through a commit, which the caller makes. An entry and a request to a model
+    /// have parts that depend on each other, so their handlers commit each part before they decide the next.
+    #[expect(clippy::too_many_lines, reason = "one arm for each command")]
+    pub(super) fn dispatch(
+        &mut self,
+        cx: &mut Context<'_>,
+        command: Command,
     ) -> Result<(), Rejected> {
-        if matches!(input, Input::Cancel | Input::Retry(_) | Input::Control(_)) {
+        if matches!(command, Command::Retry(_) | Command::Control(_)) {
             self.check_not_joined()?;
         }
-        match (self.phase, input) {
-            (Empty, Input::Submit(submission)) => submit(*submission, decision),
-            (_, Input::Submit(_)) => return self.refuse("submit"),
-
-            (Pending, Input::Planned(result)) => self.planned(result, limits, decision)?,
-            (_, Input::Planned(_)) => return self.refuse("plan"),
-
-            (_, Input::Admit(line, round)) => self.admitted(line, round, limits, decision),
-            (Pending, Input::Open(opening)) => decision.open(*opening),
-            (_, Input::Open(_)) => return self.refuse("submit"),
-            (_, Input::AdmitTurn(round, handover)) => {
-                self.admit_turn(round, *handover, limits, decision)
+        match (self.phase, command) {
+            // How a run begins.
+            (Empty, Command::Submit(submission)) => self.submit(cx, *submission)?,
+            (Pending, Command::Open(opening)) => cx.decision.open(*opening),
+            (_, Command::Submit(_) | Command::Open(_)) => return self.refuse("submit"),
+            (_, Command::Planning(call)) => self.planner_call(cx, call)?,
+            (Pending, Command::Planned(result)) => self.planned(cx, result)?,
+            (_, Command::Planned(_)) => return self.refuse("plan"),
+            (_, Command::Admit(line, round)) => self.admitted(cx, line, round),
+            (Pending, Command::Start) => {
+                self.start_unless_queued(cx);
+                self.live.slot = true;
             }
-            (_, Input::Join(turn)) => self.join(turn, decision),
-            (_, Input::JoinEnded(turn, end)) => self.end_join(turn, end, decision),
-            (Pending | Running, Input::SkipTimer | Input::TryAllNow) if self.was_never_due() => {
-                self.end_delay(limits, decision)
-            }
-            (Pending, Input::Start) => self.start_unless_queued(limits, decision),
-            (_, Input::Start) => return self.refuse("start"),
+            (_, Command::Start) => return self.refuse("start"),
 
+            // The attempts of its calls.
             (
                 Running | Failing | Cancelling,
-                Input::StepReported {
+                Command::StepReported {
                     step,
                     attempt,
                     outcome,
@@ -64,97 +56,144 @@ impl Run {
                 },
             ) => {
                 if attempt.is_look_up() {
-                    return self.looked_up((step, attempt), outcome, now, limits, decision);
+                    return self.looked_up(cx, (step, attempt), outcome);
                 }
                 self.check_current(step, attempt)?;
-                self.reported(step, outcome, duration_us, now, limits, decision);
+                self.reported(cx, step, outcome, duration_us);
             }
             (
                 Empty | Pending | Completed | Failed | Cancelled,
-                Input::StepReported { step, attempt, .. },
-            ) => return Err(Rejected::Stale { step, attempt }),
-
-            (_, Input::VersionsServed(served)) => self.try_versions(&served, decision),
+                Command::StepReported { step, attempt, .. },
+            ) => {
+                return Err(Rejected::Stale { step, attempt });
+            }
             // A look-up ends with its node, so nothing records where it is.
-            (_, Input::StepTaken { attempt, .. } | Input::StepQueued { attempt, .. })
+            (_, Command::StepTaken { attempt, .. } | Command::StepQueued { attempt, .. })
                 if attempt.is_look_up() => {}
-            (_, input @ (Input::StepTaken { .. } | Input::StepQueued { .. })) => {
-                self.moved(input, decision)?
-            }
-            (_, input @ (Input::CallQueued { .. } | Input::CallAdmitted { .. })) => {
-                self.moved(input, decision)?
-            }
-
-            // These look at each phase.
-            (_, Input::Planning(call)) => self.planner_call(call, limits, decision)?,
-            (_, Input::Control(control)) => self.control(control, decision)?,
-            (_, Input::TryNow(step)) => self.try_now(&step, now, decision)?,
-            (_, Input::Abort) => self.abort(decision)?,
-            (_, Input::TryAllNow) => self.try_all_now(now, decision)?,
-            (_, Input::SkipTimer) => self.skip_timer(now, limits, decision)?,
-            (_, Input::Order(order, retry)) => self.ordered(order, retry, limits, decision),
-            (_, Input::ChildReported(step, _, ref report))
-                if self.follow_awaiting(step, report, decision) => {}
-            (_, Input::ChildReported(step, order, report)) => {
-                self.child_reported(step, order, report, now, limits, decision)
-            }
-            // Their parts depend on each other, so the turn decides and applies them one by one.
-            (_, Input::Entry(_) | Input::Proxy(_)) => {}
-            // The turn has decided it, since it also moves a timer that no event has.
-            (_, Input::Gathered(..)) => {}
-            (_, Input::Warn(code, warnings)) => self.warn(code, &warnings, decision),
-            (_, Input::Signal(signal)) if let Some(sent) = ValidatedInput::of(&signal) => {
-                self.judge_validated(&sent, now, limits, decision)?
-            }
-            (_, Input::Signal(signal)) if signal.clears_rewind() => {
-                decision.events.extend(self.clearing(signal.by))
-            }
-            (_, Input::Signal(signal)) if signal.stops_turn() => {
-                self.stop_turn(&signal, now, limits, decision)?
-            }
-            (_, Input::Signal(signal)) if let Some(step) = self.doubted_by(&signal) => {
-                self.answer_doubt(step, &signal, now, limits, decision)?
-            }
-            (_, Input::Signal(signal)) => {
-                self.check_answer(&signal)?;
-                self.arrived(*signal, limits, decision)?
-            }
-
-            // A timer may fire after what it was set for is gone; that is nobody's mistake.
             (
-                Pending | Running | Failing | Cancelling | Completed | Failed | Cancelled,
-                Input::TimerFired | Input::Loaded(_) | Input::Recalled(..),
-            ) => decision.effects.extend(self.timer_owed()),
-            (Empty, Input::TimerFired | Input::Loaded(_) | Input::Recalled(..)) => {
-                return self.refuse("timer");
+                _,
+                command @ (Command::StepTaken { .. }
+                | Command::StepQueued { .. }
+                | Command::CallQueued { .. }
+                | Command::CallAdmitted { .. }),
+            ) => self.moved(cx, command)?,
+            (_, Command::JudgeValidated(sent)) => self.judge_validated(cx, &sent)?,
+            (_, Command::SettleLate(late)) => self.settle_late(cx, *late)?,
+
+            // The functions of its workflows.
+            (_, Command::Entry(entry)) => self.take_entry(cx, &entry),
+            (_, Command::Proxy(request)) => self.take_proxied(cx, &request),
+            (_, Command::Warn(code, warnings)) => self.warn(cx, code, &warnings),
+            (_, Command::VersionsServed(served)) => self.try_versions(cx, &served),
+
+            // Its thread.
+            (_, Command::AdmitTurn(round, handover)) => self.admit_turn(cx, round, *handover),
+            (_, Command::Join(turn)) => self.join(cx, turn),
+            (_, Command::JoinEnded(turn, end)) => self.end_join(cx, turn, end),
+            (_, Command::Gathered(step, attempt, found)) => {
+                self.gathered(cx, (step, attempt), &found)
+            }
+            (_, Command::StopTurn { by, streamed }) => self.stop_turn(cx, by.as_ref(), streamed)?,
+
+            // Its parent and its children.
+            (_, Command::Order(order, retry)) => self.ordered(cx, order, retry),
+            (_, Command::ChildChanged(child)) => self.child_changed(&child),
+            (_, Command::ChildReported(step, order, report)) => {
+                self.order_again(step, &report, cx.now);
+                if !self.follow_awaiting(cx, step, &report) {
+                    self.child_reported(cx, step, order, report);
+                }
             }
 
-            (Pending | Running | Failing, Input::Cancel) => self.cancel(decision),
-            (Cancelling, Input::Cancel) | (_, Input::ChildChanged(_)) => {}
-            (Empty | Completed | Failed | Cancelled, Input::Cancel) => {
-                return self.refuse("cancel");
+            // What people ask of it.
+            (_, Command::Signal(signal)) => self.route_signal(cx, *signal)?,
+            (_, Command::Cancel) => self.request_cancel(cx)?,
+            (_, Command::Control(control)) => self.control(cx, control)?,
+            (Pending | Running, Command::SkipTimer | Command::TryAllNow)
+                if self.was_never_due() =>
+            {
+                self.end_delay(cx)
             }
-
-            (Failed | Cancelled, Input::Retry(options)) => {
-                self.retry(&options, limits, decision)?
+            (_, Command::TryNow(step)) => self.try_now(cx, &step)?,
+            (_, Command::TryAllNow) => self.try_all_now(cx)?,
+            (_, Command::SkipTimer) => self.skip_timer(cx)?,
+            (_, Command::ClearRewind { by }) => cx.decision.events.extend(self.clearing(by)),
+            (Failed | Cancelled, Command::Retry(retry)) => {
+                self.retry(cx, &retry)?;
+                self.live.slot = true;
             }
             (
                 Empty | Pending | Running | Failing | Cancelling | Completed,
-                Input::Retry(options),
-            ) => self.retry_open(&options, limits, decision)?,
-
-            (
-                Pending | Running | Failing | Cancelling | Completed | Failed | Cancelled,
-                Input::Recovered { alone },
-            ) => self.recovered(alone, now, limits, decision),
-            (Empty, Input::Recovered { .. }) => return self.refuse("recover"),
-
-            (Pending | Running | Failing | Cancelling, Input::Poison(message)) => {
-                self.end_at_once(FailureReason::Poisoned, message, None, decision);
+                Command::Retry(retry),
+            ) => {
+                self.retry_open(cx, &retry)?;
+                self.live.slot = true;
             }
-            (Empty | Completed | Failed | Cancelled, Input::Poison(_)) => {
+
+            // What its own node tells it. A timer may fire after what it was set for is gone.
+            (_, Command::TimerFired) => self.renew_timer(cx)?,
+            (_, Command::Loaded(payloads)) => {
+                self.live.payloads.loaded(payloads, self.seq.next());
+                self.renew_timer(cx)?;
+            }
+            (_, Command::Recalled(agent, messages)) => {
+                self.live.recalled.insert(agent, messages);
+                self.live.payloads.loaded(Vec::new(), self.seq.next());
+                self.renew_timer(cx)?;
+            }
+            (Empty, Command::Recovered { .. }) => return self.refuse("recover"),
+            (_, Command::Recovered { alone }) => {
+                self.raise_all_news();
+                self.recovered(cx, alone);
+            }
+            (Pending | Running | Failing | Cancelling, Command::Poison(message)) => {
+                self.end_at_once(cx, FailureReason::Poisoned, message, None);
+            }
+            (Empty | Completed | Failed | Cancelled, Command::Poison(_)) => {
                 return self.refuse("poison");
             }
+            (_, Command::Abort) => {
+                self.abort(cx)?;
+                self.live.is_aborting = true;
+            }
+        }
+        Ok(())
+    }
+
+    /// Accepts the run. A plan that the caller did not compile is compiled here, before anything has changed.
+    fn submit(&mut self, cx: &mut Context<'_>, submission: Submission) -> Result<(), Rejected> {
+        if let Some(plan) = compiled(&submission)? {
+            self.live.attached = Some(plan);
+        }
+        accept(cx, submission);
+        Ok(())
+    }
+
+    /// Asks for the run's next timer. What is due now is done after the last command of the turn.
+    fn renew_timer(&self, cx: &mut Context<'_>) -> Result<(), Rejected> {
+        if self.phase == Empty {
+            return self.refuse("timer");
+        }
+        cx.decision.effects.extend(self.timer_owed());
+        Ok(())
+    }
+
+    /// Gives a signal to the call in doubt that it is about, or else to the waits of the run.
+    fn route_signal(&self, cx: &mut Context<'_>, signal: Signal) -> Result<(), Rejected> {
+        if let Some(step) = self.doubted_by(&signal) {
+            return self.answer_doubt(cx, step, &signal);
+        }
+        self.check_answer(&signal)?;
+        self.arrived(cx, signal)
+    }
+
+    /// Decides a person's request to cancel the run. Repeating it is harmless until the run has ended.
+    pub(in crate::run) fn request_cancel(&self, cx: &mut Context<'_>) -> Result<(), Rejected> {
+        self.check_not_joined()?;
+        match self.phase {
+            Pending | Running | Failing => self.cancel(cx),
+            Cancelling => {}
+            Empty | Completed | Failed | Cancelled => return self.refuse("cancel"),
         }
         Ok(())
     }
@@ -167,115 +206,108 @@ impl Run {
     }
 
     fn planned(
-        &self,
+        &mut self,
+        cx: &mut Context<'_>,
         result: Result<Arc<Plan>, Arc<str>>,
-        limits: &Limits,
-        decision: &mut Decision,
     ) -> Result<(), Rejected> {
         if self.plan.is_some() {
             return self.refuse("plan");
         }
         match result {
             Ok(plan) => {
-                decision.note(Event::RunPlanned {
+                cx.note(Event::RunPlanned {
                     plan: plan.source.clone(),
                 });
                 if self.live.slot && !self.is_kept_back() {
-                    self.start(Some(&plan), limits, decision);
+                    self.start(cx, Some(&plan));
                 }
+                self.live.attached = Some(plan);
             }
             Err(error) => {
-                let reason = match Cause::of(&error) == Cause::BudgetExhausted {
-                    true => FailureReason::Budget,
-                    false => FailureReason::Planning,
+                let reason = if Cause::of(&error) == Cause::BudgetExhausted {
+                    FailureReason::Budget
+                } else {
+                    FailureReason::Planning
                 };
-                decision.note(Event::run_failed(reason, error));
+                cx.note(Event::run_failed(reason, error));
             }
         }
         Ok(())
     }
 
     /// Without a plan the turn remembers that the run has a slot, and the plan starts it.
-    pub(in crate::run) fn start(
-        &self,
-        plan: Option<&Plan>,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) {
+    pub(in crate::run) fn start(&self, cx: &mut Context<'_>, plan: Option<&Plan>) {
         if let Some(plan) = plan {
-            decision.events.extend(self.first_budget(plan, limits));
-            decision.note(Event::RunStarted);
+            cx.decision
+                .events
+                .extend(self.first_budget(plan, cx.limits));
+            cx.note(Event::RunStarted);
             self.notice_constant_key(plan);
         }
     }
 
-    fn control(&self, control: Control, decision: &mut Decision) -> Result<(), Rejected> {
+    fn control(&self, cx: &mut Context<'_>, control: Control) -> Result<(), Rejected> {
         match (self.phase, control) {
             (Pending | Running | Failing, Control::Pause | Control::Resume) => {
-                self.set_paused(control == Control::Pause, decision)
+                self.set_paused(cx, control == Control::Pause)
             }
             (_, Control::Pause) => return self.refuse("pause"),
             (_, Control::Resume) => return self.refuse("resume"),
-            (Failed | Cancelled, Control::Undo) => return self.undo_again(decision),
+            (Failed | Cancelled, Control::Undo) => return self.undo_again(cx),
             (_, Control::Undo) if self.is_undoing() => {}
             (_, Control::Undo) => return self.refuse("undo"),
         }
         Ok(())
     }
 
-    pub(in crate::run) fn cancel(&self, decision: &mut Decision) {
+    pub(in crate::run) fn cancel(&self, cx: &mut Context<'_>) {
         if self.is_undoing() {
-            return self.set_paused(false, decision);
+            return self.set_paused(cx, false);
         }
-        decision.note(Event::RunCancelRequested);
-        self.abort_running(None, decision);
+        cx.note(Event::RunCancelRequested);
+        self.abort_running(cx, None);
     }
 
-    fn retry(
-        &self,
-        options: &RetryOptions,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) -> Result<(), Rejected> {
-        let assumed = self.assumed(options, limits)?;
+    fn retry(&self, cx: &mut Context<'_>, retry: &Retry) -> Result<(), Rejected> {
+        let options = &retry.options;
+        let assumed = self.assumed(retry, cx.limits)?;
         let budgets = match (&options.budget, &self.plan) {
-            (Some(more), _) => self.add_budget(more, limits)?,
+            (Some(more), _) => self.add_budget(more, cx.limits)?,
             // It was cancelled before it had started.
-            (None, Some(plan)) => Vec::from_iter(self.first_budget(plan, limits)),
+            (None, Some(plan)) => Vec::from_iter(self.first_budget(plan, cx.limits)),
             (None, None) => Vec::new(),
         };
-        decision.note(Event::RunReopened {
+        cx.note(Event::RunReopened {
             round: self.round.next(),
             undo: false,
             restart: None,
         });
-        decision.events.extend(assumed.into_iter().chain(budgets));
+        cx.decision
+            .events
+            .extend(assumed.into_iter().chain(budgets));
         let named = options
             .repeat
             .iter()
             .chain(options.assume.keys())
             .map(String::as_str);
-        decision
+        cx.decision
             .events
             .extend(self.warn_of_repeats(false, &named.collect()));
         if self.plan.is_none() {
-            ask_for_plan(self.prompt(), decision);
+            ask_for_plan(cx, self.prompt());
         }
         Ok(())
     }
 
     /// A run that has not ended takes a retry only as the answer to its question for a higher budget.
-    fn retry_open(
-        &self,
-        options: &RetryOptions,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) -> Result<(), Rejected> {
+    fn retry_open(&self, cx: &mut Context<'_>, retry: &Retry) -> Result<(), Rejected> {
         let is_asked = self.phase == Running && self.budget_questions().next().is_some();
-        let Some(more) = options.budget.filter(|_| is_asked) else {
+        let Some(more) = retry.options.budget.filter(|_| is_asked) else {
             return self.refuse("retry");
         };
-        decision.events.extend(self.add_budget(&more, limits)?);
+        cx.decision
+            .events
+            .extend(self.add_budget(&more, cx.limits)?);
         Ok(())
     }
 
@@ -284,32 +316,46 @@ impl Run {
     }
 }
 
-fn submit(submission: Submission, decision: &mut Decision) {
+fn accept(cx: &mut Context<'_>, submission: Submission) {
     let accepted = submission.accepted;
     let prompt = accepted.prompt.clone();
     let written = accepted.plan.is_some();
-    decision.note(Event::RunAccepted(Box::new(accepted)));
+    cx.note(Event::RunAccepted(Box::new(accepted)));
     if let Some(inheritance) = submission.inheritance {
-        inheritance.note(written, decision);
+        inheritance.note(cx, written);
     }
     if written {
         return;
     }
     match submission.plan {
-        Some(plan) => decision.note(Event::RunPlanned {
+        Some(plan) => cx.note(Event::RunPlanned {
             plan: plan.source.clone(),
         }),
-        None => ask_for_plan(prompt, decision),
+        None => ask_for_plan(cx, prompt),
     }
 }
 
 /// Asks the planner; without a goal in words there is nothing to ask, and the run ends at once.
-fn ask_for_plan(prompt: Option<Arc<str>>, decision: &mut Decision) {
+fn ask_for_plan(cx: &mut Context<'_>, prompt: Option<Arc<str>>) {
     match prompt {
-        Some(prompt) => decision.effects.push(Effect::MakePlan { prompt }),
-        None => decision.note(Event::run_failed(
+        Some(prompt) => cx.decision.effects.push(Effect::MakePlan { prompt }),
+        None => cx.note(Event::run_failed(
             FailureReason::Planning,
             "run has neither a prompt nor a plan".into(),
         )),
+    }
+}
+
+fn compiled(submission: &Submission) -> Result<Option<Arc<Plan>>, Rejected> {
+    let given = submission.plan.clone();
+    let Some(text) = &submission.accepted.plan else {
+        return Ok(given);
+    };
+    if let Some(plan) = given.filter(|plan| plan.source == *text) {
+        return Ok(Some(plan));
+    }
+    match Plan::load(text) {
+        Ok(plan) => Ok(Some(Arc::new(plan))),
+        Err(findings) => Err(Rejected::Plan { findings }),
     }
 }

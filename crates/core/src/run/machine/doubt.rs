@@ -14,13 +14,12 @@ mod look_up;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::messages::{Decision, Outcome};
+use super::messages::Outcome;
 use super::overdue::NOT_DONE;
 use crate::event::{Addition, Event, Fact, Reconcile, Settled};
 use crate::ids::StepIndex;
-use crate::limits::Limits;
+use crate::run::machine::context::Context;
 use crate::run::{Run, StepStatus};
-use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
@@ -41,7 +40,7 @@ impl Run {
     }
 
     /// Turns the failures of a decision into doubts where that is due. Every way for an attempt to end passes here.
-    pub(super) fn raise_doubts(&self, decision: &mut Decision) {
+    pub(super) fn raise_doubts(&self, cx: &mut Context<'_>) {
         let doubted = |fact: &Fact| {
             let Event::StepFailed { error, .. } = &fact.event else {
                 return None;
@@ -50,19 +49,19 @@ impl Run {
             self.reconcile(step)?;
             (self.status_of(step) == Some(StepStatus::Running)).then_some(step)
         };
-        let steps = BTreeSet::from_iter(decision.events.iter().filter_map(doubted));
-        if steps.is_empty() || decision.events.iter().any(|it| it.event.is_terminal()) {
+        let steps = BTreeSet::from_iter(cx.decision.events.iter().filter_map(doubted));
+        if steps.is_empty() || cx.decision.events.iter().any(|it| it.event.is_terminal()) {
             return;
         }
         let mut lost = BTreeSet::new();
-        for fact in std::mem::take(&mut decision.events) {
+        for fact in std::mem::take(&mut cx.decision.events) {
             let step = fact.step.map(|(step, _)| step);
             match (step.filter(|step| steps.contains(step)), &fact.event) {
                 (Some(step), Event::StepAttemptLost { .. }) => _ = lost.insert(step),
                 (Some(_), Event::ErrorRaised(_)) => {}
                 (Some(step), Event::StepFailed { error, .. }) => {
                     let (error, lost) = (error.clone(), lost.contains(&step));
-                    decision.note(self.added(
+                    cx.note(self.added(
                         step,
                         Addition::CallInDoubt {
                             error,
@@ -71,18 +70,18 @@ impl Run {
                         },
                     ));
                     if self.reconcile(step) == Some(Reconcile::Ask) {
-                        decision.note(self.added(step, Addition::OutcomeAsked {}));
+                        cx.note(self.added(step, Addition::OutcomeAsked {}));
                     }
                 }
-                _ => decision.note(fact),
+                _ => cx.note(fact),
             }
         }
     }
 
     /// Turns the timeout of a function's call into an unknown outcome if it has begun a call with `reconcile`, since the
     /// function would take it for a failure, and might try again.
-    pub(super) fn doubt_timeouts(&self, decision: &mut Decision) {
-        for fact in &mut decision.events {
+    pub(super) fn doubt_timeouts(&self, cx: &mut Context<'_>) {
+        for fact in &mut cx.decision.events {
             let (Event::StepFailed { error, .. }, Some((step, _))) = (&mut fact.event, fact.step)
             else {
                 continue;
@@ -112,16 +111,14 @@ impl Run {
     /// Ends the doubt about a call, and then its attempt as if it had reported this outcome.
     fn settle_doubt(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         (how, comment): (Settled, Option<Arc<str>>),
         outcome: Outcome,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
     ) {
-        let began = self.step(step).map_or(now, |state| state.attempted_at);
-        let duration_us = u64::try_from(now.since(began).as_micros()).unwrap_or(u64::MAX);
-        decision.note(self.added(step, Addition::CallSettled { how, comment }));
+        let began = self.step(step).map_or(cx.now, |state| state.attempted_at);
+        let duration_us = u64::try_from(cx.now.since(began).as_micros()).unwrap_or(u64::MAX);
+        cx.note(self.added(step, Addition::CallSettled { how, comment }));
         let is_of_rewind = self.doubt(step).is_some_and(|it| it.is_of_rewind);
         match outcome {
             // Neither a person's order nor a call that was never made needs an attempt to be left.
@@ -131,12 +128,12 @@ impl Run {
             {
                 let event = Event::StepAttemptFailed {
                     error,
-                    retry_at: now,
+                    retry_at: cx.now,
                     duration_us,
                 };
-                decision.note(self.about(step, event));
+                cx.note(self.about(step, event));
             }
-            outcome => self.reported(step, outcome, duration_us, now, limits, decision),
+            outcome => self.reported(cx, step, outcome, duration_us),
         }
     }
 }

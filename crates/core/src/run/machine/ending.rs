@@ -3,12 +3,13 @@
 
 use std::sync::Arc;
 
-use super::messages::{Decision, Effect};
+use super::messages::Effect;
 use crate::cause::Cause;
 use crate::event::{Event, FailureReason};
 use crate::ids::{PartIndex, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
+use crate::run::machine::context::Context;
 use crate::run::values::payloads::over_payload;
 use crate::run::{Phase, Run};
 use crate::tool::ErrorKind;
@@ -36,8 +37,8 @@ impl Run {
     }
 
     /// The end of a run in which nothing is left to do.
-    pub(super) fn ending(&self, limits: &Limits, decision: &mut Decision) {
-        if self.is_replay() && self.end_diverged(decision) {
+    pub(super) fn ending(&self, cx: &mut Context<'_>) {
+        if self.is_replay() && self.end_diverged(cx) {
             return;
         }
         let root = self.part(PartIndex(0));
@@ -45,18 +46,18 @@ impl Run {
             Phase::Running if self.is_undoing() => {
                 let next = self.next_undo();
                 let warning = next.as_ref().and_then(|next| self.warn_of_next_undo(next));
-                decision.events.extend(warning.into_iter().chain(next));
+                cx.decision.events.extend(warning.into_iter().chain(next));
             }
             Phase::Failing if root.active == 0 && self.is_stopped_by_parent() => {
-                decision.note(Event::RunCancelled)
+                cx.note(Event::RunCancelled)
             }
             Phase::Running if root.open == 0 && !self.facts.children.are_open() => {
-                let end = self.completion(limits);
-                decision.events.extend(self.warn_of_hidden_answer(&end));
-                decision.note(end)
+                let end = self.completion(cx.limits);
+                cx.decision.events.extend(self.warn_of_hidden_answer(&end));
+                cx.note(end)
             }
-            Phase::Failing if root.active == 0 => decision.note(self.step_failure()),
-            Phase::Cancelling if root.active == 0 => decision.note(Event::RunCancelled),
+            Phase::Failing if root.active == 0 => cx.note(self.step_failure()),
+            Phase::Cancelling if root.active == 0 => cx.note(Event::RunCancelled),
             Phase::Running
             | Phase::Failing
             | Phase::Cancelling
@@ -72,24 +73,24 @@ impl Run {
     /// decided already.
     pub(in crate::run) fn end_at_once(
         &self,
+        cx: &mut Context<'_>,
         reason: FailureReason,
         error: Arc<str>,
         except: Option<StepIndex>,
-        decision: &mut Decision,
     ) {
-        self.abort_running(except, decision);
-        self.cancel_active(|step| Some(step) != except, decision);
-        decision.note(Event::run_failed(reason, error));
+        self.abort_running(cx, except);
+        self.cancel_active(cx, |step| Some(step) != except);
+        cx.note(Event::run_failed(reason, error));
     }
 
     /// Asks for every running attempt to be aborted, but for that of `except`.
-    pub(in crate::run) fn abort_running(&self, except: Option<StepIndex>, decision: &mut Decision) {
+    pub(in crate::run) fn abort_running(&self, cx: &mut Context<'_>, except: Option<StepIndex>) {
         if self.facts.calls.running == 0 {
             return;
         }
         for (step, state) in self.running_calls() {
             if Some(step) != except {
-                decision.effects.push(Effect::AbortStep {
+                cx.decision.effects.push(Effect::AbortStep {
                     step,
                     attempt: state.attempt,
                 });
@@ -101,8 +102,8 @@ impl Run {
     /// around them from the inside out.
     pub(in crate::run) fn cancel_active(
         &self,
+        cx: &mut Context<'_>,
         is_meant: impl Fn(StepIndex) -> bool,
-        decision: &mut Decision,
     ) {
         let steps = self.steps.iter().enumerate();
         let active = steps.filter(|(_, state)| state.is_active());
@@ -111,7 +112,7 @@ impl Run {
             .filter(|(step, _)| is_meant(*step))
             .partition(|(step, _)| self.facts.groups.contains_key(step));
         for (step, _) in leaves.into_iter().chain(groups.into_iter().rev()) {
-            decision.note(self.withdrawal(step));
+            cx.note(self.withdrawal(step));
         }
     }
 

@@ -5,18 +5,17 @@ use std::sync::Arc;
 use crate::event::Addition;
 use crate::ids::StepIndex;
 use crate::limits::TURN_GROUNDS_BYTES;
-use crate::run::{Decision, Outcome, Phase, Run};
-use crate::time::Timestamp;
+use crate::run::machine::context::Context;
+use crate::run::{Outcome, Phase, Run};
 
 impl Run {
     /// As [`Run::settle_model`], for an answer that may carry grounds. They count only if the answer does.
     pub(super) fn settle_with_grounds(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         mut outcome: Outcome,
         duration_us: u64,
-        now: Timestamp,
-        decision: &mut Decision,
     ) -> Option<Outcome> {
         let mut grounds = None;
         if let Outcome::Answered(completion) = &mut outcome
@@ -25,13 +24,13 @@ impl Run {
             Arc::make_mut(completion).reply.drop_grounds();
             grounds = Some(Arc::new(carried));
         }
-        let outcome = self.settle_model(step, outcome, duration_us, now, decision)?;
+        let outcome = self.settle_model(cx, step, outcome, duration_us)?;
         if let Some(grounds) = grounds
             && matches!(outcome, Outcome::Completed(_))
             && self.phase != Phase::Cancelling
             && self.grounds_bytes() < TURN_GROUNDS_BYTES
         {
-            decision.note(self.added(step, Addition::GroundsNoted(grounds)));
+            cx.note(self.added(step, Addition::GroundsNoted(grounds)));
         }
         Some(outcome)
     }

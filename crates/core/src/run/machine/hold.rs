@@ -8,15 +8,14 @@
 
 use std::sync::{Arc, LazyLock};
 
-use super::messages::Decision;
 use crate::budget::{Budget, OnExhausted};
 use crate::cause::{EXPIRED, NOT_MADE};
 use crate::event::{Event, WaitKind};
 use crate::expr::Template;
 use crate::ids::StepIndex;
 use crate::json::Json;
-use crate::limits::Limits;
 use crate::plan::{Action, Step, Wait, WaitFor};
+use crate::run::machine::context::Context;
 use crate::run::waits::signal::rejection;
 use crate::run::{Hold, Run, StepStatus, StepWait};
 use crate::time::Timestamp;
@@ -93,16 +92,10 @@ impl Run {
     }
 
     /// That time has come.
-    pub(super) fn expire_hold(
-        &self,
-        step: StepIndex,
-        hold: Hold,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) {
+    pub(super) fn expire_hold(&self, cx: &mut Context<'_>, step: StepIndex, hold: Hold) {
         if self.is_hold_answered(step) {
             // The answer came in time, to a run without a slot.
-            return self.follow_hold(step, hold, limits, decision);
+            return self.follow_hold(cx, step, hold);
         }
         let error = match self
             .approval_terms(step)
@@ -114,7 +107,7 @@ impl Run {
                 "nobody approved the call in time, so it was not made",
             ),
         };
-        decision.note(self.failure(step, error));
+        cx.note(self.failure(step, error));
     }
 
     /// The fold of a call that may start now.
@@ -150,13 +143,7 @@ impl Run {
     }
 
     /// Lets a held call start or fail, as the person has decided.
-    pub(super) fn follow_hold(
-        &self,
-        step: StepIndex,
-        hold: Hold,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) {
+    pub(super) fn follow_hold(&self, cx: &mut Context<'_>, step: StepIndex, hold: Hold) {
         let Some(given) = self.facts.signals.sent_to(step) else {
             return;
         };
@@ -168,7 +155,7 @@ impl Run {
             (Hold::Raise(owner, _), true) => {
                 let more = input.and_then(|input| Budget::read(input).ok());
                 vec![
-                    self.budget_set(owner, self.raised(owner, more, limits), limits),
+                    self.budget_set(owner, self.raised(owner, more, cx.limits), cx.limits),
                     release(None),
                 ]
             }
@@ -187,7 +174,7 @@ impl Run {
             (Hold::Approval | Hold::Room, true) => vec![release(input.map(Json::from_value))],
             (Hold::Approval | Hold::Room, false) => vec![self.failure(step, error)],
         };
-        decision
+        cx.decision
             .events
             .extend(facts.into_iter().map(|fact| fact.by(given.by.clone())));
     }

@@ -1,14 +1,13 @@
 //! What happens when the time of a step is over.
 
 use super::advance::failed;
-use super::messages::{Decision, Effect, Outcome};
+use super::messages::{Effect, Outcome};
 use super::report::cancelled;
 use crate::event::Event;
 use crate::ids::StepIndex;
-use crate::limits::Limits;
 use crate::plan::Action;
+use crate::run::machine::context::Context;
 use crate::run::{Phase, Run, StepState, StepStatus};
-use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
 /// How the error begins of a step with other steps whose time is over.
@@ -16,28 +15,20 @@ pub(super) const NOT_DONE: &str = "not done within its timeout";
 
 impl Run {
     /// The time of a step is over for which no call runs here.
-    pub(super) fn time_is_over(
-        &self,
-        step: StepIndex,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) {
+    pub(super) fn time_is_over(&self, cx: &mut Context<'_>, step: StepIndex) {
         let Some((definition, state)) = self.definition(step).zip(self.step(step)) else {
             return;
         };
         if let Some(hold) = self.hold(step) {
-            return self.expire_hold(step, hold, limits, decision);
+            return self.expire_hold(cx, step, hold);
         } else if state.is_in_doubt() {
-            return self.look_up_is_due(step, decision);
+            return self.look_up_is_due(cx, step);
         }
         match (&definition.action, state.status) {
-            (Action::Wait(wait), _) => {
-                self.end_wait(step, definition, wait, state, limits, decision)
-            }
+            (Action::Wait(wait), _) => self.end_wait(cx, step, definition, wait, state),
             (Action::Steps(body), StepStatus::Waiting) => {
                 let numbers = self.next_turn(step);
-                decision.note(match self.check_growth(1, *body, limits) {
+                cx.note(match self.check_growth(1, *body, cx.limits) {
                     Ok(()) => Event::StepsAdded {
                         numbers,
                         calls: Vec::new(),
@@ -48,22 +39,22 @@ impl Run {
             }
             (Action::Steps(_) | Action::Dynamic(_) | Action::Child(..), _) => {
                 let inside = self.active_inside(step);
-                self.give_up(&inside, decision);
+                self.give_up(cx, &inside);
                 if self.phase == Phase::Cancelling {
-                    decision.note(cancelled(step, state.attempt));
+                    cx.note(cancelled(step, state.attempt));
                     return;
                 }
                 let limit = definition.timeout.unwrap_or_default();
                 let problem = format!("{NOT_DONE} of {limit:?}");
                 let error = ToolError::new(ErrorKind::Timeout, problem);
-                decision.note(failed(step, state.attempt, error));
+                cx.note(failed(step, state.attempt, error));
             }
             (Action::Call(_), _) => {
                 let error =
                     ToolError::new(ErrorKind::Timeout, "no report within the step's timeout");
-                let took = now.since(state.started_at.unwrap_or(now)).as_micros();
+                let took = cx.now.since(state.started_at.unwrap_or(cx.now)).as_micros();
                 let took = u64::try_from(took).unwrap_or(u64::MAX);
-                self.reported(step, Outcome::Failed(error), took, now, limits, decision);
+                self.reported(cx, step, Outcome::Failed(error), took);
             }
         }
     }
@@ -96,18 +87,18 @@ impl Run {
     }
 
     /// Ends these steps here and now, and aborts what runs of them.
-    pub(in crate::run) fn give_up(&self, steps: &[StepIndex], decision: &mut Decision) {
+    pub(in crate::run) fn give_up(&self, cx: &mut Context<'_>, steps: &[StepIndex]) {
         for step in steps {
             let Some(state) = self.step(*step) else {
                 continue;
             };
             if state.status == StepStatus::Running && self.has_own_attempts(*step) {
-                decision.effects.push(Effect::AbortStep {
+                cx.decision.effects.push(Effect::AbortStep {
                     step: *step,
                     attempt: state.attempt,
                 });
             }
-            decision.note(self.withdrawal(*step));
+            cx.note(self.withdrawal(*step));
         }
     }
 }

@@ -1,9 +1,9 @@
 //! A paused run starts nothing, and its time stands still. Running calls end and count, and signals are kept.
 
-use super::messages::Decision;
 use crate::event::Event;
 use crate::ids::StepIndex;
 use crate::plan::{Action, Step, WaitFor};
+use crate::run::machine::context::Context;
 use crate::run::{Run, StepStatus};
 use crate::time::Timestamp;
 
@@ -14,10 +14,10 @@ impl Run {
     }
 
     /// Pauses or resumes the run, unless it is in that state already.
-    pub(in crate::run) fn set_paused(&self, is_wanted: bool, decision: &mut Decision) {
+    pub(in crate::run) fn set_paused(&self, cx: &mut Context<'_>, is_wanted: bool) {
         match (self.is_paused(), is_wanted) {
-            (false, true) => decision.note(Event::RunPaused),
-            (true, false) => decision.note(Event::RunResumed),
+            (false, true) => cx.note(Event::RunPaused),
+            (true, false) => cx.note(Event::RunResumed),
             (true, true) | (false, false) => {}
         }
     }

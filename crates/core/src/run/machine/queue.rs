@@ -2,11 +2,10 @@
 //!
 //! The runtime decides which run gets a place. The run keeps it until its round ends.
 
-use super::messages::Decision;
 use crate::concurrency::Claim;
 use crate::event::Event;
 use crate::ids::{Round, RunId};
-use crate::limits::Limits;
+use crate::run::machine::context::Context;
 use crate::run::{Phase, Run};
 use crate::time::Timestamp;
 
@@ -46,47 +45,41 @@ impl Run {
     }
 
     /// Ends the delay, and starts the run if it needs no place.
-    pub(in crate::run) fn end_delay(&self, limits: &Limits, decision: &mut Decision) {
-        decision.note(Event::RunDue);
-        decision.effects.extend(self.plan_owed());
+    pub(in crate::run) fn end_delay(&self, cx: &mut Context<'_>) {
+        cx.note(Event::RunDue);
+        cx.decision.effects.extend(self.plan_owed());
         if self.facts.queuing.open_claims == 0 && !self.facts.queuing.needs_turn {
-            self.start_with_slot(limits, decision);
+            self.start_with_slot(cx);
         }
     }
 
     /// Nothing keeps the run back any more.
-    pub(super) fn start_with_slot(&self, limits: &Limits, decision: &mut Decision) {
+    pub(super) fn start_with_slot(&self, cx: &mut Context<'_>) {
         if self.phase == Phase::Pending && self.live.slot {
-            self.start(self.plan.as_deref(), limits, decision);
+            self.start(cx, self.plan.as_deref());
         }
     }
 
     /// The run has got a slot.
-    pub(super) fn start_unless_queued(&self, limits: &Limits, decision: &mut Decision) {
+    pub(super) fn start_unless_queued(&self, cx: &mut Context<'_>) {
         if !self.is_kept_back() {
-            self.start(self.plan.as_deref(), limits, decision);
+            self.start(cx, self.plan.as_deref());
         }
     }
 
     /// The run has got a place in a line. A repeated or late message changes nothing.
-    pub(in crate::run) fn admitted(
-        &self,
-        line: RunId,
-        round: Round,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) {
+    pub(in crate::run) fn admitted(&self, cx: &mut Context<'_>, line: RunId, round: Round) {
         let Some(claim) = self
             .queued_for()
             .filter(|claim| round == self.round && claim.line() == line)
         else {
             return;
         };
-        decision.note(Event::RunAdmitted {
+        cx.note(Event::RunAdmitted {
             key: claim.key.clone(),
         });
         if self.facts.queuing.open_claims == 1 && !self.facts.queuing.needs_turn {
-            self.start_with_slot(limits, decision);
+            self.start_with_slot(cx);
         }
     }
 }

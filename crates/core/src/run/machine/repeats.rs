@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use crate::event::{Fact, Guard, RecordedCall};
 use crate::ids::{RunId, StepIndex};
 use crate::plan::{Delivery, Step};
-use crate::run::{RetryOptions, Run, StepStatus};
+use crate::run::{Run, StepStatus};
 use crate::tool::{ErrorKind, ToolError};
 use crate::warning::{Warning, WarningKind};
 
@@ -22,11 +22,6 @@ pub enum Repetition {
     Undo,
     /// A fork, or the restart of a child run: any call that has not completed may be made again.
     Anew,
-}
-
-impl RetryOptions {
-    /// In `repeat`, it says that the calls which may have had an effect must be named too. It is no step's address.
-    pub(crate) const GUARD: &str = ":guarded";
 }
 
 impl Run {

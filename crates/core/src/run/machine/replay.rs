@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::messages::{Decision, Turn};
 use crate::event::{Event, FailureReason, WaitKind};
 use crate::ids::StepIndex;
 use crate::json::Json;
-use crate::limits::Limits;
 use crate::replay::{Miss, is_replay_group};
+use crate::run::machine::context::Context;
 use crate::run::{ModelUse, Phase, Run};
 use crate::time::Timestamp;
 use crate::workflow::Call;
@@ -44,7 +43,7 @@ impl Run {
     }
 
     /// Ends a replay that has diverged. Returns whether it did.
-    pub(super) fn end_diverged(&self, decision: &mut Decision) -> bool {
+    pub(super) fn end_diverged(&self, cx: &mut Context<'_>) -> bool {
         let is_open = matches!(self.phase, Phase::Running | Phase::Failing) && !self.is_undoing();
         let Some(miss) = self.miss().filter(|_| is_open) else {
             return false;
@@ -53,14 +52,14 @@ impl Run {
             true => miss.text.clone(),
             false => format!("{}: {}", miss.step, miss.text),
         };
-        self.end_at_once(FailureReason::Diverged, error.into(), None, decision);
+        self.end_at_once(cx, FailureReason::Diverged, error.into(), None);
         true
     }
 
     /// Decides about a call of a replay that is about to start. Returns false only if it may be made.
-    pub(super) fn intercept(&self, step: StepIndex, input: &Json, decision: &mut Decision) -> bool {
+    pub(super) fn intercept(&self, cx: &mut Context<'_>, step: StepIndex, input: &Json) -> bool {
         if !self.executor(step).runs_in_replays() {
-            return self.replay_call(step, input, decision);
+            return self.replay_call(cx, step, input);
         }
         let group = self
             .accepted
@@ -68,7 +67,7 @@ impl Run {
             .and_then(|run| run.worker_group.as_deref());
         if !is_replay_group(group) {
             let text = "only a replay worker may run the function of a workflow; start one with `crane eval run --work COMMAND`";
-            decision.note(self.divergence_at(step, text.to_owned()));
+            cx.note(self.divergence_at(step, text.to_owned()));
         }
         !is_replay_group(group)
     }
@@ -76,11 +75,11 @@ impl Run {
     /// The same for a local call that its function has sent.
     pub(super) fn intercept_local(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         call: &Call,
-        decision: &mut Decision,
     ) -> bool {
-        self.is_replay() && (self.miss().is_some() || self.replay_local(step, call, decision))
+        self.is_replay() && (self.miss().is_some() || self.replay_local(cx, step, call))
     }
 
     /// The beginning of a wait in a replay: a time is over at once, unless the source has not seen its end either.
@@ -126,13 +125,7 @@ impl Run {
 
     /// Lets a replay go on in which everything waits: what has timed out in the source does so now, else the next wait or
     /// pause ends. If there is none, it has diverged. Returns whether anything has happened.
-    pub(super) fn skip_idle_time(
-        &mut self,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-        turn: &mut Turn,
-    ) -> bool {
+    pub(super) fn skip_idle_time(&mut self, cx: &mut Context<'_>) -> bool {
         let agenda = &self.facts.agenda;
         let is_busy = self.facts.calls.running > 0
             || self.facts.children.are_open()
@@ -151,20 +144,20 @@ impl Run {
             timed_out.or_else(|| due.find(|step| self.waits_for_time(*step))),
             asking,
         ) {
-            (Some(step), _) => self.time_is_over(step, now, limits, decision),
+            (Some(step), _) => self.time_is_over(cx, step),
             (None, Some(step)) => {
                 let question = self.step(*step).and_then(|state| state.question.as_deref());
                 let text = format!(
                     "nobody answers in a replay ({})",
                     question.unwrap_or("a budget")
                 );
-                decision.note(self.divergence_at(*step, text));
+                cx.note(self.divergence_at(*step, text));
             }
             (None, None) => return false,
         }
         let before = self.seq;
-        self.commit(decision, now, limits, turn);
-        self.settle(now, limits, decision, turn);
+        self.commit(cx);
+        self.settle(cx);
         self.seq > before
     }
 }

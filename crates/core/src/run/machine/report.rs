@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use super::advance::not_done;
-use super::messages::{Decision, Outcome, Rejected};
+use super::messages::{Outcome, Rejected};
 use crate::event::{ErrorTrace, Event, Fact, FailureReason};
 use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
 use crate::limits::{ERROR_BYTES, LONGEST_DURATION, Limits, RUN_TRACE_BYTES};
 use crate::plan::{Delivery, Repeat, Step};
 use crate::retry;
+use crate::run::machine::context::Context;
 use crate::run::values::payloads::over_payload;
 use crate::run::{Phase, Run, StepState, StepStatus};
 use crate::time::Timestamp;
@@ -33,12 +34,10 @@ impl Run {
     /// The current attempt of `step` ended.
     pub(in crate::run) fn reported(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         outcome: Outcome,
         duration_us: u64,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
     ) {
         let Some((definition, state)) = self.definition(step).zip(self.step(step)) else {
             return;
@@ -46,44 +45,44 @@ impl Run {
         let attempt = state.attempt;
         let outcome = match outcome {
             Outcome::Traced(outcome, trace) => {
-                decision.events.extend(self.trace_of(step, trace));
-                return self.reported(step, *outcome, duration_us, now, limits, decision);
+                cx.decision.events.extend(self.trace_of(step, trace));
+                return self.reported(cx, step, *outcome, duration_us);
             }
             _ if self.executor(step).stores_a_request() => {
-                self.settle_proxied(step, outcome, duration_us, decision)
+                self.settle_proxied(cx, step, outcome, duration_us)
             }
-            _ => self.settle_with_grounds(step, outcome, duration_us, now, decision),
+            _ => self.settle_with_grounds(cx, step, outcome, duration_us),
         };
         let Some(outcome) = outcome else { return };
         if self.phase == Phase::Cancelling {
-            let late = self.late(outcome, limits);
+            let late = self.late(outcome, cx.limits);
             let withdrawn = false;
-            decision.note(Event::StepCancelled { late, withdrawn }.of(step, attempt));
+            cx.note(Event::StepCancelled { late, withdrawn }.of(step, attempt));
             return;
         }
         let failure =
-            |error| self.attempt_failure(step, (definition, state), error, duration_us, now);
+            |error| self.attempt_failure(step, (definition, state), error, duration_us, cx.now);
         match outcome {
             Outcome::Completed(output) => {
-                let done = self.completed(step, output, duration_us, now, limits, decision);
+                let done = self.completed(cx, step, output, duration_us);
                 if let Err(error) = done {
                     let event = Event::StepFailed { error, duration_us };
-                    decision.note(event.of(step, attempt));
+                    cx.note(event.of(step, attempt));
                 }
             }
-            Outcome::Failed(error) => decision.note(failure(error).of(step, attempt)),
+            Outcome::Failed(error) => cx.note(failure(error).of(step, attempt)),
             Outcome::Raised(error, detail) => {
                 let event = failure(error);
                 // Only a function reads it, and only that of the last attempt.
                 if matches!(event, Event::StepFailed { .. }) && self.recorded_input(step).is_some()
                 {
-                    decision.note(Event::ErrorRaised(detail).of(step, attempt));
+                    cx.note(Event::ErrorRaised(detail).of(step, attempt));
                 }
-                decision.note(event.of(step, attempt));
+                cx.note(event.of(step, attempt));
             }
             Outcome::Refused(error) | Outcome::Withdrawn(error) => {
-                decision.note(match self.part_of(step).is_stopped {
-                    false => self.refused(step, definition, state, error, now),
+                cx.note(match self.part_of(step).is_stopped {
+                    false => self.refused(step, definition, state, error, cx.now),
                     true => cancelled(step, attempt),
                 })
             }
@@ -92,13 +91,13 @@ impl Run {
             | Outcome::Answered(_)
             | Outcome::Unanswered(_)
             | Outcome::Forwarded(_)
-            | Outcome::Traced(..) => self.lost(step, CRASHED, state, limits, decision),
-            Outcome::Lost => self.lost(step, SILENT, state, limits, decision),
+            | Outcome::Traced(..) => self.lost(cx, step, CRASHED, state),
+            Outcome::Lost => self.lost(cx, step, SILENT, state),
             Outcome::Released => {
-                decision.note(self.interrupted(step, RELEASED, attempt, now, duration_us))
+                cx.note(self.interrupted(step, RELEASED, attempt, cx.now, duration_us))
             }
             Outcome::Interrupted => {
-                decision.note(self.interrupted(step, STOPPED, attempt, now, duration_us))
+                cx.note(self.interrupted(step, STOPPED, attempt, cx.now, duration_us))
             }
         }
     }
@@ -136,26 +135,24 @@ impl Run {
     /// A call gave this output. With an error the step fails.
     fn completed(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         output: Json,
         duration_us: u64,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
     ) -> Result<(), ToolError> {
         let attempt = self.last_attempt(step);
-        let too_long = over_payload("output", &output, limits);
+        let too_long = over_payload("output", &output, cx.limits);
         // What is too long to be kept is not looked into either.
         if too_long.is_none()
-            && let Some(next) = self.next_call(step, &output, now)?
+            && let Some(next) = self.next_call(step, &output, cx.now)?
         {
-            decision.note(match self.part_of(step).is_stopped {
+            cx.note(match self.part_of(step).is_stopped {
                 true => cancelled(step, attempt),
                 false => Event::StepRepeats { at: next }.of(step, attempt),
             });
             return Ok(());
         }
-        let too_much = self.over_run(&output, limits);
+        let too_much = self.over_run(&output, cx.limits);
         let whole_run = self.phase == Phase::Running && too_long.is_none() && too_much.is_some();
         match too_long.or(too_much) {
             None => {
@@ -164,7 +161,7 @@ impl Run {
                     output,
                     duration_us,
                 };
-                decision.note(event.of(step, attempt));
+                cx.note(event.of(step, attempt));
             }
             Some(error) => {
                 let text = self.blame(step, &error.message);
@@ -177,9 +174,9 @@ impl Run {
                     error
                 };
                 let event = Event::StepFailed { error, duration_us };
-                decision.note(event.of(step, attempt));
+                cx.note(event.of(step, attempt));
                 if whole_run {
-                    self.end_at_once(FailureReason::Limit, text, Some(step), decision);
+                    self.end_at_once(cx, FailureReason::Limit, text, Some(step));
                 }
             }
         }
@@ -215,25 +212,18 @@ impl Run {
     }
 
     /// The attempt of one step ended with its actor or worker; the rest of the run lives.
-    fn lost(
-        &self,
-        step: StepIndex,
-        how: &str,
-        state: &StepState,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) {
+    fn lost(&self, cx: &mut Context<'_>, step: StepIndex, how: &str, state: &StepState) {
         let attempt = state.attempt;
-        decision.note(Event::StepAttemptLost { suspected: true }.of(step, attempt));
+        cx.note(Event::StepAttemptLost { suspected: true }.of(step, attempt));
         if self.delivery(step) == Delivery::AtMostOnce {
-            decision.note(unknown(step, attempt, how));
-        } else if !self.part_of(step).is_stopped && is_poison(state, limits) {
+            cx.note(unknown(step, attempt, how));
+        } else if !self.part_of(step).is_stopped && is_poison(state, cx.limits) {
             if how == SILENT {
                 // It cannot harm the node, so the plan decides what its failure means.
-                return decision.note(poisoned(step, state));
+                return cx.note(poisoned(step, state));
             }
-            let error = self.poison(step, state, decision);
-            self.end_at_once(FailureReason::Poisoned, error, Some(step), decision);
+            let error = self.poison(cx, step, state);
+            self.end_at_once(cx, FailureReason::Poisoned, error, Some(step));
         }
     }
 
@@ -292,9 +282,9 @@ impl Run {
     /// Fails the step that was lost too often; the run's error in words.
     pub(in crate::run) fn poison(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         state: &StepState,
-        decision: &mut Decision,
     ) -> Arc<str> {
         let lost = state.lost_attempts + 1;
         let message = format!("lost {lost} attempts to crashes");
@@ -303,7 +293,7 @@ impl Run {
             error: ToolError::new(ErrorKind::OutcomeUnknown, message),
             duration_us: 0,
         };
-        decision.note(event.of(step, state.attempt));
+        cx.note(event.of(step, state.attempt));
         text
     }
 

@@ -5,14 +5,12 @@ mod fold;
 
 use std::sync::Arc;
 
-use super::messages::{Decision, Effect, Outcome, Turn};
+use super::messages::{Effect, Outcome};
 use crate::event::{Addition, Event, Fact, Reconcile, Settled};
 use crate::ids::{Attempt, StepIndex};
-use crate::json::Json;
-use crate::limits::Limits;
 use crate::plan::{Action, Delivery, WaitFor};
-use crate::run::{Extent, Phase, Rewinds, Rewound, Run, Signal, SignalKind, SignalTo, StepStatus};
-use crate::time::Timestamp;
+use crate::run::machine::context::Context;
+use crate::run::{Extent, Phase, Rewinds, Rewound, Run, StepStatus};
 use crate::tool::{ErrorKind, ToolError};
 
 /// Crane's own tools are in no catalog. A bulk action is not among these, since it may order calls to be repeated.
@@ -21,28 +19,6 @@ const REPEATABLE_TOOLS: [&str; 3] = [
     crate::run::RunKind::EVALUATION_TOOL,
     crate::run::RunKind::ERASURE_TOOL,
 ];
-
-/// Marks the signal that clears a rewind. The key of a user's signal is a hash.
-const CLEARS: Option<u128> = Some(1);
-
-impl Signal {
-    /// The signal that clears the rewind of one run. It changes no run without one.
-    pub fn clear_rewind(by: Option<Arc<str>>) -> Self {
-        Self {
-            to: SignalTo::Name("rewind".into()),
-            data: Json::null(),
-            by,
-            key: CLEARS,
-            kind: SignalKind::Any,
-            sender: Default::default(),
-        }
-    }
-
-    /// Whether it is that signal.
-    pub fn clears_rewind(&self) -> bool {
-        self.key == CLEARS && matches!(&self.to, SignalTo::Name(name) if **name == *"rewind")
-    }
-}
 
 impl Run {
     /// Whether the run has yet to record one of these marks, or that they are cleared.
@@ -80,56 +56,43 @@ impl Run {
     }
 
     /// Records what is new of rewinds. Nothing else may be decided about an open run before that.
-    pub(super) fn follow_rewinds(
-        &mut self,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-        turn: &mut Turn,
-    ) {
+    pub(super) fn follow_rewinds(&mut self, cx: &mut Context<'_>) {
         let Some(marks) = self.live.rewinds.clone().filter(|it| self.lags_rewinds(it)) else {
             return;
         };
         if let Some(rewound) = self.unseen_mark(&marks) {
-            decision.note(Addition::RunRewound(rewound));
-            self.commit(decision, now, limits, turn);
+            cx.note(Addition::RunRewound(rewound));
+            self.commit(cx);
             // Local calls come before their functions.
             for step in (0..self.steps.len()).rev().map(StepIndex::from_position) {
-                self.rewind_attempt(step, rewound.extent, now, limits, decision);
-                self.commit(decision, now, limits, turn);
+                self.rewind_attempt(cx, step, rewound.extent);
+                self.commit(cx);
             }
         }
         if self.is_cleared_in(&marks) {
-            decision.events.extend(self.clearing(None));
-            self.commit(decision, now, limits, turn);
+            cx.decision.events.extend(self.clearing(None));
+            self.commit(cx);
         }
         if self.phase != Phase::Pending {
-            self.settle(now, limits, decision, turn);
+            self.settle(cx);
         }
     }
 
     /// Ends an attempt that was queued or running where the events stop.
-    fn rewind_attempt(
-        &self,
-        step: StepIndex,
-        extent: Extent,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) {
+    fn rewind_attempt(&self, cx: &mut Context<'_>, step: StepIndex, extent: Extent) {
         if self.status_of(step) != Some(StepStatus::Running) || self.phase == Phase::Cancelling {
             return;
         }
         let attempt = self.last_attempt(step);
         if self.may_have_been_made(step) {
-            self.doubt_lost_attempt(step, attempt, decision);
+            self.doubt_lost_attempt(cx, step, attempt);
         } else if self.is_cut_off(step, extent) {
-            self.reported(step, Outcome::Interrupted, 0, now, limits, decision);
+            self.reported(cx, step, Outcome::Interrupted, 0);
         } else {
             return;
         }
         let abort = Effect::AbortStep { step, attempt };
-        decision
+        cx.decision
             .effects
             .extend(self.has_own_attempts(step).then_some(abort));
     }
@@ -200,9 +163,9 @@ impl Run {
     /// Puts this attempt in doubt, in place of those that the rewind may have lost.
     pub(super) fn doubt_lost_attempt(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         attempt: Attempt,
-        decision: &mut Decision,
     ) {
         let (declared, delivery) = (self.declared_reconcile(step), Delivery::AtMostOnce);
         let asks = declared.or(self.reconcile(step)) != Some(Reconcile::LookUp);
@@ -222,7 +185,7 @@ impl Run {
             asks.then(|| Addition::OutcomeAsked {}.into()),
         ];
         let facts = events.into_iter().flatten().map(|it| it.of(step, attempt));
-        decision.events.extend(facts);
+        cx.decision.events.extend(facts);
     }
 
     /// Whether the deadline of a step waits for the rewind to be cleared. Sleeps and calls go on.

@@ -1,23 +1,17 @@
 //! Ends the run's next timer before its time, so that a test need not wait for days. The timeouts of calls and of the
 //! run itself are limits, not timers, and are never skipped.
 
-use super::messages::{Decision, Rejected};
+use super::messages::Rejected;
 use crate::event::Event;
 use crate::ids::StepIndex;
-use crate::limits::Limits;
 use crate::plan::{Action, Step};
+use crate::run::machine::context::Context;
 use crate::run::{Phase, Run, StepStatus};
-use crate::time::Timestamp;
 use crate::tool::ToolError;
 
 impl Run {
     /// Ends the earliest sleep, wait or backoff whose time has not come.
-    pub(super) fn skip_timer(
-        &self,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) -> Result<(), Rejected> {
+    pub(super) fn skip_timer(&self, cx: &mut Context<'_>) -> Result<(), Rejected> {
         if self.phase != Phase::Running && self.calls_in_doubt().next().is_none() {
             return Err(Rejected::NoTimer);
         }
@@ -25,9 +19,9 @@ impl Run {
             return Err(Rejected::Paused);
         }
         let agenda = &self.facts.agenda;
-        let backoff = agenda.timers.iter().find(|(due, _)| *due > now);
+        let backoff = agenda.timers.iter().find(|(due, _)| *due > cx.now);
         let wait = agenda.deadlines.iter().find(|(due, step)| {
-            *due > now && self.waits_for_time(*step) && !self.stands_still(*step)
+            *due > cx.now && self.waits_for_time(*step) && !self.stands_still(*step)
         });
         let gathering = self.facts.workflows.inbox.gathering.iter();
         let gathering = gathering.filter_map(|step| Some((self.step(*step)?.until?, *step)));
@@ -42,13 +36,13 @@ impl Run {
             .min()
             .ok_or(Rejected::NoTimer)?;
         if let Some(request) = self.look_again(step) {
-            decision.note(request);
+            cx.note(request);
             return Ok(());
         }
         // It makes an attempt due. Of a wait it only records the order, since the end of one looks as it would on time.
-        decision.note(self.about(step, Event::StepRetryRequested));
+        cx.note(self.about(step, Event::StepRetryRequested));
         if Some(&next) == wait {
-            self.time_is_over(step, now, limits, decision);
+            self.time_is_over(cx, step);
         }
         Ok(())
     }

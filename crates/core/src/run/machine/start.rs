@@ -11,13 +11,14 @@
 //! path here walks over all steps of a plan unless the run is ending.
 
 use super::advance::failed;
-use super::messages::{Decision, Effect, StartStep, Turn};
+use super::messages::{Effect, StartStep, Turn};
 use super::spending::Shortfall;
 use crate::event::{Addition, Event, FailureReason};
 use crate::ids::{Address, Attempt, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
 use crate::plan::{Delivery, Step};
+use crate::run::machine::context::Context;
 use crate::run::values::payloads::over_payload;
 use crate::run::{Phase, Run};
 use crate::time::Timestamp;
@@ -26,20 +27,14 @@ use crate::workflow::Call;
 
 impl Run {
     /// Starts what may start, until the run's share of steps is running.
-    pub(super) fn start_ready(
-        &mut self,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-        turn: &mut Turn,
-    ) {
+    pub(super) fn start_ready(&mut self, cx: &mut Context<'_>) {
         if !self.facts.agenda.held.is_empty() {
-            self.start_held(now, limits, decision, turn);
+            self.start_held(cx);
         }
-        while self.has_place(limits, turn)
-            && let Some(step) = self.next_to_start(now)
+        while self.has_place(cx.limits, &cx.turn)
+            && let Some(step) = self.next_to_start(cx.now)
         {
-            self.try_start(step, now, limits, decision, turn);
+            self.try_start(cx, step);
         }
     }
 
@@ -65,19 +60,12 @@ impl Run {
     }
 
     /// A call starts, is skipped, is held, or fails.
-    pub(in crate::run) fn try_start(
-        &mut self,
-        step: StepIndex,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-        turn: &mut Turn,
-    ) {
-        if let Err(error) = self.decide_start(step, now, limits, decision) {
-            decision.note(failed(step, Attempt(0), error));
+    pub(in crate::run) fn try_start(&mut self, cx: &mut Context<'_>, step: StepIndex) {
+        if let Err(error) = self.decide_start(cx, step) {
+            cx.note(failed(step, Attempt(0), error));
         }
-        self.commit(decision, now, limits, turn);
-        self.settle(now, limits, decision, turn);
+        self.commit(cx);
+        self.settle(cx);
     }
 
     /// Steps whose back-off is over come before those that never ran.
@@ -88,101 +76,84 @@ impl Run {
         }
     }
 
-    fn decide_start(
-        &self,
-        step: StepIndex,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) -> Result<(), ToolError> {
-        if self.facts.memory.is_some() && self.try_keep(step, limits, decision) {
+    fn decide_start(&self, cx: &mut Context<'_>, step: StepIndex) -> Result<(), ToolError> {
+        if self.facts.memory.is_some() && self.try_keep(cx, step) {
             return Ok(());
         }
         let (definition, executor) = (self.definition(step), self.executor(step));
         if executor.starts_on_request() {
             // It has waited for its next attempt or for a budget. Its function is told that it may send it.
             match executor.stores_a_request() {
-                true => self.release_proxied(step, decision),
-                false => self.let_local(
-                    step,
-                    Event::StepReleased { input: None },
-                    now,
-                    limits,
-                    decision,
-                ),
+                true => self.release_proxied(cx, step),
+                false => self.let_local(cx, step, Event::StepReleased { input: None }),
             }
             return Ok(());
         }
         if definition.is_some_and(Step::is_child) {
-            return self.begin_child(step, now, limits, decision);
+            return self.begin_child(cx, step);
         }
-        let Some(input) = self.input_of_attempt(step, now, limits, decision)? else {
+        let Some(input) = self.input_of_attempt(cx, step)? else {
             return Ok(());
         };
-        if let Some(error) = over_payload("input", &input, limits) {
+        if let Some(error) = over_payload("input", &input, cx.limits) {
             return Err(error);
         }
-        if self.is_replay() && self.intercept(step, &input, decision) {
+        if self.is_replay() && self.intercept(cx, step, &input) {
             return Ok(());
         }
         // Only undos and restarts make steps stale.
         if self.facts.undos.is_used() {
             if let Some(kept) = self.kept_for_input(step, &input) {
-                decision.note(kept);
+                cx.note(kept);
                 return Ok(());
             }
             self.refused_repeat(step).map_or(Ok(()), Err)?;
         }
-        if self.hold_for_approval(step, &input, None, now, limits, decision) {
+        if self.hold_for_approval(cx, step, &input, None) {
             return Ok(());
         }
-        if let Some(error) = self.over_run(&input, limits) {
+        if let Some(error) = self.over_run(&input, cx.limits) {
             let text = self.blame(step, &error.message);
-            decision.note(failed(step, Attempt(0), error));
-            self.end_at_once(FailureReason::Limit, text, Some(step), decision);
+            cx.note(failed(step, Attempt(0), error));
+            self.end_at_once(cx, FailureReason::Limit, text, Some(step));
         } else if definition.is_some_and(Step::is_model_call) {
-            if let Some(short) = self.start_model(step, input, now, decision)? {
-                self.lack_budget(step, short, now, limits, decision);
+            if let Some(short) = self.start_model(cx, step, input)? {
+                self.lack_budget(cx, step, short);
             }
-        } else if let Some(short) = self.tool_shortfall(step, now) {
-            self.lack_budget(step, short, now, limits, decision);
-        } else if self.hold_for_parent(step, decision) {
+        } else if let Some(short) = self.tool_shortfall(step, cx.now) {
+            self.lack_budget(cx, step, short);
+        } else if self.hold_for_parent(cx, step) {
             return Ok(());
         } else if self.may_have_been_made(step) {
             let attempt = self.last_attempt(step).next();
-            decision.note(Event::StepStarted { input }.of(step, attempt));
-            self.doubt_lost_attempt(step, attempt, decision);
+            cx.note(Event::StepStarted { input }.of(step, attempt));
+            self.doubt_lost_attempt(cx, step, attempt);
         } else {
-            self.start_tool(step, input, decision);
+            self.start_tool(cx, step, input);
         }
         Ok(())
     }
 
     /// Starts a call with the terms that its tool or its agent has for it.
-    fn start_tool(&self, step: StepIndex, input: Json, decision: &mut Decision) {
+    fn start_tool(&self, cx: &mut Context<'_>, step: StepIndex, input: Json) {
         let declared = self.declared_reconcile(step);
         let set = declared.map(|how| Addition::ReconcileSet { how, retry: None });
-        decision.events.extend(set.map(|set| self.added(step, set)));
+        cx.decision
+            .events
+            .extend(set.map(|set| self.added(step, set)));
         let delivery = match declared.or(self.reconcile(step)) {
             Some(_) => Some(Delivery::AtMostOnce),
             None => self.new_delivery(step),
         };
         let terms = delivery.map(|delivery| Event::DeliverySet { delivery });
-        self.start_call(step, input, terms, decision, |start| {
+        self.start_call(cx, step, input, terms, |start| {
             start.delivery = delivery.unwrap_or(start.delivery)
         });
     }
 
     /// Starts a local call that its function has sent. Its input is the recorded one.
-    pub(in crate::run) fn start_local(
-        &self,
-        step: StepIndex,
-        call: &Call,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) {
-        if self.intercept_local(step, call, decision) {
+    pub(in crate::run) fn start_local(&self, cx: &mut Context<'_>, step: StepIndex, call: &Call) {
+        if self.intercept_local(cx, step, call) {
             return;
         }
         let input = || {
@@ -191,76 +162,63 @@ impl Run {
                 .unwrap_or_else(|| Json::from_trusted("{}"))
         };
         match self.refused_repeat(step) {
-            Some(error) => decision.note(self.failure(step, error)),
-            None if self.hold_for_approval(step, &input(), None, now, limits, decision) => {}
+            Some(error) => cx.note(self.failure(step, error)),
+            None if self.hold_for_approval(cx, step, &input(), None) => {}
             None => self.let_local(
+                cx,
                 step,
                 Event::StepStarted {
                     input: Json::null(),
                 },
-                now,
-                limits,
-                decision,
             ),
         }
     }
 
     /// Notes the release or the start of a local call, if its budgets have room for it.
-    fn let_local(
-        &self,
-        step: StepIndex,
-        event: Event,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) {
-        match self.tool_shortfall(step, now) {
-            Some(short) => self.lack_budget(step, short, now, limits, decision),
+    fn let_local(&self, cx: &mut Context<'_>, step: StepIndex, event: Event) {
+        match self.tool_shortfall(step, cx.now) {
+            Some(short) => self.lack_budget(cx, step, short),
             None if matches!(event, Event::StepStarted { .. }) => {
-                if self.hold_for_parent(step, decision) {
+                if self.hold_for_parent(cx, step) {
                     return;
                 }
                 let attempt = self.last_attempt(step).next();
-                decision.note(event.of(step, attempt));
+                cx.note(event.of(step, attempt));
                 if self.may_have_been_made(step) {
-                    self.doubt_lost_attempt(step, attempt, decision);
+                    self.doubt_lost_attempt(cx, step, attempt);
                 }
             }
-            None => decision.note(self.about(step, event)),
+            None => cx.note(self.about(step, event)),
         }
     }
 
     /// Lets a proxied call that does not fit into a budget ask for more, wait for such a question, or fail.
     pub(in crate::run) fn refuse_call(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         short: Shortfall,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
     ) {
-        self.lack_budget(step, short, now, limits, decision);
+        self.lack_budget(cx, step, short);
     }
 
     /// Ends the wait of a proxied call once no budget around it asks a person. It starts with its next request.
-    fn release_proxied(&self, step: StepIndex, decision: &mut Decision) {
+    fn release_proxied(&self, cx: &mut Context<'_>, step: StepIndex) {
         let is_around = |asked| self.budget_owners(step).any(|owner| owner == asked);
         if !self.budget_questions().any(|(_, asked)| is_around(asked)) {
-            decision.note(self.release_of(step));
+            cx.note(self.release_of(step));
         }
     }
 
     /// Starts a step whose work a child run does, unless it has to wait for room in a budget.
     pub(super) fn begin_child(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
     ) -> Result<(), ToolError> {
         let sources = || self.find_source_children(step);
-        if let Some(short) = self.start_child(step, sources, now, limits, decision)? {
-            self.lack_budget(step, short, now, limits, decision);
+        if let Some(short) = self.start_child(cx, step, sources)? {
+            self.lack_budget(cx, step, short);
         }
         Ok(())
     }
@@ -268,19 +226,19 @@ impl Run {
     /// Starts the next attempt. Its `terms` are recorded behind its start, and `adjust` puts them into the call.
     pub(in crate::run) fn start_call(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         input: Json,
         terms: Option<Event>,
-        decision: &mut Decision,
         adjust: impl FnOnce(&mut StartStep),
     ) {
         let attempt = self.last_attempt(step).next();
         if let Some(mut start) = self.start_of(step, attempt, input.clone()) {
             adjust(&mut start);
-            decision.effects.push(Effect::StartStep(start));
+            cx.decision.effects.push(Effect::StartStep(start));
         }
-        decision.note(Event::StepStarted { input }.of(step, attempt));
-        decision
+        cx.note(Event::StepStarted { input }.of(step, attempt));
+        cx.decision
             .events
             .extend(terms.map(|terms| terms.of(step, attempt)));
     }
@@ -319,10 +277,8 @@ impl Run {
     /// The input of the next attempt; `None` if the step is skipped or held instead.
     fn input_of_attempt(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
     ) -> Result<Option<Json>, ToolError> {
         // A further attempt of a round gets what the first got: nothing it depends on has changed.
         if let Some(input) = self.step(step).and_then(|state| state.input.as_ref()) {
@@ -331,10 +287,10 @@ impl Run {
             ));
         }
         if let Some(driver) = self.driver_around(step) {
-            return driver.added_input(self, step, now, limits, decision);
+            return driver.added_input(cx, self, step);
         }
         if !self.is_wanted(step)? {
-            decision.note(Event::StepSkipped.of(step, Attempt(0)));
+            cx.note(Event::StepSkipped.of(step, Attempt(0)));
             return Ok(None);
         }
         self.definition(step)
@@ -343,32 +299,26 @@ impl Run {
     }
 
     /// Carries out what follows from the run's state without an input, as far as the turn has room for it.
-    pub(super) fn settle(
-        &mut self,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-        turn: &mut Turn,
-    ) {
+    pub(super) fn settle(&mut self, cx: &mut Context<'_>) {
         loop {
-            self.ending(limits, decision);
+            self.ending(cx);
             // A node that goes down begins nothing new.
             let may_follow = match self.phase {
-                Phase::Running => limits.parallel_steps > 0 && self.may_begin_work(),
+                Phase::Running => cx.limits.parallel_steps > 0 && self.may_begin_work(),
                 phase => matches!(phase, Phase::Failing | Phase::Cancelling),
             };
-            if decision.events.is_empty()
+            if cx.decision.events.is_empty()
                 && may_follow
-                && !self.must_pause(turn)
+                && !self.must_pause(&cx.turn)
                 && let Some(step) = self.facts.agenda.unsettled.first().copied()
             {
-                self.advance(step, now, limits, decision);
+                self.advance(cx, step);
                 debug_assert!(
-                    !decision.events.is_empty(),
+                    !cx.decision.events.is_empty(),
                     "nothing follows of step {step}"
                 );
             }
-            if decision.events.is_empty() || !self.commit(decision, now, limits, turn) {
+            if cx.decision.events.is_empty() || !self.commit(cx) {
                 return;
             }
         }

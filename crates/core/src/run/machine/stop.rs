@@ -1,56 +1,25 @@
 //! A page stops its turn. That cancels the run, and records what its running attempts have streamed.
-//!
-//! The stop travels as a signal. Only the run's owner has the texts, so it adds them just before the run decides.
 
 use std::sync::Arc;
 
-use serde_json::json;
-
-use super::messages::{Decision, Input, Rejected};
+use super::context::Context;
+use super::messages::Rejected;
 use crate::delta::reasoning_index;
 use crate::event::Addition;
 use crate::ids::{Attempt, StepIndex};
-use crate::json::Json;
-use crate::limits::{Limits, STOPPED_TEXT_BYTES};
+use crate::limits::STOPPED_TEXT_BYTES;
 use crate::model::Grounds;
-use crate::run::{Phase, Run, Signal, SignalKind, SignalTo, StepStatus};
-use crate::time::Timestamp;
-
-/// Marks the signal that stops a turn. The key of a user's signal is a hash.
-const STOPS: Option<u128> = Some(2);
-/// Its name, which no wait can have.
-const NAME: &str = ":stop";
-
-/// The data of that signal.
-type Streamed = Vec<(StepIndex, Attempt, Addition)>;
-
-impl Signal {
-    /// The signal with which a page stops a turn. It is accepted and refused as a cancel is.
-    pub fn stop_turn(by: Arc<str>) -> Self {
-        Self {
-            to: SignalTo::Name(NAME.into()),
-            data: Json::null(),
-            by: Some(by),
-            key: STOPS,
-            kind: SignalKind::Any,
-            sender: Default::default(),
-        }
-    }
-
-    /// Whether it is that signal.
-    pub fn stops_turn(&self) -> bool {
-        self.key == STOPS && matches!(&self.to, SignalTo::Name(name) if **name == *NAME)
-    }
-}
+use crate::run::{Phase, Run, StepStatus, Streamed};
 
 impl Run {
-    /// Gives a stop the texts and the reasoning of the running attempts, as far as there is room.
-    pub fn add_streamed(
+    /// The texts and the reasoning of the running attempts, as far as a stop has room for them.
+    #[doc(hidden)]
+    pub fn streamed(
         &self,
-        stop: &mut Signal,
         text_of: impl Fn(StepIndex, Attempt) -> Option<String>,
-    ) {
-        let (mut streamed, mut room) = (Streamed::new(), STOPPED_TEXT_BYTES);
+    ) -> Vec<Streamed> {
+        let mut streamed = Vec::new();
+        let mut room = STOPPED_TEXT_BYTES;
         for (step, state) in self.steps_that_are(StepStatus::Running) {
             for index in [step, reasoning_index(step)] {
                 let text = text_of(index, state.attempt);
@@ -58,38 +27,40 @@ impl Run {
                     continue;
                 };
                 room -= text.len();
-                let addition = match index == step {
-                    true => Addition::TextStopped { text: text.into() },
-                    false => Addition::GroundsNoted(Arc::new(Grounds {
+                let addition = if index == step {
+                    Addition::TextStopped { text: text.into() }
+                } else {
+                    Addition::GroundsNoted(Arc::new(Grounds {
                         reasoning: text,
                         ..Grounds::default()
-                    })),
+                    }))
                 };
-                streamed.push((step, state.attempt, addition));
+                streamed.push(Streamed {
+                    step,
+                    attempt: state.attempt,
+                    addition,
+                });
             }
         }
-        stop.data = Json::from_value(&json!(streamed));
+        streamed
     }
 
     /// Decides a stop. If something else is ending the run already, its texts are dropped as they would have been.
     pub(super) fn stop_turn(
         &self,
-        stop: &Signal,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
+        cx: &mut Context<'_>,
+        by: Option<&Arc<str>>,
+        streamed: Vec<Streamed>,
     ) -> Result<(), Rejected> {
-        self.decide_into(Input::Cancel, now, limits, decision)?;
-        let streamed: Streamed = serde_json::from_str(stop.data.as_str()).unwrap_or_default();
-        for (step, attempt, addition) in streamed {
-            let is_running = self.status_of(step) == Some(StepStatus::Running);
-            if self.phase == Phase::Running && is_running && self.last_attempt(step) == attempt {
-                decision.note(self.added(step, addition));
+        self.request_cancel(cx)?;
+        for text in streamed {
+            let is_current = self.status_of(text.step) == Some(StepStatus::Running)
+                && self.last_attempt(text.step) == text.attempt;
+            if self.phase == Phase::Running && is_current {
+                cx.note(self.added(text.step, text.addition));
             }
         }
-        for fact in &mut decision.events {
-            fact.by.clone_from(&stop.by);
-        }
+        cx.attribute_to(by);
         Ok(())
     }
 }

@@ -16,7 +16,8 @@ use crate::concurrency::thread::{Handover, JoinEnd, Opening};
 use crate::event::{Addition, Event, FailureReason};
 use crate::ids::{Round, RunId, StepIndex};
 use crate::json::Json;
-use crate::limits::{Limits, THREAD_STATE_BYTES, THREAD_STATE_WARNING_BYTES};
+use crate::limits::{THREAD_STATE_BYTES, THREAD_STATE_WARNING_BYTES};
+use crate::run::machine::context::Context;
 use crate::run::{Phase, Run};
 use crate::warning::WarningKind;
 
@@ -62,55 +63,50 @@ impl Decision {
 
 impl Run {
     /// The run has got its turn. A repeated or late message changes nothing.
-    pub(super) fn admit_turn(
-        &self,
-        round: Round,
-        handover: Handover,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) {
+    pub(super) fn admit_turn(&self, cx: &mut Context<'_>, round: Round, handover: Handover) {
         if round != self.round || self.queued_for_thread().is_none() {
             return;
         }
         // The order of a turn that has ended may arrive late.
         if self.joined().is_some() {
-            decision.note(Event::RunReleased);
+            cx.note(Event::RunReleased);
         }
-        decision.hand_over(match self.was_admitted() || self.replaces_state() {
-            true => Handover::default(),
-            false => handover,
-        });
-        self.start_with_slot(limits, decision);
+        cx.decision
+            .hand_over(match self.was_admitted() || self.replaces_state() {
+                true => Handover::default(),
+                false => handover,
+            });
+        self.start_with_slot(cx);
     }
 
     /// Notes the state that the function with this step leaves to its thread, with a warning if it is large.
-    pub(in crate::run) fn note_state(&self, code: StepIndex, state: Json, decision: &mut Decision) {
+    pub(in crate::run) fn note_state(&self, cx: &mut Context<'_>, code: StepIndex, state: Json) {
         if state.size() > THREAD_STATE_WARNING_BYTES {
             let (large, most) = (THREAD_STATE_WARNING_BYTES >> 20, THREAD_STATE_BYTES >> 20);
             let message = format!(
                 "the state of the thread is larger than {large} MiB, and its limit is {most} MiB; trim it"
             );
             let warning = self.warning(code, WarningKind::LargeState, &message);
-            decision.events.extend(warning);
+            cx.decision.events.extend(warning);
         }
-        decision.note(Event::StateSet { state: Some(state) });
+        cx.note(Event::StateSet { state: Some(state) });
     }
 
     /// A turn wants the run's message.
-    pub(super) fn join(&self, turn: RunId, decision: &mut Decision) {
+    pub(super) fn join(&self, cx: &mut Context<'_>, turn: RunId) {
         let is_plain = self.round == Round(1) && !self.was_delayed() && !self.replaces_state();
         let is_free = self.joined().is_none() && !self.is_paused();
         if is_plain && is_free && self.queued_for_thread().is_some() {
-            decision.note(Event::RunJoined { turn });
+            cx.note(Event::RunJoined { turn });
         }
     }
 
     /// The turn that the run has joined has ended.
-    pub(super) fn end_join(&self, turn: RunId, end: JoinEnd, decision: &mut Decision) {
+    pub(super) fn end_join(&self, cx: &mut Context<'_>, turn: RunId, end: JoinEnd) {
         if self.phase != Phase::Pending || self.joined() != Some(turn) {
             return;
         }
-        decision.note(match end {
+        cx.note(match end {
             JoinEnd::Released => Event::RunReleased,
             JoinEnd::Completed(result) => Event::RunCompleted { result },
             JoinEnd::Failed(error) => Event::run_failed(FailureReason::Step, error),

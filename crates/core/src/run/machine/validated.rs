@@ -10,70 +10,23 @@
 //! a worker that has missed the answer must not act on it. It gets the input as it was sent, so the worker applies each
 //! transform once, and the call keeps its reference.
 
-use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::approval::{by_name, hash_of};
-use super::messages::{Decision, Rejected, Signal, SignalKind, SignalTo};
+use super::messages::Rejected;
+use super::messages::command::ValidatedInput;
 use super::report::cancelled;
 use crate::event::Event;
-use crate::ids::{Attempt, StepIndex};
+use crate::ids::StepIndex;
 use crate::json::Json;
-use crate::limits::{Limits, QUESTION_BYTES};
+use crate::limits::QUESTION_BYTES;
 use crate::model::grant::Grant;
 use crate::number::Decimal;
+use crate::run::machine::context::Context;
 use crate::run::state::approval::Granted;
 use crate::run::values::hide;
 use crate::run::{Phase, Run};
-use crate::time::Timestamp;
 use crate::tool::{ApprovalRule, ApprovalTerms, ErrorKind, ToolError};
-
-/// Marks the signal that carries a [`ValidatedInput`]. The keys of other signals are hashes.
-const KEY: Option<u128> = Some(u128::from_be_bytes(*b":validated input"));
-
-/// The input of a running attempt as its worker has validated it.
-#[doc(hidden)]
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct ValidatedInput {
-    step: u32,
-    attempt: Attempt,
-    input: Json,
-}
-
-impl ValidatedInput {
-    /// The message about this attempt.
-    pub fn new(step: StepIndex, attempt: Attempt, input: Json) -> Self {
-        let step = step.0;
-        Self {
-            step,
-            attempt,
-            input,
-        }
-    }
-
-    /// The input that brings it to the run. [`Input`](crate::run::Input) is released, and cannot get a variant.
-    pub fn to_input(&self) -> crate::run::Input {
-        crate::run::Input::Signal(Box::new(Signal {
-            to: SignalTo::Name(":validated".into()),
-            data: serde_json::to_string(self).map_or_else(|_| Json::null(), Json::from_string),
-            by: None,
-            key: KEY,
-            kind: SignalKind::Data,
-            sender: Default::default(),
-        }))
-    }
-
-    /// Whether a signal carries such a message.
-    pub(in crate::run) fn is_in(signal: &Signal) -> bool {
-        signal.key == KEY
-    }
-
-    /// The message in a signal, if it carries one.
-    pub(super) fn of(signal: &Signal) -> Option<Self> {
-        Self::is_in(signal).then(|| serde_json::from_str(signal.data.as_str()).ok())?
-    }
-}
 
 impl Run {
     /// The paths into the input of a call that the conditions of its approvals read. `declared` is the rule of its tool.
@@ -105,15 +58,13 @@ impl Run {
     /// Lets the attempt go on, or ends it and asks for the approval that its validated input needs.
     pub(super) fn judge_validated(
         &self,
+        cx: &mut Context<'_>,
         sent: &ValidatedInput,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
     ) -> Result<(), Rejected> {
-        let (step, attempt) = (StepIndex(sent.step), sent.attempt);
+        let ValidatedInput { step, attempt, .. } = *sent;
         self.check_current(step, attempt)?;
         if self.phase == Phase::Cancelling {
-            decision.note(cancelled(step, attempt));
+            cx.note(cancelled(step, attempt));
             return Ok(());
         }
         let stored = self.step(step).and_then(|state| state.input.as_ref());
@@ -133,24 +84,24 @@ impl Run {
         };
         if self.phase != Phase::Running || self.part_of(step).is_stopped {
             let reason = "and the call was not made because its run has given it up";
-            decision.note(self.failure(step, not_made(ErrorKind::Rejected, reason)));
+            cx.note(self.failure(step, not_made(ErrorKind::Rejected, reason)));
             return Ok(());
         }
-        let mut question = Decision::default();
-        match self.ask_validated(step, terms, input, now, limits, &mut question) {
+        let mut question = cx.draft();
+        match self.ask_validated(&mut question, step, terms, input) {
             Ok(()) => {
                 let event = Event::StepAttemptFailed {
                     error: not_made(ErrorKind::Rejected, "so the call has not begun"),
-                    retry_at: now,
+                    retry_at: cx.now,
                     duration_us: 0,
                 };
-                decision.note(event.of(step, attempt));
-                decision.events.append(&mut question.events);
+                cx.note(event.of(step, attempt));
+                cx.decision.events.append(&mut question.decision.events);
             }
             Err(error) => {
                 // The kind `Limit` would say that the call was made.
                 let reason = format!("which cannot be asked for: {}", error.message);
-                decision.note(self.failure(step, not_made(ErrorKind::Expression, &reason)));
+                cx.note(self.failure(step, not_made(ErrorKind::Expression, &reason)));
             }
         }
         Ok(())
@@ -200,12 +151,10 @@ impl Run {
 
     fn ask_validated(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         mut terms: ApprovalTerms,
         input: &Json,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
     ) -> Result<(), ToolError> {
         if terms.input_bytes > QUESTION_BYTES {
             cut_unchanged(&mut terms.arguments, input);
@@ -219,7 +168,7 @@ impl Run {
             }
         }
         let shown = crate::tool::cut_each(&terms.arguments).into();
-        self.ask_approval(step, terms, &shown, now, limits, decision)
+        self.ask_approval(cx, step, terms, &shown)
     }
 
     /// The whole arguments of the last question of a call, if they were validated from this input.

@@ -5,7 +5,8 @@ use crate::event::{Event, Fact, Record};
 use crate::ids::{Seq, StepIndex};
 use crate::limits::RUN_WARNING_BYTES;
 use crate::plan::Plan;
-use crate::run::{Decision, Phase, Run};
+use crate::run::machine::context::Context;
+use crate::run::{Phase, Run};
 use crate::warning::{Warning, WarningKind, shortened};
 
 impl Run {
@@ -77,9 +78,11 @@ impl Run {
     }
 
     /// Decides the warnings that the node gives a function.
-    pub(super) fn warn(&self, code: StepIndex, given: &[Warning], decision: &mut Decision) {
+    pub(super) fn warn(&self, cx: &mut Context<'_>, code: StepIndex, given: &[Warning]) {
         if self.step(code).is_some() && self.executor(code).sends_entries() {
-            decision.events.extend(self.warnings_of(code, given, None));
+            cx.decision
+                .events
+                .extend(self.warnings_of(code, given, None));
         }
     }
 
@@ -92,13 +95,13 @@ impl Run {
     }
 
     /// Puts what was noticed before the events of a decision, which may end the run.
-    pub(super) fn record_noticed(&mut self, decision: &mut Decision) {
+    pub(super) fn record_noticed(&mut self, cx: &mut Context<'_>) {
         if self.takes_warnings()
             && let Some((step, warning)) = self.live.noticed.take().map(|noticed| *noticed)
             && self.step(step).is_some()
             && let Some(fact) = self.warnings_of(step, &[warning], None)
         {
-            decision.events.insert(0, fact);
+            cx.decision.events.insert(0, fact);
         }
     }
 

@@ -10,7 +10,7 @@ use crate::event::{Event, Fact};
 use crate::ids::{Address, StepIndex};
 use crate::limits::Limits;
 use crate::plan::Step;
-use crate::run::{Rejected, Repetition, RetryOptions, Run, StepState};
+use crate::run::{Rejected, Repetition, Retry, Run, StepState};
 use crate::tool::ErrorKind;
 
 impl Run {
@@ -38,20 +38,17 @@ impl Run {
     /// When the options name other steps than those that start over, or lack one of unknown outcome.
     pub(in crate::run) fn assumed(
         &self,
-        options: &RetryOptions,
+        retry: &Retry,
         limits: &Limits,
     ) -> Result<Vec<Fact>, Rejected> {
+        let options = &retry.options;
         let refuse = |problem: String| Err(Rejected::RetryOptions(problem));
         let over = self.starting_over();
         let (mut assumed, mut releasing) = self.released_by(&options.repeat, &over);
         let effects = self.repeated_effects(Repetition::Retry);
         let is_undo = |step: &&StepIndex| self.facts.graph.undone_by(**step).is_some();
         releasing.extend(effects.iter().filter(is_undo));
-        for id in options
-            .repeat
-            .iter()
-            .filter(|id| *id != RetryOptions::GUARD)
-        {
+        for id in &options.repeat {
             if options.assume.contains_key(id) {
                 return refuse(format!("step {id:?} is in \"assume\" and in \"repeat\""));
             }
@@ -90,7 +87,7 @@ impl Run {
         };
         let named = Vec::from_iter(options.repeat.iter().filter_map(|id| self.find(id)));
         let running = over.iter().chain(&named).find(is_running);
-        self.check_named(options, effects)?;
+        self.check_named(retry, effects)?;
         running.map_or(Ok(assumed), |step| refuse(self.still_running(*step)))
     }
 
@@ -105,18 +102,19 @@ impl Run {
     ///
     /// # Errors
     /// When the options lack a call that has reported a success after it was settled as having had no effect.
-    pub fn check_late_results(&self, options: &RetryOptions) -> Result<(), Rejected> {
-        match self.contradicted_calls().is_empty() {
-            true => Ok(()),
-            false => self.check_named(options, self.repeated_effects(Repetition::Retry)),
+    #[doc(hidden)]
+    pub fn check_against_late_results(&self, retry: &Retry) -> Result<(), Rejected> {
+        if self.contradicted_calls().is_empty() {
+            return Ok(());
         }
+        self.check_named(retry, self.repeated_effects(Repetition::Retry))
     }
 
     /// Refuses options that lack an unknown outcome, or one of these possible effects if they ask for that.
-    fn check_named(&self, options: &RetryOptions, effects: Vec<StepIndex>) -> Result<(), Rejected> {
+    fn check_named(&self, retry: &Retry, effects: Vec<StepIndex>) -> Result<(), Rejected> {
+        let options = &retry.options;
         let is_named = |id: &str| options.repeat.contains(id) || options.assume.contains_key(id);
-        let is_guarded = options.repeat.contains(RetryOptions::GUARD);
-        let guarded = effects.into_iter().filter(|_| is_guarded);
+        let guarded = effects.into_iter().filter(|_| retry.is_guarded);
         let unnamed: Vec<Address> = self
             .unknown_outcomes()
             .chain(guarded.filter_map(|step| self.address(step)))

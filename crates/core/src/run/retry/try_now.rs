@@ -2,7 +2,8 @@
 
 use crate::event::Event;
 use crate::ids::{Address, StepIndex};
-use crate::run::{Decision, Phase, Rejected, Run, StepState};
+use crate::run::machine::context::Context;
+use crate::run::{Phase, Rejected, Run, StepState};
 use crate::time::Timestamp;
 
 impl Run {
@@ -10,42 +11,31 @@ impl Run {
     /// again.
     pub(in crate::run) fn try_now(
         &self,
+        cx: &mut Context<'_>,
         address: &Address,
-        now: Timestamp,
-        decision: &mut Decision,
     ) -> Result<(), Rejected> {
         let step = self.find(address.as_str());
         let step = step.ok_or_else(|| Rejected::NoSuchStep(address.to_string()))?;
-        if self.request_look_ups([step], decision) {
+        if self.request_look_ups(cx, [step]) {
             return Ok(());
         }
         let step = self.code_of(step).unwrap_or(step);
         let waits =
             self.is_resting_code(step) || self.step(step).and_then(StepState::retry_at).is_some();
         let steps = Vec::from_iter(waits.then_some(step));
-        self.request_attempts(
-            steps,
-            Rejected::NoNextAttempt(address.to_string()),
-            now,
-            decision,
-        )
+        self.request_attempts(cx, steps, Rejected::NoNextAttempt(address.to_string()))
     }
 
     /// The same for every step that is between two attempts, and every function that is held.
-    pub(in crate::run) fn try_all_now(
-        &self,
-        now: Timestamp,
-        decision: &mut Decision,
-    ) -> Result<(), Rejected> {
+    pub(in crate::run) fn try_all_now(&self, cx: &mut Context<'_>) -> Result<(), Rejected> {
         let agenda = &self.facts.agenda;
         let held = agenda
             .held
             .iter()
             .filter(|step| self.divergence(**step).is_some());
         let steps = agenda.timers.iter().map(|(_, step)| step).chain(held);
-        let tried =
-            self.request_attempts(steps.copied().collect(), Rejected::NoTimer, now, decision);
-        match self.request_look_ups(self.calls_in_doubt(), decision) {
+        let tried = self.request_attempts(cx, steps.copied().collect(), Rejected::NoTimer);
+        match self.request_look_ups(cx, self.calls_in_doubt()) {
             true => Ok(()),
             false => tried,
         }
@@ -54,8 +44,8 @@ impl Run {
     /// Starts a look-up for each of these calls that has none in progress. Returns whether any can be looked up.
     fn request_look_ups(
         &self,
+        cx: &mut Context<'_>,
         steps: impl IntoIterator<Item = StepIndex>,
-        decision: &mut Decision,
     ) -> bool {
         let requests = Vec::from_iter(
             steps
@@ -65,17 +55,18 @@ impl Run {
         let idle = requests
             .iter()
             .filter(|(step, _)| self.look_up(*step).is_none());
-        decision.events.extend(idle.map(|(_, fact)| fact.clone()));
+        cx.decision
+            .events
+            .extend(idle.map(|(_, fact)| fact.clone()));
         !requests.is_empty()
     }
 
     /// `if_none` is the refusal of a run in which none of the steps can be tried.
     fn request_attempts(
         &self,
+        cx: &mut Context<'_>,
         steps: Vec<StepIndex>,
         if_none: Rejected,
-        now: Timestamp,
-        decision: &mut Decision,
     ) -> Result<(), Rejected> {
         if steps.is_empty() || self.phase != Phase::Running {
             return Err(if_none);
@@ -85,10 +76,10 @@ impl Run {
         let is_early = |step: &StepIndex| {
             self.step(*step)
                 .and_then(StepState::retry_at)
-                .is_none_or(|due| due > now)
+                .is_none_or(|due| due > cx.now)
         };
         let early = steps.into_iter().filter(is_early);
-        decision
+        cx.decision
             .events
             .extend(early.map(|step| self.about(step, Event::StepRetryRequested)));
         Ok(())

@@ -42,10 +42,11 @@ impl Bench {
     /// A turn and those that bring it payloads, as one.
     pub(super) fn turn_with_loads(
         &mut self,
-        inputs: Vec<Input>,
+        inputs: Vec<Command>,
     ) -> (Turn, Vec<Result<(), Rejected>>) {
         self.run.use_catalog(agents::SHOP.clone());
-        let (mut turn, mut answers) = self.run.turn(inputs.clone(), self.now, &self.limits);
+        let unnamed = inputs.iter().map(|command| (None, command.clone()));
+        let (mut turn, mut answers) = self.run.take_turn(unnamed, self.now, &self.limits);
         for Payload { hash, value } in self.run.new_payloads(&turn.records) {
             self.store.payloads.insert(hash, value);
         }
@@ -56,8 +57,8 @@ impl Bench {
             let (mut again, open): (Vec<_>, Vec<_>) = asked
                 .filter(|(_, answer)| **answer == Err(Rejected::NotLoaded))
                 .unzip();
-            assert!(again.iter().all(|input| self.run.may_need_payload(input)));
-            again.insert(0, self.store.load(&references));
+            assert!(again.iter().all(|input| self.run.may_read_payload(input)));
+            again.insert(0, self.store.load(&references).into());
             let (next, later) = self.turn_with_loads(again);
             for (answer, later) in open.into_iter().zip(&later[1..]) {
                 *answer = later.clone();

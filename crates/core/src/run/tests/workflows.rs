@@ -171,8 +171,13 @@ impl Flow {
 
     #[track_caller]
     fn try_turn(&mut self, inputs: impl IntoIterator<Item = Input>) -> Vec<Result<(), Rejected>> {
+        self.try_commands(inputs.into_iter().map(Command::from).collect())
+    }
+
+    #[track_caller]
+    fn try_commands(&mut self, commands: Vec<Command>) -> Vec<Result<(), Rejected>> {
         let bench = &mut self.bench;
-        let (mut turn, results) = bench.turn_with_loads(inputs.into_iter().collect());
+        let (mut turn, results) = bench.turn_with_loads(commands);
         bench.run.saved(bench.run.seq);
         bench.records.extend(turn.records.iter().cloned());
         for value in turn.answers.iter_mut().flat_map(Answer::values_mut) {

@@ -4,7 +4,7 @@
 //!   decide ── reads a value ──> in memory? ── yes ──> commit: large values are set apart
 //!     ^                             │ no
 //!     │                             v
-//!   Input::Loaded <────────── Effect::Load            the decision is dropped, and made again
+//!   Command::Loaded <──────── Effect::Load            the decision is dropped, and made again
 //! ```
 //!
 //! A decision does not declare what it reads. Every read goes through [`Run::payload`], which notes what is
@@ -21,7 +21,7 @@ use crate::limits::{
 };
 use crate::payload::{Payload, PayloadHash};
 use crate::run::machine::fold::EVENT_BYTES;
-use crate::run::{Input, Run, ValidatedInput};
+use crate::run::{Command, Run};
 use crate::tool::{ErrorKind, ToolError};
 
 /// About what a reference takes in an event, in bytes.
@@ -83,7 +83,7 @@ impl PayloadCache {
         self.reads.lock().clear();
     }
 
-    /// Whether a decision waits for [`Input::Loaded`].
+    /// Whether a decision waits for [`Input::Loaded`](crate::run::Input::Loaded).
     pub(in crate::run) fn is_loading(&self) -> bool {
         self.is_loading
     }
@@ -235,7 +235,7 @@ impl Run {
         values.filter(|value| value.size() > UNCOUNTED_BYTES)
     }
 
-    /// Whether a decision waits for [`Input::Loaded`].
+    /// Whether a decision waits for [`Input::Loaded`](crate::run::Input::Loaded).
     pub fn is_loading(&self) -> bool {
         self.live.payloads.is_loading
     }
@@ -262,18 +262,20 @@ impl Run {
         records.iter().filter_map(new).collect()
     }
 
-    /// Whether this input may be refused as [`NotLoaded`](crate::run::Rejected::NotLoaded), so that the caller must keep a
+    /// Whether this command may be refused as [`NotLoaded`](crate::run::Rejected::NotLoaded), so that the caller must keep a
     /// copy: the report of a poll is decided by an expression, that of a model by its task, and a validated input
     /// beside the one that was sent.
-    pub fn may_need_payload(&self, input: &Input) -> bool {
+    #[doc(hidden)]
+    pub fn may_read_payload(&self, command: &Command) -> bool {
         let reads = |step| {
             self.definition(step)
                 .is_some_and(|step| step.repeat.is_some() || step.is_model_call())
         };
-        match input {
-            Input::StepReported { step, .. } => reads(*step),
-            Input::Signal(signal) if ValidatedInput::is_in(signal) => true,
-            Input::Signal(signal) if self.facts.calls.doubts.is_used() => {
+        match command {
+            Command::StepReported { step, .. } => reads(*step),
+            Command::JudgeValidated(_) => true,
+            Command::SettleLate(late) => self.doubted_call(late).is_some_and(reads),
+            Command::Signal(signal) if self.facts.calls.doubts.is_used() => {
                 self.doubted_by(signal).is_some_and(reads)
             }
             _ => false,

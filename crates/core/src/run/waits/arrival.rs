@@ -8,8 +8,9 @@ use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits::{self, Limits};
 use crate::plan::{Action, Step, Wait, WaitFor};
+use crate::run::machine::context::Context;
 use crate::run::values::payloads::over_payload;
-use crate::run::{Decision, Phase, Rejected, Run, Signal, SignalKind};
+use crate::run::{Phase, Rejected, Run, Signal, SignalKind};
 
 impl Signal {
     /// The data of a person's yes or no.
@@ -39,9 +40,8 @@ impl Run {
     /// Something was sent to the run, in any phase.
     pub(in crate::run) fn arrived(
         &self,
+        cx: &mut Context<'_>,
         signal: Signal,
-        limits: &Limits,
-        decision: &mut Decision,
     ) -> Result<(), Rejected> {
         // An undo may wait for the approval that its tool declares.
         let is_for_undo = |fact: &Fact| {
@@ -49,15 +49,17 @@ impl Run {
         };
         match self.phase {
             Phase::Pending | Phase::Running | Phase::Failing if !self.is_undoing() => {
-                self.signal(signal, limits, decision)
+                self.signal(cx, signal)
             }
             _ => {
                 // A repeated request gets the response of the first one, also after the end.
-                let mut news = Decision::default();
-                match self.signal(signal, limits, &mut news) {
+                let mut draft = cx.draft();
+                let verdict = self.signal(&mut draft, signal);
+                let mut news = draft.decision;
+                match verdict {
                     Ok(()) if news.events.is_empty() => Ok(()),
                     Ok(()) if news.events.iter().all(is_for_undo) => {
-                        decision.events.append(&mut news.events);
+                        cx.decision.events.append(&mut news.events);
                         Ok(())
                     }
                     Err(refusal) if self.is_undoing() && !self.facts.agenda.held.is_empty() => {

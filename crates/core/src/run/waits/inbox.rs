@@ -15,33 +15,32 @@ use crate::event::{Event, WaitKind};
 use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
 use crate::limits::{GATHER_PAUSE, GATHERED_BYTES, Limits};
+use crate::run::machine::context::Context;
 use crate::run::state::inbox::{InboxTerms, NextLook};
-use crate::run::{Decision, Effect, Gathered, Gathering, InboxMessage, Run, Turn};
-use crate::time::Timestamp;
+use crate::run::{Effect, Gathered, Gathering, InboxMessage, Run};
 use crate::tool::ToolError;
 
 impl Run {
     /// An inbox call begins. A fork or a replay is in no line, so it has only what its source has recorded.
     pub(in crate::run) fn begin_inbox(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
-        now: Timestamp,
-        decision: &mut Decision,
     ) -> Result<(), ToolError> {
         self.check_thread("the inbox")?;
         let attempt = self.last_attempt(step).next();
         let waiting = Event::StepWaiting {
             kind: WaitKind::Time,
             text: None,
-            until: self.inbox_terms(step).within.map(|time| now.after(time)),
+            until: self.inbox_terms(step).within.map(|time| cx.now.after(time)),
         };
-        decision.note(waiting.of(step, attempt));
+        cx.note(waiting.of(step, attempt));
         if self.thread().is_none() {
             let empty = Event::StepCompleted {
                 output: Json::from_trusted("[]"),
                 duration_us: 0,
             };
-            decision.note(empty.of(step, attempt));
+            cx.note(empty.of(step, attempt));
         }
         Ok(())
     }
@@ -54,31 +53,25 @@ impl Run {
     }
 
     /// Asks for the looks that are due at the end of a turn.
-    pub(in crate::run) fn look_for_messages(
-        &mut self,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-        turn: &mut Turn,
-    ) {
+    pub(in crate::run) fn look_for_messages(&mut self, cx: &mut Context<'_>) {
         for step in self.facts.workflows.inbox.gathering.clone() {
             let attempt = self.last_attempt(step);
             let last = self.live.functions.looks.get(&step).copied();
             let last = last.filter(|look| look.attempt == attempt);
-            if last.is_some_and(|look| look.at > now) || self.must_pause(turn) {
+            if last.is_some_and(|look| look.at > cx.now) || self.must_pause(&cx.turn) {
                 continue;
             }
             if !last.is_some_and(|look| look.is_open) {
-                let gathering = self.gathering(step, limits).map(Box::new);
-                decision.effects.extend(gathering.map(Effect::Gather));
-                if !self.commit(decision, now, limits, turn) {
+                let gathering = self.gathering(step, cx.limits).map(Box::new);
+                cx.decision.effects.extend(gathering.map(Effect::Gather));
+                if !self.commit(cx) {
                     return;
                 }
             }
             // The store notes this time, and so wakes the run if its node ends before the response.
             let look = NextLook {
                 attempt,
-                at: now.after(GATHER_PAUSE),
+                at: cx.now.after(GATHER_PAUSE),
                 is_open: true,
             };
             self.live.functions.looks.insert(step, look);
@@ -109,11 +102,9 @@ impl Run {
     /// Takes the response to a look. One for a call that has ended changes nothing.
     pub(in crate::run) fn gathered(
         &mut self,
+        cx: &mut Context<'_>,
         (step, attempt): (StepIndex, Attempt),
         gathered: &Gathered,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
     ) {
         let is_gathering = self.facts.workflows.inbox.gathering.contains(&step);
         if !is_gathering || self.last_attempt(step) != attempt || self.part_of(step).is_stopped {
@@ -122,8 +113,8 @@ impl Run {
         let at = match gathered {
             Gathered::Later(at) => *at,
             Gathered::Messages(messages) => {
-                self.end_inbox(step, messages, now, limits, decision);
-                now
+                self.end_inbox(cx, step, messages);
+                cx.now
             }
         };
         let is_open = false;
@@ -136,32 +127,25 @@ impl Run {
     }
 
     /// Ends a call with these messages, unless another one has got some of them meanwhile.
-    fn end_inbox(
-        &self,
-        step: StepIndex,
-        messages: &[InboxMessage],
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) {
+    fn end_inbox(&self, cx: &mut Context<'_>, step: StepIndex, messages: &[InboxMessage]) {
         let runs = Vec::from_iter(messages.iter().map(|message| message.run_id));
         let delivered = BTreeSet::from_iter(self.delivered_messages());
         if runs.iter().any(|run| delivered.contains(run)) {
             return;
         }
         let output = listed(messages);
-        if let Err(error) = self.check_value("output", &output, limits) {
-            return decision.note(self.failure(step, error));
+        if let Err(error) = self.check_value("output", &output, cx.limits) {
+            return cx.note(self.failure(step, error));
         }
         if let Some(latest) = messages.iter().map(|message| message.created_at).max() {
-            decision.note(self.about(step, Event::MessagesTaken { runs, latest }));
+            cx.note(self.about(step, Event::MessagesTaken { runs, latest }));
         }
         let mut people = People::default();
         for more in messages.iter().filter_map(|it| it.people.as_deref()) {
             people.add(more);
         }
-        decision.name_people(people.without(&self.people()));
-        decision.note(self.about(step, self.group_done(step, output, now)));
+        cx.decision.name_people(people.without(&self.people()));
+        cx.note(self.about(step, self.group_done(step, output, cx.now)));
     }
 }
 

@@ -12,12 +12,11 @@ use crate::cause::{EXPIRED, REJECTED};
 use crate::event::{Event, Record, WaitKind};
 use crate::ids::{Address, StepIndex};
 use crate::json::Json;
-use crate::limits::{self, Limits};
+use crate::limits::{self};
 use crate::plan::{Action, Step, Wait, WaitFor, check_id, parse_duration};
 use crate::run::machine::advance::failed;
-use crate::run::{
-    Decision, LinkPlace, Rejected, Run, Signal, SignalKind, SignalTo, StepState, StepStatus,
-};
+use crate::run::machine::context::Context;
+use crate::run::{LinkPlace, Rejected, Run, Signal, SignalKind, SignalTo, StepState, StepStatus};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
@@ -170,15 +169,15 @@ impl Run {
     /// Ends a wait for which something was sent, or passes over that.
     pub(in crate::run) fn answered(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         wait: &Wait,
         state: &StepState,
-        decision: &mut Decision,
     ) {
         let Some(given) = self.signal_for(step) else {
             return;
         };
-        if self.pass_unfit(step, wait, given, decision) {
+        if self.pass_unfit(cx, step, wait, given) {
             return;
         }
         let Given { data, by, at, .. } = given;
@@ -204,7 +203,7 @@ impl Run {
                     .of(step, state.attempt)
             }
         };
-        decision.note(fact.by(by.clone()));
+        cx.note(fact.by(by.clone()));
     }
 
     fn waited(&self, state: &StepState, output: Json, until: Timestamp) -> Event {
@@ -218,22 +217,21 @@ impl Run {
     /// The time of a wait is over.
     pub(in crate::run) fn end_wait(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         definition: &Step,
         wait: &Wait,
         state: &StepState,
-        limits: &Limits,
-        decision: &mut Decision,
     ) {
         if self.signal_for(step).is_some() {
             // It came in time, to a run without a slot.
-            return self.answered(step, wait, state, decision);
+            return self.answered(cx, step, wait, state);
         }
         let until = state.until.unwrap_or(state.attempted_at);
         let output = match (&wait.on, &wait.default) {
             (WaitFor::Duration(_) | WaitFor::Time(_), _) => Ok(Json::null()),
             (_, Some(default)) => self.resolve(step, "default", default).and_then(|output| {
-                self.check_value("default", &output, limits)
+                self.check_value("default", &output, cx.limits)
                     .map(|()| output)
             }),
             (_, None) => {
@@ -244,19 +242,14 @@ impl Run {
                 Err(ToolError::new(ErrorKind::Timeout, problem))
             }
         };
-        decision.note(match output {
+        cx.note(match output {
             Ok(output) => self.waited(state, output, until).of(step, state.attempt),
             Err(error) => failed(step, state.attempt, error),
         });
     }
 
     /// Something was sent to a run that accepts signals.
-    pub(super) fn signal(
-        &self,
-        signal: Signal,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) -> Result<(), Rejected> {
+    pub(super) fn signal(&self, cx: &mut Context<'_>, signal: Signal) -> Result<(), Rejected> {
         let sent = signal.sender.message.as_ref();
         if (signal.key).is_some_and(|key| self.facts.signals.is_known(key))
             || sent.is_some_and(|sent| self.has_sent(&sent.id))
@@ -281,7 +274,7 @@ impl Run {
                 at: answer.at,
             });
         }
-        self.check_size(&signal, step.is_none(), limits)?;
+        self.check_size(&signal, step.is_none(), cx.limits)?;
         let definition = step.and_then(|step| self.definition(step));
         let name = match definition.and_then(Step::answers_to) {
             Some(name) => name.into(),
@@ -298,9 +291,9 @@ impl Run {
             None => event.into(),
         };
         let asked = fact.step.filter(|_| self.thread().is_some());
-        decision.note(fact.by(signal.by));
+        cx.note(fact.by(signal.by));
         if let Some((sent, (step, attempt))) = signal.sender.message.zip(asked) {
-            decision.note(Event::MessageSent(Arc::new(sent)).of(step, attempt));
+            cx.note(Event::MessageSent(Arc::new(sent)).of(step, attempt));
         }
         Ok(())
     }

@@ -5,17 +5,18 @@ use super::signals::Given;
 use crate::event::Event;
 use crate::ids::{Seq, StepIndex};
 use crate::plan::{Step, Wait};
-use crate::run::{Decision, Run};
+use crate::run::Run;
+use crate::run::machine::context::Context;
 use crate::warning::WarningKind;
 
 impl Run {
     /// Passes over what is next for a wait, if that does not fit its schema. Returns whether it did.
     pub(super) fn pass_unfit(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         wait: &Wait,
         given: &Given,
-        decision: &mut Decision,
     ) -> bool {
         let Some((pointer, problem)) = self.misfit(step, wait, given) else {
             return false;
@@ -30,9 +31,9 @@ impl Run {
              wait; send it again with data that fits",
             name.unwrap_or_default()
         );
-        decision.note(self.about(step, Event::SignalPassed { signal: given.seq }));
+        cx.note(self.about(step, Event::SignalPassed { signal: given.seq }));
         let warning = self.warning(step, WarningKind::UnfitSignal, &message);
-        decision.events.extend(warning);
+        cx.decision.events.extend(warning);
         true
     }
 

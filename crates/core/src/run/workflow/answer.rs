@@ -4,8 +4,9 @@ use serde_json::json;
 
 use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
+use crate::run::machine::context::Context;
 use crate::run::state::workflows::{CallState, Slot, Stage, Unanswered, Workflow};
-use crate::run::{Hold, Run, StepStatus, StepWait, Turn};
+use crate::run::{Hold, Run, StepStatus, StepWait};
 use crate::tool::ErrorKind;
 use crate::workflow::{Answer, AnswerStatus, Item, ItemError, LocalStart, OverReason};
 
@@ -53,7 +54,7 @@ impl Run {
     }
 
     /// Ends a turn.
-    pub(in crate::run) fn answer_functions(&mut self, turn: &mut Turn) {
+    pub(in crate::run) fn answer_functions(&mut self, cx: &mut Context<'_>) {
         let functions = &mut self.live.functions;
         if functions.changed.is_empty() && functions.unanswered.is_empty() {
             return;
@@ -76,16 +77,17 @@ impl Run {
             answer.unrecorded_tools = self.unrecorded_tools().cloned().collect();
             let last = if answer.more { answer.after } else { self.seq };
             answer.warnings = self.warnings_between(entry.after, last);
-            turn.answers.push(answer);
+            cx.turn.answers.push(answer);
         }
         let running = changed.into_iter().filter_map(|workflow| {
             self.record(workflow)
                 .filter(|record| record.is_running)?
                 .code
         });
-        turn.news
+        cx.turn
+            .news
             .extend(running.map(|code| (code, self.last_attempt(code))));
-        turn.eager |= !turn.answers.is_empty() || !turn.news.is_empty();
+        cx.turn.eager |= !cx.turn.answers.is_empty() || !cx.turn.news.is_empty();
     }
 
     fn answer(&self, record: &Workflow, entry: &Unanswered) -> Answer {

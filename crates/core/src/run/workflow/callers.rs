@@ -18,10 +18,11 @@ use serde::{Deserialize, Serialize};
 use super::entry::{Deciding, Dropped};
 use crate::event::{CallKind, Divergence, Event, Fact, Unmet};
 use crate::ids::{Seq, StepIndex, ToolName};
+use crate::run::machine::context::Context;
 use crate::run::machine::round;
 use crate::run::state::notes::Note;
 use crate::run::state::workflows::{Stage, Workflow};
-use crate::run::{ChildOrder, ChildReport, Decision, Input, Run, StepStatus, StepWait};
+use crate::run::{ChildOrder, ChildReport, Run, StepStatus, StepWait};
 use crate::workflow::{Call, Caller, IfChanged, ServedVersion, Version};
 
 /// The workflow of a child run.
@@ -51,13 +52,14 @@ impl Run {
         self.awaited_version(OF_CHILD).is_some()
     }
 
-    /// The input that tells a child run of a call that its parent has made again, if the order has that news.
-    pub fn news_in(&self, order: &ChildOrder) -> Option<Input> {
+    /// The version with which the parent of this child run has made its call again, if the order has that news.
+    #[doc(hidden)]
+    pub fn renewed_call(&self, order: &ChildOrder) -> Option<Arc<[ServedVersion]>> {
         let caller = Caller::read(&order.new.as_ref()?.plan).filter(|it| self.is_news(it))?;
         let version = caller.version.clone().unwrap_or_default();
         let mut served = ServedVersion::new(caller.workflow.clone(), None, version);
         served.caller = Some(caller);
-        Some(Input::VersionsServed(Arc::new([served])))
+        Some(Arc::new([served]))
     }
 
     /// The response to an order while the child [waits for its parent](Run::awaits_parent).
@@ -72,9 +74,9 @@ impl Run {
     /// Follows the report of a child that waits for its call. Returns whether the report is such a one.
     pub(in crate::run) fn follow_awaiting(
         &self,
+        cx: &mut Context<'_>,
         call: StepIndex,
         report: &ChildReport,
-        decision: &mut Decision,
     ) -> bool {
         let ChildReport::Refused(report) = report else {
             return false;
@@ -83,16 +85,16 @@ impl Run {
             return false;
         };
         if self.maker_of(call).is_some_and(|by| by.renewed == renewed) {
-            self.ask_for_call(call, version, decision);
+            self.ask_for_call(cx, call, version);
         }
         true
     }
 
     /// Lets a child go on whose parent has made its call again.
-    pub(super) fn follow_parent(&self, caller: &Caller, decision: &mut Decision) {
+    pub(super) fn follow_parent(&self, cx: &mut Context<'_>, caller: &Caller) {
         if self.is_news(caller) {
-            decision.events.extend(self.release_awaiting(OF_CHILD));
-            decision.note(self.noted(OF_CHILD, &Note::CalledBy(caller.clone())));
+            cx.decision.events.extend(self.release_awaiting(OF_CHILD));
+            cx.note(self.noted(OF_CHILD, &Note::CalledBy(caller.clone())));
         }
     }
 
@@ -135,7 +137,7 @@ impl Run {
     }
 
     /// Lets the function that has made a call run again, on this version.
-    fn ask_for_call(&self, call: StepIndex, version: Version, decision: &mut Decision) {
+    fn ask_for_call(&self, cx: &mut Context<'_>, call: StepIndex, version: Version) {
         let made = self
             .record_around(call)
             .and_then(|it| it.versions.calls.get(&call));
@@ -144,13 +146,13 @@ impl Run {
             && self.takes_notes(workflow)
         {
             let call = call.id.clone();
-            decision.events.extend(self.wake_up(workflow));
-            decision.note(self.noted(workflow, &Note::CallAwaited { call, version }));
+            cx.decision.events.extend(self.wake_up(workflow));
+            cx.note(self.noted(workflow, &Note::CallAwaited { call, version }));
         }
     }
 }
 
-impl Deciding<'_> {
+impl Deciding<'_, '_> {
     /// Ends an attempt at its first entry, if its version has to make the call of the workflow first.
     pub(super) fn check_caller(&mut self) -> Result<(), Dropped> {
         let has_caller = (self.run.live.functions.with_caller).remove(&self.reply.code);
@@ -181,7 +183,7 @@ impl Deciding<'_> {
         let (own, call) = (own.clone(), versions.called_in);
         self.note(&Note::AwaitsCaller(own.clone()))?;
         if let Some(call) = call {
-            self.run.ask_for_call(call, own, self.decision);
+            self.run.ask_for_call(self.cx, call, own);
         }
         self.interrupt(false)
     }
@@ -195,7 +197,7 @@ impl Deciding<'_> {
         }
         let inside = self.run.called_in(call).into_iter();
         let released = inside.filter_map(|inner| self.run.release_awaiting(inner));
-        self.decision.events.extend(released);
+        self.cx.decision.events.extend(released);
         match self.is_substitute(call, sent) {
             true => self.note(&Note::CallKept(sent.id.clone())),
             false => self.note(&Note::CallRenewed(sent.id.clone())),

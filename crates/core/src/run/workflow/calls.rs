@@ -21,7 +21,7 @@ use crate::run::state::workflows::Stage;
 use crate::tool::{ErrorKind, ToolError};
 use crate::workflow::{AnswerStatus, Call, Entry, EntryInput};
 
-impl Deciding<'_> {
+impl Deciding<'_, '_> {
     pub(super) fn take_calls(&mut self, input: &EntryInput) -> Result<(), Dropped> {
         let entry = &input.entry;
         if entry.calls.is_empty() {
@@ -30,8 +30,8 @@ impl Deciding<'_> {
         let (record, catalog) = (self.record()?, self.run.live.catalog.get());
         let reader = Reader {
             catalog,
-            limits: self.limits,
-            now: self.now,
+            limits: self.cx.limits,
+            now: self.cx.now,
         };
         let read = |call: &Call| match record.find(&call.id) {
             Some((step, state)) if state.stage == Stage::Dormant => Some(
@@ -60,8 +60,7 @@ impl Deciding<'_> {
             let may_start = state.stage == Stage::Ready && !input.withheld.contains(&call.id);
             self.run.live.functions.given_up.remove(&step);
             if may_start && !self.is_stopped() && !self.run.is_paused() {
-                self.run
-                    .start_local(step, call, self.now, self.limits, self.decision);
+                self.run.start_local(self.cx, step, call);
                 self.commit()?;
             } else if self.run.needs_renewal(self.record()?, step) && !self.is_stopped() {
                 self.renew(step, call)?;
@@ -136,8 +135,7 @@ impl Deciding<'_> {
             let recorded = self.run.recorded_call(step).map(|call| call.input.clone());
             let recorded = recorded.filter(|input| input.reference().is_none());
             let (input, own) = (recorded.as_ref().unwrap_or(&request.input), request.approve);
-            self.run
-                .hold_for_approval(step, input, own, self.now, self.limits, self.decision);
+            self.run.hold_for_approval(self.cx, step, input, own);
             self.commit()
         } else {
             Ok(())
@@ -244,8 +242,8 @@ impl Deciding<'_> {
             );
             return Err(ToolError::new(ErrorKind::Limit, problem));
         }
-        run.check_steps(1, self.limits)?;
-        run.over_run(&request.input, self.limits)
+        run.check_steps(1, self.cx.limits)?;
+        run.over_run(&request.input, self.cx.limits)
             .map_or(Ok(()), Err)
     }
 
@@ -271,7 +269,7 @@ impl Deciding<'_> {
                 };
                 match self
                     .check_forms(count)
-                    .and_then(|()| self.run.check_room(&event, self.limits))
+                    .and_then(|()| self.run.check_room(&event, self.cx.limits))
                 {
                     Ok(()) => self.apply(event)?,
                     Err(error) => self.fail(error)?,
@@ -309,7 +307,7 @@ impl Deciding<'_> {
             });
             Vec::from_iter(problems).join("; ")
         })?;
-        let most = self.limits.attempts;
+        let most = self.cx.limits.attempts;
         let has_too_many = form
             .steps()
             .any(|step| step.has_retry && step.retry.max_attempts > most);

@@ -11,8 +11,8 @@ use crate::limits::Limits;
 use crate::plan::{Delivery, Plan, Step};
 use crate::run::graph::CODE;
 use crate::run::graph::dynamic::{Drive, NewStep, Next};
-use crate::run::{Decision, Run, StepStatus};
-use crate::time::Timestamp;
+use crate::run::machine::context::Context;
+use crate::run::{Run, StepStatus};
 use crate::tool::ToolError;
 use crate::trace::Operation;
 
@@ -55,11 +55,9 @@ impl Drive for WorkflowDriver {
 
     fn added_input(
         &self,
+        _: &mut Context<'_>,
         run: &Run,
         added: StepIndex,
-        _: Timestamp,
-        _: &Limits,
-        _: &mut Decision,
     ) -> Result<Option<Json>, ToolError> {
         Ok(self.asked_input(run, added))
     }

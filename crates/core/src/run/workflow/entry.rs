@@ -10,14 +10,14 @@ use super::request::check_depth;
 use crate::event::{Event, Fact};
 use crate::ids::StepIndex;
 use crate::json::Json;
-use crate::limits::{self, Limits};
+use crate::limits::{self};
 use crate::plan::Delivery;
 use crate::run::machine::advance::failed;
+use crate::run::machine::context::Context;
 use crate::run::machine::report::cancelled;
 use crate::run::state::notes::{NOTE, Note};
 use crate::run::state::workflows::{Slot, Stage, Unanswered, Workflow};
-use crate::run::{Decision, Outcome, Phase, Run, StepStatus, Turn};
-use crate::time::Timestamp;
+use crate::run::{Outcome, Phase, Run, StepStatus};
 use crate::tool::ToolError;
 use crate::warning::WarningKind;
 use crate::workflow::{
@@ -28,14 +28,11 @@ use crate::workflow::{
 const PASSED: &str = ":passed";
 
 /// An entry while it is decided.
-pub(super) struct Deciding<'t> {
+pub(super) struct Deciding<'t, 'l> {
     pub(super) run: &'t mut Run,
     pub(super) workflow: StepIndex,
     pub(super) reply: Unanswered,
-    pub(super) now: Timestamp,
-    pub(super) limits: &'t Limits,
-    pub(super) decision: &'t mut Decision,
-    turn: &'t mut Turn,
+    pub(super) cx: &'t mut Context<'l>,
 }
 
 /// The rest of the entry is dropped; its status or the state of the function says why.
@@ -43,16 +40,9 @@ pub(super) struct Dropped;
 
 impl Run {
     /// Decides and applies an entry. It is answered at the end of the turn.
-    pub(in crate::run) fn take_entry(
-        &mut self,
-        input: &EntryInput,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-        turn: &mut Turn,
-    ) {
+    pub(in crate::run) fn take_entry(&mut self, cx: &mut Context<'_>, input: &EntryInput) {
         if self.rehearsed().is_some() {
-            return self.rehearse_entry(input, now, limits, turn);
+            return self.rehearse_entry(cx, input);
         }
         let (code, attempt) = (input.step, input.attempt);
         // It has read events that a rewind has lost, and would wait for calls that the run does not have.
@@ -60,8 +50,8 @@ impl Run {
             .unheard_since(code)
             .is_some_and(|first| input.entry.after >= first);
         if is_ahead && self.phase == Phase::Running && self.over_reason(code, attempt).is_none() {
-            self.reported(code, Outcome::Lost, 0, now, limits, decision);
-            self.commit(decision, now, limits, turn);
+            self.reported(cx, code, Outcome::Lost, 0);
+            self.commit(cx);
         }
         let workflow = self
             .parent_of(code)
@@ -85,10 +75,7 @@ impl Run {
                 run: self,
                 workflow,
                 reply,
-                now,
-                limits,
-                decision,
-                turn,
+                cx,
             };
             // What is dropped is no failure of the turn.
             _ = deciding.decide(input);
@@ -107,14 +94,14 @@ impl Run {
     }
 }
 
-impl Deciding<'_> {
+impl<'l> Deciding<'_, 'l> {
     fn decide(&mut self, input: &EntryInput) -> Result<(), Dropped> {
         let (entry, code) = (&input.entry, input.step);
         let is_cancelled = self.run.phase == Phase::Cancelling;
         let is_unheard = self.run.unheard_since(code).is_some();
         if !is_cancelled && (is_unheard || !self.run.is_held_under(code, &input.lease)) {
             let taken = Event::StepTaken {
-                until: self.now.after(limits::LONGEST_DURATION),
+                until: self.cx.now.after(limits::LONGEST_DURATION),
                 worker: input.worker.clone(),
                 lease: Some(input.lease.clone()),
                 code_version: input.code_version.clone(),
@@ -178,15 +165,12 @@ impl Deciding<'_> {
         }
     }
 
-    pub(super) fn serving(&mut self) -> Serving<'_> {
+    pub(super) fn serving(&mut self) -> Serving<'_, 'l> {
         Serving {
             run: self.run,
             workflow: self.workflow,
             code: self.reply.code,
-            now: self.now,
-            limits: self.limits,
-            decision: self.decision,
-            turn: self.turn,
+            cx: self.cx,
         }
     }
 
@@ -196,7 +180,7 @@ impl Deciding<'_> {
 
     /// Applies a fact behind what was decided so far.
     pub(super) fn apply(&mut self, fact: impl Into<Fact>) -> Result<(), Dropped> {
-        self.decision.note(fact);
+        self.cx.note(fact);
         self.commit()
     }
 
@@ -215,9 +199,7 @@ impl Deciding<'_> {
 
     /// Applies what was decided. The entry goes on as long as the attempt of its function does.
     pub(super) fn commit(&mut self) -> Result<(), Dropped> {
-        let is_applied = self
-            .run
-            .commit(self.decision, self.now, self.limits, self.turn);
+        let is_applied = self.run.commit(self.cx);
         let goes_on =
             is_applied && self.run.status_of(self.reply.code) == Some(StepStatus::Running);
         goes_on.then_some(()).ok_or(Dropped)
@@ -231,16 +213,15 @@ impl Deciding<'_> {
     /// Ends the running attempt of the function or of a local call.
     fn report(&mut self, step: StepIndex, outcome: Outcome) -> Result<(), Dropped> {
         let took = self.attempt_time(step);
-        self.run
-            .reported(step, outcome, took, self.now, self.limits, self.decision);
+        self.run.reported(self.cx, step, outcome, took);
         self.commit()
     }
 
     /// How long the running attempt of a step has taken, in microseconds.
     pub(super) fn attempt_time(&self, step: StepIndex) -> u64 {
         let state = self.run.step(step);
-        let began = state.map_or(self.now, |state| state.attempted_at);
-        u64::try_from(self.now.since(began).as_micros()).unwrap_or(u64::MAX)
+        let began = state.map_or(self.cx.now, |state| state.attempted_at);
+        u64::try_from(self.cx.now.since(began).as_micros()).unwrap_or(u64::MAX)
     }
 
     /// Ends the attempt of the function or of a local call with what it has returned or raised.
@@ -252,7 +233,7 @@ impl Deciding<'_> {
     ) -> Result<(), Dropped> {
         if error.is_none() {
             let warning = self.run.warning_of_failed_model(self.workflow, step);
-            self.decision.events.extend(warning);
+            self.cx.decision.events.extend(warning);
         }
         self.report(step, outcome(output, error))
     }
@@ -275,8 +256,8 @@ impl Deciding<'_> {
             }
             if result.changes.is_some() || self.run.changes(step).is_some() {
                 let changes = result.changes.as_ref();
-                let facts = self.run.record_changes(step, changes, self.limits);
-                self.decision.events.extend(facts);
+                let facts = self.run.record_changes(step, changes, self.cx.limits);
+                self.cx.decision.events.extend(facts);
                 self.commit()?;
             }
         }
@@ -299,7 +280,7 @@ impl Deciding<'_> {
         } else if record.ids.contains_key(&drawn.id) || drawn.id.starts_with(NOTE) {
             return Ok(());
         }
-        if let Err(error) = self.run.check_value("value", &drawn.value, self.limits) {
+        if let Err(error) = self.run.check_value("value", &drawn.value, self.cx.limits) {
             return self.fail(error);
         }
         let RecordedValue { id, parent, value } = drawn.clone();
@@ -437,7 +418,7 @@ impl Deciding<'_> {
                 let trace = end.error.as_ref().and_then(RaisedError::trace);
                 let trace = trace.filter(|_| !entry.tentative).map(Box::new);
                 let traced = trace.and_then(|trace| self.run.trace_of(code, trace));
-                self.decision.events.extend(traced);
+                self.cx.decision.events.extend(traced);
                 return self.hold(divergence, entry);
             } else if !steps.is_empty() {
                 let kind = WarningKind::UnmatchedCalls;

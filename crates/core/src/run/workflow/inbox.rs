@@ -9,7 +9,7 @@ use crate::ids::StepIndex;
 use crate::run::state::workflows::Stage;
 use crate::workflow::Entry;
 
-impl Deciding<'_> {
+impl Deciding<'_, '_> {
     /// Returns the messages of an inbox call that its function has cancelled too late.
     pub(super) fn return_cancelled(&mut self, id: &str) -> Result<(), Dropped> {
         let held = &self.run.facts.workflows.inbox.held;

@@ -31,14 +31,14 @@ struct Outage {
     pause: Duration,
 }
 
-impl Deciding<'_> {
+impl Deciding<'_, '_> {
     /// Puts off the end of the function or of a local call while a provider is down. Returns whether it did.
     pub(super) fn waits_for_provider(
         &mut self,
         ending: StepIndex,
         has_raised: bool,
     ) -> Result<bool, Dropped> {
-        let Some(outage) = (self.run).outage_for(self.workflow, ending, has_raised, self.now)
+        let Some(outage) = (self.run).outage_for(self.workflow, ending, has_raised, self.cx.now)
         else {
             return Ok(false);
         };
@@ -55,7 +55,7 @@ impl Deciding<'_> {
         // An interrupted attempt is not the fault of its code, so `retry` does not count it.
         let event = Event::StepAttemptFailed {
             error: bounded(ToolError::new(ErrorKind::Interrupted, message)),
-            retry_at: self.now.after(outage.pause),
+            retry_at: self.cx.now.after(outage.pause),
             duration_us: self.attempt_time(ending),
         };
         self.apply(self.run.about(ending, event))?;

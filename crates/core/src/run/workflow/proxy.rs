@@ -29,25 +29,22 @@ use std::sync::Arc;
 
 use crate::event::{Event, Fact, ProxySession};
 use crate::ids::StepIndex;
-use crate::limits::{self, Limits};
+use crate::limits::{self};
 use crate::proxy::{
     Opening, ProxiedCall, ProxyAnswer, ProxyInput, Refusal, RequestDigest, fingerprint,
 };
 use crate::replay::provider_tool;
+use crate::run::machine::context::Context;
 use crate::run::state::proxy::Claims;
-use crate::run::{Decision, Phase, Run, Turn};
-use crate::time::Timestamp;
+use crate::run::{Phase, Run};
 use matching::{Found, Keys};
 
 /// A turn while it decides about the proxy of one function.
-pub(super) struct Serving<'t> {
+pub(super) struct Serving<'t, 'l> {
     pub(super) run: &'t mut Run,
     pub(super) workflow: StepIndex,
     pub(super) code: StepIndex,
-    pub(super) now: Timestamp,
-    pub(super) limits: &'t Limits,
-    pub(super) decision: &'t mut Decision,
-    pub(super) turn: &'t mut Turn,
+    pub(super) cx: &'t mut Context<'l>,
 }
 
 const ENDED: ProxyAnswer = ProxyAnswer::Refused(Refusal::Ended);
@@ -62,14 +59,10 @@ fn invalid(problem: impl Into<Arc<str>>) -> ProxyAnswer {
 
 impl Run {
     /// Answers a request, or lets it wait behind the others of its function.
-    pub(in crate::run) fn take_proxied(
-        &mut self,
-        input: &ProxyInput,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-        turn: &mut Turn,
-    ) {
+    pub(in crate::run) fn take_proxied(&mut self, cx: &mut Context<'_>, input: &ProxyInput) {
+        if self.rehearsed().is_some() {
+            return self.rehearse_request(cx, input);
+        }
         let swapped = self.is_replay().then(|| ProxyInput {
             model: self.swapped(input.model.clone()),
             ..input.clone()
@@ -77,13 +70,13 @@ impl Run {
         let input = swapped.as_ref().unwrap_or(input);
         let ahead = self.live.requests.waiting.get(&input.step);
         let ahead = ahead.map_or(0, |waiting| waiting.len());
-        let serving = self.serving(input.step, now, limits, decision, turn);
+        let serving = self.serving(cx, input.step);
         let answer = serving.map_or(Some(ENDED), |mut serving| serving.serve(input, ahead == 0));
         let too_many = || {
             (ahead >= limits::PROXY_WAITING).then_some(ProxyAnswer::Refused(Refusal::Unavailable))
         };
         match answer.or_else(too_many) {
-            Some(answer) => turn.proxied.push((input.ticket, answer)),
+            Some(answer) => cx.turn.proxied.push((input.ticket, answer)),
             None => {
                 let waiting = self.live.requests.waiting.entry(input.step).or_default();
                 waiting.push_back(input.clone());
@@ -92,20 +85,14 @@ impl Run {
     }
 
     /// Answers the waiting requests of each function in their order, up to the first that has to wait on.
-    pub(in crate::run) fn serve_waiting(
-        &mut self,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-        turn: &mut Turn,
-    ) {
+    pub(in crate::run) fn serve_waiting(&mut self, cx: &mut Context<'_>) {
         self.live.requests.due = None;
         for (code, mut waiting) in std::mem::take(&mut self.live.requests.waiting) {
             while let Some(input) = waiting.front() {
-                let serving = self.serving(code, now, limits, decision, turn);
+                let serving = self.serving(cx, code);
                 let answer = serving.map_or(Some(ENDED), |mut serving| serving.serve(input, true));
                 let Some(answer) = answer else { break };
-                turn.proxied.push((input.ticket, answer));
+                cx.turn.proxied.push((input.ticket, answer));
                 waiting.pop_front();
             }
             if !waiting.is_empty() {
@@ -115,8 +102,8 @@ impl Run {
     }
 
     /// Ends a turn: forgets what runs of functions have used that are over.
-    pub(in crate::run) fn end_claims(&mut self, turn: &mut Turn) {
-        turn.eager |= !turn.proxied.is_empty();
+    pub(in crate::run) fn end_claims(&mut self, cx: &mut Context<'_>) {
+        cx.turn.eager |= !cx.turn.proxied.is_empty();
         if !self.live.requests.claims.is_empty() {
             let mut claims = std::mem::take(&mut self.live.requests.claims);
             claims.retain(|workflow, claims| self.occasion(*workflow, None).0 == claims.opened);
@@ -124,14 +111,11 @@ impl Run {
         }
     }
 
-    fn serving<'t>(
+    fn serving<'t, 'l>(
         &'t mut self,
+        cx: &'t mut Context<'l>,
         code: StepIndex,
-        now: Timestamp,
-        limits: &'t Limits,
-        decision: &'t mut Decision,
-        turn: &'t mut Turn,
-    ) -> Option<Serving<'t>> {
+    ) -> Option<Serving<'t, 'l>> {
         let is_code = self.step(code).is_some() && self.is_code(code);
         let workflow = self.parent_of(code).filter(|_| is_code)?;
         self.live.payloads.forget_reads();
@@ -139,23 +123,19 @@ impl Run {
             run: self,
             workflow,
             code,
-            now,
-            limits,
-            decision,
-            turn,
+            cx,
         })
     }
 }
 
-impl Serving<'_> {
+impl Serving<'_, '_> {
     fn apply(&mut self, fact: impl Into<Fact>) {
-        self.decision.note(fact);
+        self.cx.note(fact);
         self.commit();
     }
 
     fn commit(&mut self) {
-        self.run
-            .commit(self.decision, self.now, self.limits, self.turn);
+        self.run.commit(self.cx);
     }
 
     /// Records the key of a new run of the function. It begins with no call used.
@@ -172,7 +152,7 @@ impl Serving<'_> {
         let session = ProxySession {
             key,
             started_ms: opening.started_ms,
-            clock_offset_ms: opening.now_ms.saturating_sub(self.now.0 / 1_000),
+            clock_offset_ms: opening.now_ms.saturating_sub(self.cx.now.0 / 1_000),
             utc_offset_s: opening.utc_offset_s,
             exact: opening.exact,
             refusal: opening.refusal.clone(),
@@ -200,11 +180,11 @@ impl Serving<'_> {
         let Some(digest) = input.digest.as_deref() else {
             return Some(ProxyAnswer::Allowed);
         };
-        let mut keys = Keys::of(input, digest, &session, self.now);
+        let mut keys = Keys::of(input, digest, &session, self.cx.now);
         let renamed = self.with_recorded_ids(input, digest, &keys)?;
         let digest = &*renamed;
         if matches!(renamed, Cow::Owned(_)) {
-            keys = Keys::of(input, digest, &session, self.now);
+            keys = Keys::of(input, digest, &session, self.cx.now);
         }
         let found = self.look_up(input, digest, &keys, &session, is_first)?;
         if let Some((claims, wire)) = self.claims().zip(digest.prompts) {
@@ -333,7 +313,7 @@ impl Serving<'_> {
         let is_once = |step: StepIndex| self.is_running_once(step);
         if self.run.is_paused() && !self.callers(input).into_iter().any(is_once) {
             return Some(self.fence(input));
-        } else if !is_first || !self.run.has_place(self.limits, self.turn) {
+        } else if !is_first || !self.run.has_place(self.cx.limits, &self.cx.turn) {
             return None;
         }
         let allowance = self.allowance(input, digest)?;

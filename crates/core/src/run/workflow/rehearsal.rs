@@ -26,8 +26,9 @@ use crate::limits::{self, Limits};
 use crate::payload::Payload;
 use crate::proxy::{ProxyAnswer, ProxyInput, Refusal};
 use crate::replay::rehearsal::{Forecast, Verdict};
+use crate::run::machine::context::Context;
 use crate::run::state::rehearsal::Rehearsal;
-use crate::run::{Decision, Effect, Outcome, Phase, Run, StepStatus, Turn};
+use crate::run::{Effect, Outcome, Phase, Run, StepStatus};
 use crate::time::Timestamp;
 use crate::workflow::{
     Answer, AnswerStatus, EntryInput, OverReason, RaisedKind, Rehearsing, ReplayMode,
@@ -89,19 +90,13 @@ impl Run {
     }
 
     /// Lets the copy decide an entry.
-    pub(super) fn rehearse_entry(
-        &mut self,
-        input: &EntryInput,
-        now: Timestamp,
-        limits: &Limits,
-        turn: &mut Turn,
-    ) {
+    pub(super) fn rehearse_entry(&mut self, cx: &mut Context<'_>, input: &EntryInput) {
         let (entry, is_over) = (&input.entry, self.over_reason(input.step, input.attempt));
-        turn.eager = true;
+        cx.turn.eager = true;
         if let Some(reason) =
             is_over.or((self.phase != Phase::Running).then_some(OverReason::Stale))
         {
-            return turn.answers.push(Answer::over(reason));
+            return cx.turn.answers.push(Answer::over(reason));
         }
         self.live
             .rehearsal
@@ -124,7 +119,7 @@ impl Run {
             (Some(own), ..) => {
                 own.copy.live.catalog = self.live.catalog.clone();
                 let function = self.rehearsed().map(|(step, _)| step.as_str());
-                let answer = own.take_entry(function.unwrap_or_default(), input, now, limits, turn);
+                let answer = own.take_entry(cx, function.unwrap_or_default(), input);
                 own.forecast
                     .as_ref()
                     .map_or(Ok(answer), |it| Err(concluded(it)))
@@ -133,44 +128,31 @@ impl Run {
         self.live.rehearsal = own;
         match decided {
             Ok(answer) => {
-                turn.answers.push(answer);
+                cx.turn.answers.push(answer);
             }
             Err(outcome) => {
-                self.end_rehearsal(input.step, outcome, now, limits, turn);
-                turn.answers.push(Answer::over(OverReason::Ended));
+                self.end_rehearsal(cx, input.step, outcome);
+                cx.turn.answers.push(Answer::over(OverReason::Ended));
             }
         }
     }
 
     /// Ends the attempt of the replay's own function, and drops the copy.
-    fn end_rehearsal(
-        &mut self,
-        code: StepIndex,
-        outcome: Outcome,
-        now: Timestamp,
-        limits: &Limits,
-        turn: &mut Turn,
-    ) {
+    fn end_rehearsal(&mut self, cx: &mut Context<'_>, code: StepIndex, outcome: Outcome) {
         let (own, ended) = (
             self.live.rehearsal.take(),
             ProxyAnswer::Refused(Refusal::Ended),
         );
         let open = own.iter().flat_map(|own| own.open_requests());
-        turn.proxied
+        cx.turn
+            .proxied
             .extend(open.map(|ticket| (ticket, ended.clone())));
-        let mut decision = Decision::default();
-        self.reported(code, outcome, 0, now, limits, &mut decision);
-        self.commit(&mut decision, now, limits, turn);
+        self.reported(cx, code, outcome, 0);
+        self.commit(cx);
     }
 
     /// Lets the copy decide a request to a model. One that the record does not answer gets no answer.
-    pub(in crate::run) fn rehearse_request(
-        &mut self,
-        input: &ProxyInput,
-        now: Timestamp,
-        limits: &Limits,
-        turn: &mut Turn,
-    ) {
+    pub(super) fn rehearse_request(&mut self, cx: &mut Context<'_>, input: &ProxyInput) {
         let is_running = self.over_reason(input.step, input.attempt).is_none();
         let own = self.live.rehearsal.as_deref_mut();
         let own = own.filter(|own| is_running && own.began_with.0 == input.attempt);
@@ -180,17 +162,17 @@ impl Run {
             .filter(|_| input.digest.is_some())
         else {
             let answer = ProxyAnswer::Refused(Refusal::Ended);
-            return turn.proxied.push((input.ticket, answer));
+            return cx.turn.proxied.push((input.ticket, answer));
         };
-        own.requested_at = now;
+        own.requested_at = cx.now;
         let request = ProxyInput {
             step: code,
             attempt: own.copy.last_attempt(code),
             ..input.clone()
         };
-        own.serve(Some(request), now, &in_copy(limits, 0), turn);
+        own.serve(cx, Some(request), &in_copy(cx.limits, 0));
         if let Some(held) = own.copy.forecast_of_hold(code) {
-            self.end_rehearsal(input.step, concluded(&held), now, limits, turn);
+            self.end_rehearsal(cx, input.step, concluded(&held));
         }
     }
 }
@@ -217,16 +199,9 @@ impl Rehearsal {
             .chain(self.joined.iter().copied())
     }
 
-    fn take_entry(
-        &mut self,
-        function: &str,
-        input: &EntryInput,
-        now: Timestamp,
-        limits: &Limits,
-        turn: &mut Turn,
-    ) -> Answer {
+    fn take_entry(&mut self, cx: &mut Context<'_>, function: &str, input: &EntryInput) -> Answer {
         if self.code.is_none() && self.forecast.is_none() {
-            match self.copy.begin_rehearsal(function, input, now) {
+            match self.copy.begin_rehearsal(function, input, cx.now) {
                 Ok(code) => self.code = Some(code),
                 Err(forecast) => self.forecast = Some(*forecast),
             }
@@ -234,18 +209,18 @@ impl Rehearsal {
         let Some(code) = self.code else {
             return Answer::default();
         };
-        let (entry, closed) = (&input.entry, in_copy(limits, 0));
-        let answer = self.decide(code, input.clone(), now, &closed);
+        let (entry, closed) = (&input.entry, in_copy(cx.limits, 0));
+        let answer = self.decide(code, input.clone(), cx.now, &closed);
         if answer.status == AnswerStatus::Diverges {
             self.doubted = Some(input.clone());
         } else if !entry.calls.is_empty() {
             self.doubted = None;
         }
-        self.serve(None, now, &closed, turn);
+        self.serve(cx, None, &closed);
         let is_idle = entry.rehearsal.as_ref().and_then(|it| it.idle);
         let is_idle = is_idle.or(entry.suspend.then_some(true));
         // A request may only be waiting for its match.
-        let has_settled = now.since(self.requested_at) >= limits::REHEARSAL_SETTLING;
+        let has_settled = cx.now.since(self.requested_at) >= limits::REHEARSAL_SETTLING;
         let is_stuck = match self.open_requests().next() {
             Some(_) => is_idle.is_some() && has_settled,
             None => is_idle == Some(true) && answer.record.is_empty(),
@@ -257,10 +232,10 @@ impl Rehearsal {
             if let Some(mut doubted) = self.doubted.take() {
                 (doubted.entry.n, doubted.entry.tentative) = (entry.n, false);
                 doubted.entry.unreached.clone_from(&entry.unreached);
-                self.decide(code, doubted, now, &closed);
+                self.decide(code, doubted, cx.now, &closed);
             }
             // The waiting requests become calls of the copy, which notes how they differ from recorded ones.
-            self.serve(None, now, &in_copy(limits, usize::MAX), turn);
+            self.serve(cx, None, &in_copy(cx.limits, usize::MAX));
             self.forecast = Some(
                 self.copy
                     .forecast(code, self.recorded_steps, &entry.unreached),
@@ -277,15 +252,16 @@ impl Rehearsal {
         now: Timestamp,
         limits: &Limits,
     ) -> Answer {
-        let (copy, mut turn) = (&mut self.copy, Turn::default());
+        let copy = &mut self.copy;
+        let mut in_copy = Context::new(now, limits);
         (input.step, input.attempt, input.entry.suspend) = (code, copy.last_attempt(code), false);
         // The further attempts of a deployment would raise the same.
         if let Some(error) = input.entry.end.as_mut().and_then(|end| end.error.as_mut()) {
             error.kind = RaisedKind::Permanent;
         }
-        copy.take_entry(&input, now, limits, &mut Decision::default(), &mut turn);
-        copy.answer_functions(&mut turn);
-        let mut answer = turn.answers.pop().unwrap_or_default();
+        copy.take_entry(&mut in_copy, &input);
+        copy.answer_functions(&mut in_copy);
+        let mut answer = in_copy.turn.answers.pop().unwrap_or_default();
         let is_entered = |id: &Arc<str>| {
             let options = input
                 .entry
@@ -305,34 +281,35 @@ impl Rehearsal {
     }
 
     /// Decides the waiting requests again, and a new one. Each is first in line, since those before it may wait for ever.
-    fn serve(&mut self, new: Option<ProxyInput>, now: Timestamp, limits: &Limits, turn: &mut Turn) {
-        let (copy, mut own) = (&mut self.copy, Turn::default());
+    fn serve(&mut self, cx: &mut Context<'_>, new: Option<ProxyInput>, limits: &Limits) {
+        let copy = &mut self.copy;
+        let mut in_copy = Context::new(cx.now, limits);
         let mut left = std::mem::take(&mut copy.live.requests.waiting);
         let requests = Vec::from_iter(left.values_mut().flat_map(std::mem::take));
         for request in requests.into_iter().chain(new) {
-            copy.take_proxied(&request, now, limits, &mut Decision::default(), &mut own);
+            copy.take_proxied(&mut in_copy, &request);
             for (code, waiting) in std::mem::take(&mut copy.live.requests.waiting) {
                 left.entry(code).or_default().extend(waiting);
             }
         }
         left.retain(|_, waiting| !waiting.is_empty());
         copy.live.requests.waiting = left;
-        for effect in own.effects {
+        for effect in in_copy.turn.effects {
             if let Effect::Load(missing) = effect {
                 self.missing = missing;
             }
         }
         if !self.missing.is_empty() {
-            self.requested_at = now;
+            self.requested_at = cx.now;
         }
-        for (ticket, answer) in own.proxied {
-            self.requested_at = now;
+        for (ticket, answer) in in_copy.turn.proxied {
+            self.requested_at = cx.now;
             match answer {
                 ProxyAnswer::Running(_) | ProxyAnswer::Allowed => self.joined.push(ticket),
                 ProxyAnswer::Recorded { .. }
                 | ProxyAnswer::UnknownKey
                 | ProxyAnswer::Refused(_) => {
-                    turn.proxied.push((ticket, answer));
+                    cx.turn.proxied.push((ticket, answer));
                 }
             }
         }

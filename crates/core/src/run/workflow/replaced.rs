@@ -202,7 +202,7 @@ impl Run {
     }
 }
 
-impl Deciding<'_> {
+impl Deciding<'_, '_> {
     /// Looks at the questions that the function has reached. It `acts` if it is about to cause an effect or to ask.
     pub(super) fn review(&mut self, entry: &Entry, acts: bool) -> Result<(), Dropped> {
         let is_exempt = self.record()?.subjects.usage.is_empty()
@@ -289,7 +289,7 @@ impl Deciding<'_> {
 
     /// Gives the id of a question to a new step, so that no answer and no link to the old one counts.
     fn ask_again(&mut self, question: StepIndex, reason: Arc<str>) -> Result<(), Dropped> {
-        if let Err(error) = self.run.check_steps(1, self.limits) {
+        if let Err(error) = self.run.check_steps(1, self.cx.limits) {
             return self.fail(error);
         }
         let old = self.run.recorded_call(question).ok_or(Dropped)?;

@@ -7,7 +7,7 @@ use crate::json::Json;
 use crate::limits::THREAD_STATE_BYTES;
 use crate::tool::ToolError;
 
-impl Deciding<'_> {
+impl Deciding<'_, '_> {
     /// Records the state with which a function has returned, or fails the function.
     pub(super) fn take_state(&mut self, state: Option<&Json>) -> Result<(), Dropped> {
         let code = self.reply.code;
@@ -23,11 +23,12 @@ impl Deciding<'_> {
             };
         };
         let checked = check(state, has_thread).map_err(ToolError::invalid_output);
-        if let Err(error) = checked.and_then(|()| self.run.check_value("state", state, self.limits))
+        if let Err(error) =
+            checked.and_then(|()| self.run.check_value("state", state, self.cx.limits))
         {
             return self.fail(error);
         }
-        self.run.note_state(code, state.clone(), self.decision);
+        self.run.note_state(self.cx, code, state.clone());
         self.commit()
     }
 }

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use crate::event::{Event, TaskLease};
 use crate::ids::{Seq, StepIndex};
+use crate::run::machine::context::Context;
 use crate::run::state::versions::Versions;
-use crate::run::{Decision, Phase, Run};
+use crate::run::{Phase, Run};
 use crate::workflow::{ServedVersion, VersionWish};
 
 impl Run {
@@ -86,9 +87,9 @@ impl Run {
     }
 
     /// Lets each held function run again for which one of these versions is new.
-    pub(in crate::run) fn try_versions(&self, served: &[ServedVersion], decision: &mut Decision) {
+    pub(in crate::run) fn try_versions(&self, cx: &mut Context<'_>, served: &[ServedVersion]) {
         if let Some(caller) = served.first().and_then(|served| served.caller.as_ref()) {
-            return self.follow_parent(caller, decision);
+            return self.follow_parent(cx, caller);
         }
         let group = self.accepted.as_ref();
         let group = group.and_then(|accepted| accepted.worker_group.as_ref());
@@ -102,7 +103,7 @@ impl Run {
                     && !wish.was_held_by(Some(&served.version))
             };
             if served.iter().any(is_new) {
-                decision.note(self.about(code, Event::StepRetryRequested));
+                cx.note(self.about(code, Event::StepRetryRequested));
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use crane_core::approvers::Sender;
 use crane_core::bulk::EffectAction;
-use crane_core::run::{OpenWaits, Signal, SignalKind, SignalTo};
+use crane_core::run::{OpenWaits, RunMessage, Signal, SignalKind, SignalTo};
 use crane_core::{Address, Json, RunId, Seq, Timestamp};
 use serde::Deserialize;
 use serde_json::json;
@@ -70,14 +70,14 @@ impl Routing {
             return Err(RouteError::new(ErrorKind::Conflict, message));
         }
         for Hold { step, since } in selected {
-            let request = Request::Signal(Box::new(Signal {
+            let request = Request::Message(RunMessage::Signal(Box::new(Signal {
                 to: SignalTo::Question(step, since),
                 data: Json::from_value(&answer.into()),
                 by: by.clone(),
                 key: None,
                 kind: SignalKind::Any,
                 sender: Sender::default(),
-            }));
+            })));
             self.send_to_run(id, &request).await?;
         }
         Ok(())
@@ -135,14 +135,14 @@ impl Routing {
         }
         for Question { step, outcome } in open {
             let answer = json!({ "outcome": action.as_str(), "attempt": outcome.attempt });
-            let request = Request::Signal(Box::new(Signal {
+            let request = Request::Message(RunMessage::Signal(Box::new(Signal {
                 to: SignalTo::Step(step),
                 data: Json::from_value(&answer),
                 by: by.clone(),
                 key: None,
                 kind: SignalKind::Any,
                 sender: Sender::default(),
-            }));
+            })));
             self.send_to_run(id, &request).await?;
         }
         Ok(())

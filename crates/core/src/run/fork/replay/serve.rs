@@ -11,8 +11,9 @@ use crate::json::Json;
 use crate::limits::REPLAY_NEAREST;
 use crate::plan::Repeat;
 use crate::replay::{CallKind, Miss, MissedCall, OnMiss, is_harmless};
+use crate::run::machine::context::Context;
 use crate::run::state::replay::{Replay, under};
-use crate::run::{Decision, Run, StepStatus};
+use crate::run::{Run, StepStatus};
 use crate::workflow::{Call, ReplayMode};
 
 /// How much two inputs have in common: equal members, then the length of the equal beginning.
@@ -33,22 +34,22 @@ impl Run {
     /// may be made.
     pub(in crate::run) fn replay_call(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         input: &Json,
-        decision: &mut Decision,
     ) -> bool {
         let Some(asked) = self.asked_with(step, input.clone()) else {
             let text = "the step calls nothing that a replay knows".to_owned();
-            decision.note(self.divergence_at(step, text));
+            cx.note(self.divergence_at(step, text));
             return true;
         };
         let may_run = asked.kind == CallKind::Model || is_harmless(&asked.tool);
         // A further attempt is one of a call that has begun here.
         let is_new = self.status_of(step) == Some(StepStatus::Pending);
         match self.find_equal(step, &asked, None).filter(|_| is_new) {
-            Some(source) => self.serve(step, input.clone(), source, decision),
+            Some(source) => self.serve(cx, step, input.clone(), source),
             None if may_run => return false,
-            None => self.serve_miss(step, &asked, input.clone(), decision),
+            None => self.serve_miss(cx, step, &asked, input.clone()),
         }
         true
     }
@@ -56,9 +57,9 @@ impl Run {
     /// The same for a local call that its function has sent. It reads no payload.
     pub(in crate::run) fn replay_local(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         call: &Call,
-        decision: &mut Decision,
     ) -> bool {
         let options = call.read_options().unwrap_or_default();
         let input = call.input.clone();
@@ -75,23 +76,23 @@ impl Run {
                 || approved.any(|call| call.digests.first() == digest.as_ref())
         };
         match self.find_equal(step, &asked, without) {
-            Some(source) => self.serve(step, Json::null(), source, decision),
+            Some(source) => self.serve(cx, step, Json::null(), source),
             None if options.replay == Some(ReplayMode::Enter) && is_allowed() => return false,
-            None => self.serve_miss(step, &asked, Json::null(), decision),
+            None => self.serve_miss(cx, step, &asked, Json::null()),
         }
         true
     }
 
     /// The same for a wait. Returns false if it begins: a time, an inbox call beyond those of the source, or what the
     /// source has waited for in vain.
-    pub(in crate::run) fn replay_wait(&self, step: StepIndex, decision: &mut Decision) -> bool {
+    pub(in crate::run) fn replay_wait(&self, cx: &mut Context<'_>, step: StepIndex) -> bool {
         let Some(asked) = self.asked_by_wait(step) else {
             return false;
         };
         match self.find_equal(step, &asked, None) {
-            Some(source) => self.serve(step, Json::null(), source, decision),
+            Some(source) => self.serve(cx, step, Json::null(), source),
             None if self.is_cut_short(step) || self.is_inbox(step) => return false,
-            None => self.serve_miss(step, &asked, Json::null(), decision),
+            None => self.serve_miss(cx, step, &asked, Json::null()),
         }
         true
     }
@@ -117,8 +118,8 @@ impl Run {
         cut_short.get(&self.replay_key(step)).copied()
     }
 
-    fn serve(&self, step: StepIndex, input: Json, source: Seq, decision: &mut Decision) {
-        decision.note(Event::StepKept { input, source }.of(step, Attempt(0)));
+    fn serve(&self, cx: &mut Context<'_>, step: StepIndex, input: Json, source: Seq) {
+        cx.note(Event::StepKept { input, source }.of(step, Attempt(0)));
     }
 
     fn source_step(&self, event: Seq) -> Option<(&Remembered, &SourceCall)> {
@@ -186,7 +187,7 @@ impl Run {
     }
 
     /// Decides about a call that the source has not made. `input` is what `step_kept` would store.
-    fn serve_miss(&self, step: StepIndex, asked: &Asked, input: Json, decision: &mut Decision) {
+    fn serve_miss(&self, cx: &mut Context<'_>, step: StepIndex, asked: &Asked, input: Json) {
         let Some(replay) = self.facts.replay.as_deref() else {
             return;
         };
@@ -196,8 +197,8 @@ impl Run {
             replay.terms.options.on_miss == OnMiss::Next && self.was_cut_short(step).is_none()
         });
         if let Some(source) = next.filter(|event| self.ends_poll(step, *event)) {
-            decision.note(Event::StepApproximated.of(step, Attempt(0)));
-            return self.serve(step, input, source, decision);
+            cx.note(Event::StepApproximated.of(step, Attempt(0)));
+            return self.serve(cx, step, input, source);
         }
         let miss = self.miss_of(step, asked);
         if is_cut_short && asked.kind != CallKind::Wait {
@@ -207,9 +208,9 @@ impl Run {
                 text: Some(format!("{}: {input}", miss.text).into()),
                 until: None,
             };
-            decision.note(self.about(step, event));
+            cx.note(self.about(step, event));
         } else {
-            decision.note(Event::ReplayDiverged(Arc::new(miss)));
+            cx.note(Event::ReplayDiverged(Arc::new(miss)));
         }
     }
 

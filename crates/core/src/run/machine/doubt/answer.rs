@@ -8,17 +8,15 @@ use serde::Deserialize;
 
 use crate::event::Settled;
 use crate::expr::depth;
-use crate::ids::{Address, Attempt, StepIndex};
+use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
 use crate::limits::{ERROR_BYTES, JSON_DEPTH, Limits};
+use crate::run::machine::context::Context;
 use crate::run::machine::round::is_same;
-use crate::run::{Decision, Outcome, Rejected, Run, Signal, SignalKind, SignalTo};
+use crate::run::{LateOutput, Outcome, Rejected, Run, Signal, SignalKind, SignalTo};
 use crate::time::Timestamp;
 use crate::tool::{NO_EFFECT, ToolError};
 use crate::workflow::present;
-
-/// Marks the signal with a late result. The key of any other is a hash.
-const LATE: Option<u128> = Some(0);
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -45,28 +43,11 @@ impl Answer {
         (answer.output.is_some() == (answer.outcome == Choice::Assume)).then_some(answer)
     }
 
-    fn settles_as(&self, signal: &Signal) -> Settled {
+    fn settles_as(&self) -> Settled {
         match self.outcome {
-            Choice::Assume if signal.key == LATE => Settled::Late,
             Choice::Assume => Settled::Assumed,
             Choice::Repeat => Settled::Repeated,
             Choice::Fail => Settled::Failed,
-        }
-    }
-}
-
-impl Signal {
-    /// The signal that settles a call in doubt with the output that this attempt has reported too late.
-    pub fn late_result(step: Address, attempt: Attempt, output: &Json) -> Self {
-        let output = output.as_str();
-        let data = format!(r#"{{"outcome":"assume","attempt":{attempt},"output":{output}}}"#);
-        Self {
-            to: SignalTo::Step(step),
-            data: Json::from_string(data),
-            by: None,
-            key: LATE,
-            kind: SignalKind::Any,
-            sender: Default::default(),
         }
     }
 }
@@ -87,25 +68,68 @@ impl Run {
     /// Settles that call as the signal says.
     pub(in crate::run) fn answer_doubt(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         signal: &Signal,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
+    ) -> Result<(), Rejected> {
+        let answer = self.read_answer(step, signal)?;
+        self.check_answer_size(&answer, depth(signal.data.as_str()), cx.limits)?;
+        let asked_at = match signal.to {
+            SignalTo::Question(_, since) => Some(since),
+            SignalTo::Name(_) | SignalTo::Step(_) | SignalTo::Link(_) => None,
+        };
+        let how = answer.settles_as();
+        self.settle_as_answered(cx, step, answer, how, asked_at, signal.by.as_ref())
+    }
+
+    /// The call that a late output is about, if it is or was in doubt.
+    pub(in crate::run) fn doubted_call(&self, late: &LateOutput) -> Option<StepIndex> {
+        let step = self.find(late.step.as_str())?;
+        let was_settled = self.reconciling(step)?.settled.is_some();
+        (was_settled || self.doubt(step).is_some()).then_some(step)
+    }
+
+    /// Settles a call in doubt with the output that its own attempt has reported too late.
+    pub(in crate::run) fn settle_late(
+        &self,
+        cx: &mut Context<'_>,
+        late: LateOutput,
+    ) -> Result<(), Rejected> {
+        let Some(step) = self.doubted_call(&late) else {
+            return Err(Rejected::WaitIsOver(late.step.to_string()));
+        };
+        // It may nest as deeply as an output inside a person's answer.
+        let nesting = depth(late.output.as_str()) + 1;
+        let answer = Answer {
+            outcome: Choice::Assume,
+            output: Some(late.output),
+            attempt: Some(late.attempt),
+            comment: None,
+        };
+        self.check_answer_size(&answer, nesting, cx.limits)?;
+        self.settle_as_answered(cx, step, answer, Settled::Late, None, None)
+    }
+
+    fn settle_as_answered(
+        &self,
+        cx: &mut Context<'_>,
+        step: StepIndex,
+        answer: Answer,
+        how: Settled,
+        asked_at: Option<Timestamp>,
+        by: Option<&Arc<str>>,
     ) -> Result<(), Rejected> {
         let name = self.name_of(step);
-        let answer = self.checked_answer(step, signal, limits)?;
-        let how = answer.settles_as(signal);
         let Some(doubt) = self.doubt(step) else {
             return self.check_repeated(step, &answer, how);
         };
-        let is_earlier = matches!(signal.to, SignalTo::Question(_, since) if since < doubt.since);
+        let is_earlier = asked_at.is_some_and(|at| at < doubt.since);
         if is_earlier || answer.attempt.is_some_and(|it| it != doubt.attempt) {
             return Err(Rejected::AsksAgain(name));
         } else if how == Settled::Repeated && self.is_body_running(step) {
             return Err(Rejected::UnfitAnswer(self.still_running(step)));
         }
-        let who = signal.by.as_deref().unwrap_or("a person");
+        let who = by.map_or("a person", |by| by);
         let reason = answer.comment.as_ref().unwrap_or(&doubt.error.message);
         let outcome = match (answer.output, answer.outcome) {
             (Some(output), _) => Outcome::Completed(output),
@@ -118,19 +142,12 @@ impl Run {
                 Outcome::Failed(ToolError::permanent(message))
             }
         };
-        self.settle_doubt(step, (how, answer.comment), outcome, now, limits, decision);
-        for fact in &mut decision.events {
-            fact.by.clone_from(&signal.by);
-        }
+        self.settle_doubt(cx, step, (how, answer.comment), outcome);
+        cx.attribute_to(by);
         Ok(())
     }
 
-    fn checked_answer(
-        &self,
-        step: StepIndex,
-        signal: &Signal,
-        limits: &Limits,
-    ) -> Result<Answer, Rejected> {
+    fn read_answer(&self, step: StepIndex, signal: &Signal) -> Result<Answer, Rejected> {
         let name = self.name_of(step);
         if signal.kind == SignalKind::Decision {
             return Err(Rejected::NoApproval(name));
@@ -142,20 +159,29 @@ impl Run {
                 r#"step {name}: the answer about a call in doubt must be {{"outcome": "assume", "output": ...}}, {{"outcome": "repeat"}} or {{"outcome": "fail"}}"#
             )));
         };
+        Ok(answer)
+    }
+
+    fn check_answer_size(
+        &self,
+        answer: &Answer,
+        nesting: usize,
+        limits: &Limits,
+    ) -> Result<(), Rejected> {
         let problem = if answer
             .comment
             .as_ref()
             .is_some_and(|it| it.len() > ERROR_BYTES)
         {
             format!("the comment has more than {ERROR_BYTES} bytes; shorten it").into()
-        } else if depth(signal.data.as_str()) > JSON_DEPTH {
+        } else if nesting > JSON_DEPTH {
             format!("the answer nests deeper than {JSON_DEPTH} levels; flatten its output").into()
         } else if let Some(output) = &answer.output
             && let Err(error) = self.check_value("output", output, limits)
         {
             error.message
         } else {
-            return Ok(answer);
+            return Ok(());
         };
         Err(Rejected::TooLarge(problem))
     }

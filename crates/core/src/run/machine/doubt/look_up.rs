@@ -7,10 +7,10 @@ use serde::Deserialize;
 use crate::event::{Addition, ErrorDetail, Fact, Reconcile, Settled};
 use crate::ids::{Attempt, StepIndex, ToolName};
 use crate::json::Json;
-use crate::limits::{LOOK_UP_PAUSES, Limits};
+use crate::limits::LOOK_UP_PAUSES;
+use crate::run::machine::context::Context;
 use crate::run::machine::report::bounded;
-use crate::run::{Decision, Effect, Outcome, Rejected, Run, StartStep};
-use crate::time::Timestamp;
+use crate::run::{Effect, Outcome, Rejected, Run, StartStep};
 use crate::tool::{LOOK_UPS, NO_EFFECT, ToolError};
 
 const OTHER_REFERENCE: &str = "the look-up has found no effect, but before the store was rewound, the call may have \
@@ -58,17 +58,17 @@ impl Run {
     }
 
     /// The time has come for the next look-up of a call, or is over for the present one.
-    pub(in crate::run) fn look_up_is_due(&self, step: StepIndex, decision: &mut Decision) {
+    pub(in crate::run) fn look_up_is_due(&self, cx: &mut Context<'_>, step: StepIndex) {
         let start = self
             .look_up(step)
             .is_none()
             .then(|| self.next_look_up(step));
         let Some(start) = start.flatten() else {
-            return self.end_look_up(step, "the look-up has not answered".into(), decision);
+            return self.end_look_up(cx, step, "the look-up has not answered".into());
         };
         let overdue = self.is_body_running(step);
-        decision.note(self.added(step, Addition::LookUpStarted { overdue }));
-        decision.effects.push(Effect::StartStep(start));
+        cx.note(self.added(step, Addition::LookUpStarted { overdue }));
+        cx.decision.effects.push(Effect::StartStep(start));
     }
 
     fn next_look_up(&self, step: StepIndex) -> Option<Box<StartStep>> {
@@ -86,24 +86,22 @@ impl Run {
     /// A look-up has ended.
     pub(in crate::run) fn looked_up(
         &self,
+        cx: &mut Context<'_>,
         (step, attempt): (StepIndex, Attempt),
         outcome: Outcome,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
     ) -> Result<(), Rejected> {
         let look_up = self.doubt(step).and_then(|doubt| doubt.look_up);
         let look_up = look_up.filter(|it| it.number == attempt);
         let look_up = look_up.ok_or(Rejected::Stale { step, attempt })?;
         if outcome == Outcome::Interrupted {
             // One that has ended with its node does not count.
-            decision.events.extend(self.look_again(step));
+            cx.decision.events.extend(self.look_again(step));
             return Ok(());
         }
         let settled = Finding::of(outcome).and_then(|finding| match finding {
             Finding::Nothing(problem) if !self.looks_once(step) => Err(problem),
             Finding::Unclear(problem) => Err(problem),
-            Finding::Found(output) => match self.check_value("output", &output, limits) {
+            Finding::Found(output) => match self.check_value("output", &output, cx.limits) {
                 Ok(()) => Ok((Settled::Reconciled, Outcome::Completed(output))),
                 Err(error) => Err(error.message),
             },
@@ -136,18 +134,18 @@ impl Run {
             }
         });
         match settled {
-            Ok((how, end)) => self.settle_doubt(step, (how, None), end, now, limits, decision),
-            Err(problem) => self.end_look_up(step, problem, decision),
+            Ok((how, end)) => self.settle_doubt(cx, step, (how, None), end),
+            Err(problem) => self.end_look_up(cx, step, problem),
         }
         Ok(())
     }
 
-    fn end_look_up(&self, step: StepIndex, problem: Arc<str>, decision: &mut Decision) {
+    fn end_look_up(&self, cx: &mut Context<'_>, step: StepIndex, problem: Arc<str>) {
         let problem = bounded(ToolError::transient(problem)).message;
-        decision.note(self.added(step, Addition::LookUpEnded { problem }));
+        cx.note(self.added(step, Addition::LookUpEnded { problem }));
         let doubt = self.doubt(step).filter(|doubt| doubt.asked_at.is_none());
         if doubt.is_some_and(|doubt| doubt.looks as usize >= LOOK_UP_PAUSES.len()) {
-            decision.note(self.added(step, Addition::OutcomeAsked {}));
+            cx.note(self.added(step, Addition::OutcomeAsked {}));
         }
     }
 }

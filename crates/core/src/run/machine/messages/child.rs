@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::Input;
+use super::command::Command;
 use crate::approvers::Approvers;
 use crate::event::{ChildEnd, ErrorDetail, Labels, ParentOrder};
 use crate::ids::RunId;
@@ -147,14 +147,17 @@ impl ChildOrder {
     }
 
     /// The order as the child gets it.
-    pub fn to_input(&self) -> Input {
-        Input::Order(
-            Box::new(self.order.clone()),
-            self.new.as_ref().map(|new| ChildRetry {
-                input: new.input.clone(),
-                may_repeat: new.may_repeat,
-            }),
-        )
+    #[doc(hidden)]
+    pub fn to_command(&self) -> Command {
+        Command::Order(Box::new(self.order.clone()), self.retry())
+    }
+
+    /// What the child needs if the order lets it begin again.
+    pub(crate) fn retry(&self) -> Option<ChildRetry> {
+        self.new.as_ref().map(|new| ChildRetry {
+            input: new.input.clone(),
+            may_repeat: new.may_repeat,
+        })
     }
 
     /// The response if there is no such run, and the order does not create it.

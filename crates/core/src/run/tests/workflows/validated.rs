@@ -12,13 +12,22 @@ use crate::tool::{ApprovalRule, CallToApprove};
 
 const PAYOUT: &str = "order.payout.1";
 
+fn validated(step: StepIndex, attempt: Attempt, input: Json) -> Command {
+    Command::JudgeValidated(Box::new(ValidatedInput {
+        step,
+        attempt,
+        input,
+    }))
+}
+
 impl Flow {
     /// The worker of the running attempt sends this input. Returns whether its body may run.
     #[track_caller]
     fn validate(&mut self, step: &str, input: Value) -> bool {
         let step = self.bench.index(step);
         let attempt = self.bench.run.last_attempt(step);
-        self.turn([ValidatedInput::new(step, attempt, Json::from_value(&input)).to_input()]);
+        let command = validated(step, attempt, Json::from_value(&input));
+        assert_eq!(self.try_commands(vec![command]), [Ok(())]);
         self.bench.run.check_current(step, attempt).is_ok()
     }
 
@@ -208,11 +217,11 @@ fn every_caller_asks_for_the_validated_values_and_sends_the_input_again() {
         flow.crash();
         assert_eq!(flow.shown_wait(step)["text"], "Pay 700?");
         assert_eq!(flow.whole_arguments(step), json!({"id": 700}));
-        let late = ValidatedInput::new(index, Attempt(1), Json::from_trusted(r#"{"id":700}"#));
+        let late = validated(index, Attempt(1), Json::from_trusted(r#"{"id":700}"#));
         let turn = flow.turn([yes_of_finance(step)]);
         assert_eq!(starts(turn).next().unwrap().input.as_str(), r#"{"id":7}"#);
         assert!(matches!(
-            flow.try_turn([late.to_input()])[..],
+            flow.try_commands(vec![late])[..],
             [Err(Rejected::Stale { .. })]
         ));
         assert!(flow.validate(step, json!({"id": "700.0", "unread": 1})));

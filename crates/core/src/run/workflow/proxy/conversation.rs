@@ -56,7 +56,7 @@ impl Run {
     }
 }
 
-impl Serving<'_> {
+impl Serving<'_, '_> {
     pub(super) fn claims(&mut self) -> Option<&mut Claims> {
         self.run.live.requests.claims.get_mut(&self.workflow)
     }
@@ -68,7 +68,7 @@ impl Serving<'_> {
 
     /// Notes that the replay is getting further, so that other requests may be about to come.
     pub(super) fn note_activity(&mut self) {
-        let until = self.now.after(PROXY_QUIET);
+        let until = self.cx.now.after(PROXY_QUIET);
         if let Some(claims) = self.claims() {
             claims.quiet_at = Some(until);
         }
@@ -119,7 +119,7 @@ impl Serving<'_> {
             Fit::Panel | Fit::Nothing => Some(false),
         };
         // If a payload is missing, this asks for it.
-        if !(self.run).commit(self.decision, self.now, self.limits, self.turn) {
+        if !(self.run).commit(self.cx) {
             return None;
         }
         let is_known = match &fit {
@@ -129,7 +129,7 @@ impl Serving<'_> {
             // The other judges may be about to take their own answers.
             Fit::Panel => false,
         };
-        let now = self.now;
+        let now = self.cx.now;
         let claims = self.claims()?;
         if !claims.is_complete {
             return Some(Found::PerhapsUsed);

@@ -19,7 +19,7 @@ use crate::run::state::proxy::{Caller, CallerClaims};
 use crate::run::values::requests::{OMITTED_LINK, common_messages, with_times};
 use crate::warning::WarningKind;
 
-impl Serving<'_> {
+impl Serving<'_, '_> {
     /// Notes the difference for the new call `step`, if it is among the first of its caller that pass a recorded one by.
     pub(super) fn note_difference(
         &mut self,

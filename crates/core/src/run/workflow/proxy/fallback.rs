@@ -115,7 +115,7 @@ fn response_for(error: &ToolError) -> StoredAnswer {
     }
 }
 
-impl Serving<'_> {
+impl Serving<'_, '_> {
     /// Keeps what the events of a new attempt do not have.
     pub(super) fn note_sent(
         &mut self,
@@ -272,7 +272,7 @@ impl Serving<'_> {
         });
         let edited = edited.map(|(step, _)| *step).collect();
         // If a payload is missing, this asks for it.
-        let is_loaded = (self.run).commit(self.decision, self.now, self.limits, self.turn);
+        let is_loaded = (self.run).commit(self.cx);
         is_loaded.then(|| self.error_among(input, edited))?
     }
 

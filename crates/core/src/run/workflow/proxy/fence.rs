@@ -14,7 +14,7 @@ use crate::proxy::{ProxyAnswer, ProxyInput, Refusal};
 use crate::run::state::workflows::Stage;
 use crate::run::{Outcome, StepStatus};
 
-impl Serving<'_> {
+impl Serving<'_, '_> {
     /// Refuses a request, and with it all that its attempt still asks for.
     pub(super) fn fence(&mut self, input: &ProxyInput) -> ProxyAnswer {
         let proxy = self.run.proxy(self.workflow);
@@ -37,14 +37,7 @@ impl Serving<'_> {
         }
         for step in callers {
             if self.run.status_of(*step) == Some(StepStatus::Running) {
-                self.run.reported(
-                    *step,
-                    Outcome::Released,
-                    0,
-                    self.now,
-                    self.limits,
-                    self.decision,
-                );
+                self.run.reported(self.cx, *step, Outcome::Released, 0);
                 self.commit();
             }
         }

@@ -14,7 +14,7 @@ use crate::proxy::{Piece, ProxyInput, RequestDigest, StoredAnswer};
 use crate::run::Run;
 use crate::run::values::requests::{OMITTED_LINK, common_messages};
 
-impl Serving<'_> {
+impl Serving<'_, '_> {
     /// The request with the ids of the recorded one that it repeats, if any; `None` if it has to wait for a payload.
     pub(super) fn with_recorded_ids<'d>(
         &mut self,
@@ -42,7 +42,7 @@ impl Serving<'_> {
             calls.find_map(|step| run.as_recorded_in(*step, digest, keys))
         });
         // If a payload is missing, this asks for it.
-        let is_loaded = (self.run).commit(self.decision, self.now, self.limits, self.turn);
+        let is_loaded = (self.run).commit(self.cx);
         is_loaded.then(|| match messages {
             Some(messages) => Cow::Owned(RequestDigest {
                 messages,

@@ -225,7 +225,7 @@ impl CallerClaims {
     }
 }
 
-impl Serving<'_> {
+impl Serving<'_, '_> {
     /// Lets `act` use the claims of the request's caller.
     pub(super) fn with_claims<T>(
         &mut self,

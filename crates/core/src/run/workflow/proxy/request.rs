@@ -62,7 +62,7 @@ pub(super) fn continued(proxy: &Proxy, digest: &RequestDigest) -> Option<(StepIn
     proxy.responses.get(id).copied()
 }
 
-impl Serving<'_> {
+impl Serving<'_, '_> {
     /// The step that makes a request. It may start, unless it is held for a budget.
     pub(super) fn step_for(
         &mut self,
@@ -150,11 +150,11 @@ impl Serving<'_> {
             return Err(invalid(format!(
                 "the request would nest steps deeper than {WORKFLOW_LEVELS} levels; make it in a step further out"
             )));
-        } else if let Some(error) = over_payload("the request", &input, self.limits) {
+        } else if let Some(error) = over_payload("the request", &input, self.cx.limits) {
             return Err(invalid(error.message));
         }
-        let too_many = self.run.check_steps(1, self.limits).err();
-        if let Some(error) = too_many.or_else(|| self.run.over_run(&input, self.limits)) {
+        let too_many = self.run.check_steps(1, self.cx.limits).err();
+        if let Some(error) = too_many.or_else(|| self.run.over_run(&input, self.cx.limits)) {
             self.apply(self.run.failure(self.code, error));
             return Err(ENDED);
         }

@@ -32,7 +32,7 @@ pub(super) enum Lack {
     Price(BudgetOwner),
 }
 
-impl Serving<'_> {
+impl Serving<'_, '_> {
     fn spec(&self, model: &str) -> Option<&ModelSpec> {
         self.run
             .live
@@ -82,7 +82,7 @@ impl Serving<'_> {
             let cost = Amounts::of_call(usage.total(), at_most(usage));
             let need = cost.plus(Amounts::of(BudgetKind::Time, 1));
             self.run
-                .shortfall(self.code, need, self.now)
+                .shortfall(self.code, need, self.cx.now)
                 .map_or(Ok(each), Err)
         };
         let configured = spec.and_then(|spec| spec.max_output);
@@ -129,7 +129,7 @@ impl Serving<'_> {
         };
         let terms = Some(Event::ModelCalled(Box::new(reservation)));
         self.run
-            .start_call(step, Json::null(), terms, self.decision, |start| {
+            .start_call(self.cx, step, Json::null(), terms, |start| {
                 let ticket = request.ticket;
                 start.proxied = Some(Forwarding { ticket, limit });
                 start.model = Some(Box::new(ModelCall {
@@ -153,8 +153,7 @@ impl Serving<'_> {
         self.close(&self.callers(request));
         match lack.filter(|_| self.run.hold(step).is_none()) {
             Some(Lack::Room(short)) => {
-                self.run
-                    .refuse_call(step, short, self.now, self.limits, self.decision);
+                self.run.refuse_call(self.cx, step, short);
             }
             Some(Lack::Price(owner)) => {
                 let model = entry_of(&request.model);
@@ -165,7 +164,8 @@ impl Serving<'_> {
                 let met = self
                     .run
                     .exhaustion(step, owner, BudgetKind::Usd, OnExhausted::Fail);
-                self.decision
+                self.cx
+                    .decision
                     .events
                     .extend([met, self.run.failure(step, error)]);
             }

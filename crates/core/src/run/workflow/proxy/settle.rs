@@ -10,22 +10,22 @@
 use crate::budget::{BudgetKind, OnExhausted};
 use crate::event::{ErrorDetail, Event, Settlement};
 use crate::ids::StepIndex;
-use crate::limits::{self, Limits};
+use crate::limits::{self};
 use crate::model::{ModelFailure, StopReason, entry_of};
 use crate::proxy::{Forwarded, StoredAnswer};
+use crate::run::machine::context::Context;
 use crate::run::machine::report::{bounded, unanswered};
-use crate::run::{Decision, Input, Outcome, Phase, Run, StepStatus, Turn};
-use crate::time::Timestamp;
+use crate::run::{Command, Outcome, Phase, Run, StepStatus};
 use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
     /// Settles a proxied call. Returns the outcome that is left to decide as for any other call.
     pub(in crate::run) fn settle_proxied(
         &self,
+        cx: &mut Context<'_>,
         step: StepIndex,
         outcome: Outcome,
         duration_us: u64,
-        decision: &mut Decision,
     ) -> Option<Outcome> {
         let failed = |failure: &ModelFailure| {
             let end = Settlement {
@@ -51,10 +51,10 @@ impl Run {
             end.failure = result.as_ref().err().map(|(error, _)| error.kind);
             let sent = self.live.requests.sent.get(&step);
             let limit = sent.and_then(|sent| sent.limit).filter(|_| result.is_ok());
-            decision
+            cx.decision
                 .events
                 .extend(self.warnings_of_answer(step, &end, limit));
-            decision.note(self.about(step, Event::ModelSettled(Box::new(end))));
+            cx.note(self.about(step, Event::ModelSettled(Box::new(end))));
         }
         let (error, detail) = match result {
             Ok(answer) => return Some(answer),
@@ -64,11 +64,11 @@ impl Run {
             Err((error, detail)) => (bounded(error), detail),
         };
         if is_over_label {
-            decision.note(self.exhaustion(step, None, BudgetKind::Usd, OnExhausted::Fail));
+            cx.note(self.exhaustion(step, None, BudgetKind::Usd, OnExhausted::Fail));
         }
         let raised = detail.map(|detail| self.about(step, Event::ErrorRaised(Box::new(detail))));
-        decision.events.extend(raised);
-        decision.note(self.about(step, Event::StepFailed { error, duration_us }));
+        cx.decision.events.extend(raised);
+        cx.note(self.about(step, Event::StepFailed { error, duration_us }));
         None
     }
 
@@ -106,8 +106,8 @@ impl Run {
     }
 
     /// The proxied call that an input reports on. What only the live actor keeps of its answer is noted.
-    pub(in crate::run) fn note_proxied_report(&mut self, input: &Input) -> Option<StepIndex> {
-        let Input::StepReported { step, outcome, .. } = input else {
+    pub(in crate::run) fn note_proxied_report(&mut self, command: &Command) -> Option<StepIndex> {
+        let Command::StepReported { step, outcome, .. } = command else {
             return None;
         };
         if !self.is_proxied(*step) {
@@ -140,14 +140,7 @@ impl Run {
 
     /// What follows from the end of a call. An answer follows the errors before it. If a budget has failed the call, the
     /// function is fenced, and its next attempt meets that budget before a request.
-    pub(in crate::run) fn after_proxied(
-        &mut self,
-        step: StepIndex,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-        turn: &mut Turn,
-    ) {
+    pub(in crate::run) fn after_proxied(&mut self, cx: &mut Context<'_>, step: StepIndex) {
         let state = self
             .step(step)
             .filter(|state| state.status == StepStatus::Failed);
@@ -160,14 +153,14 @@ impl Run {
             return;
         };
         if self.status_of(step) == Some(StepStatus::Completed) {
-            if let Some(mut serving) = self.serving(code, now, limits, decision, turn) {
+            if let Some(mut serving) = self.serving(cx, code) {
                 serving.follow_errors_by_answer(step);
                 serving.follow_errors_around(step);
             }
             self.live.requests.sent.remove(&step);
         } else if is_meant {
             let callers = Vec::from_iter(self.callers(step));
-            if let Some(mut serving) = self.serving(code, now, limits, decision, turn) {
+            if let Some(mut serving) = self.serving(cx, code) {
                 serving.close(&callers);
                 serving.end_closed(false);
             }

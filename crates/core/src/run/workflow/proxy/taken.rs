@@ -19,7 +19,7 @@ use crate::proxy::{ProxyAnswer, ProxyInput, RequestDigest};
 use crate::run::state::proxy::Taken;
 use crate::run::state::workflows::Stage;
 
-impl Serving<'_> {
+impl Serving<'_, '_> {
     /// Notes the conversation of a request that has got the answer of this call, if that had another prompt.
     pub(super) fn note_taken(
         &mut self,
@@ -74,8 +74,10 @@ impl Serving<'_> {
             return Some(Found::Nothing);
         }
         // A request that the SDK does not see can overtake its news.
-        let until = taken.doubted_until.unwrap_or(self.now.after(PROXY_QUIET));
-        if waits.is_empty() || until <= self.now {
+        let until = taken
+            .doubted_until
+            .unwrap_or(self.cx.now.after(PROXY_QUIET));
+        if waits.is_empty() || until <= self.cx.now {
             return Some(Found::GivenAway(taken.call));
         }
         let own = self.claims()?.callers.get_mut(&input.parent)?;

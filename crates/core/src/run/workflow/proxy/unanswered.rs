@@ -26,7 +26,7 @@ const RESULTS: [&str; 6] = [
     "errorText",
 ];
 
-impl Serving<'_> {
+impl Serving<'_, '_> {
     /// Warns of the calls in answers that no request has continued.
     pub(in crate::run::workflow) fn warn_of_unanswered(&mut self, end: &End) {
         let (run, mut state, mut warnings) = (&*self.run, None, Vec::new());

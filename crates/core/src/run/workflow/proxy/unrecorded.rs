@@ -61,7 +61,7 @@ fn may_serve(input: &Json, arguments: &Json) -> bool {
     input.reference().is_some() || asked.is_empty() || !given.is_disjoint(&asked)
 }
 
-impl Serving<'_> {
+impl Serving<'_, '_> {
     /// The tools with a new result in this request that nothing accounts for.
     pub(super) fn unrecorded(
         &self,

@@ -6,7 +6,7 @@ use axum::response::Response;
 use crane_actors::passes::Pass;
 use crane_actors::submit::SubmitError;
 use crane_api_types::ErrorType;
-use crane_core::run::Signal;
+use crane_core::run::RunMessage;
 use crane_core::run::view::chat::run_of_id;
 use crane_core::{Run, RunId, limits};
 use crane_router::{ErrorKind, RouteError};
@@ -129,7 +129,10 @@ async fn stop(api: &Api, pass: &Pass, mut run: Run) -> Result<bool, ApiError> {
 async fn cancel(api: &Api, pass: &Pass, run: RunId) -> Result<(), RouteError> {
     let (router, by) = (api.node.router(), pass.name());
     match api.node.runtime().check_option("stop").await {
-        Ok(()) => router.signal(run, Signal::stop_turn(by)).await.map(drop),
+        Ok(()) => router
+            .deliver(run, RunMessage::StopTurn { by: Some(by) })
+            .await
+            .map(drop),
         Err(SubmitError::Invalid(_)) => router.cancel(run, Some(by)).await.map(drop),
         Err(error) => Err(error.into()),
     }

@@ -1,0 +1,140 @@
+//! A [`RunMessage`] between nodes. Every release reads a [`Signal`], so each message travels as one.
+//!
+//! | message | key | receiver | data |
+//! |---|---|---|---|
+//! | a late output | 0 | the step | the answer `assume`, with the attempt and the output |
+//! | the clearing of a rewind | 1 | the name `rewind` | `null` |
+//! | the stop of a turn | 2 | the name `:stop` | `null` |
+//!
+//! The key of a user's signal is a hash, so it is none of these.
+
+use std::sync::Arc;
+
+use serde::Deserialize;
+
+use crate::ids::Attempt;
+use crate::json::Json;
+use crate::run::{LateOutput, RunMessage, Signal, SignalKind, SignalTo};
+use crate::workflow::present;
+
+const LATE_KEY: u128 = 0;
+const CLEAR_KEY: u128 = 1;
+const CLEAR_NAME: &str = "rewind";
+const STOP_KEY: u128 = 2;
+const STOP_NAME: &str = ":stop";
+
+/// The data of a late output.
+#[derive(Deserialize)]
+struct Assumption {
+    attempt: Attempt,
+    #[serde(default, deserialize_with = "present")]
+    output: Option<Json>,
+}
+
+impl RunMessage {
+    /// The signal that carries the message to another node.
+    pub fn pack(self) -> Signal {
+        let carrier = |key, to, data, by: Option<Arc<str>>| Signal {
+            to,
+            data,
+            by,
+            key: Some(key),
+            kind: SignalKind::Any,
+            sender: Default::default(),
+        };
+        let named = |name: &str| SignalTo::Name(name.into());
+        match self {
+            Self::Signal(signal) => *signal,
+            Self::SettleLate(late) => {
+                // As text, so that the output keeps its numbers.
+                let data = format!(
+                    r#"{{"outcome":"assume","attempt":{},"output":{}}}"#,
+                    late.attempt,
+                    late.output.as_str()
+                );
+                carrier(
+                    LATE_KEY,
+                    SignalTo::Step(late.step),
+                    Json::from_string(data),
+                    None,
+                )
+            }
+            Self::ClearRewind { by } => carrier(CLEAR_KEY, named(CLEAR_NAME), Json::null(), by),
+            Self::StopTurn { by } => carrier(STOP_KEY, named(STOP_NAME), Json::null(), by),
+        }
+    }
+
+    /// The message that a signal carries. Most signals are only themselves.
+    pub fn unpack(signal: Box<Signal>) -> Self {
+        match (signal.key, &signal.to) {
+            (Some(LATE_KEY), SignalTo::Step(step))
+                if let Ok(Assumption {
+                    attempt,
+                    output: Some(output),
+                }) = serde_json::from_str(signal.data.as_str()) =>
+            {
+                Self::SettleLate(Box::new(LateOutput {
+                    step: step.clone(),
+                    attempt,
+                    output,
+                }))
+            }
+            (Some(CLEAR_KEY), SignalTo::Name(name)) if **name == *CLEAR_NAME => {
+                Self::ClearRewind { by: signal.by }
+            }
+            (Some(STOP_KEY), SignalTo::Name(name)) if **name == *STOP_NAME => {
+                Self::StopTurn { by: signal.by }
+            }
+            _ => Self::Signal(signal),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::Address;
+
+    /// The signals are literal because nodes of earlier releases send and expect them in this form.
+    #[test]
+    fn messages_travel_as_the_signals_of_earlier_releases() {
+        let late = LateOutput {
+            step: Address::new("pay.1"),
+            attempt: Attempt(2),
+            output: Json::from_trusted("1.50"),
+        };
+        let by = Some(Arc::from("anna"));
+        for (message, packed) in [
+            (
+                RunMessage::SettleLate(Box::new(late)),
+                r#"{"to":{"step":"pay.1"},"data":{"outcome":"assume","attempt":2,"output":1.50},"by":null,"key":0,"kind":"any"}"#,
+            ),
+            (
+                RunMessage::ClearRewind { by: by.clone() },
+                r#"{"to":{"name":"rewind"},"data":null,"by":"anna","key":1,"kind":"any"}"#,
+            ),
+            (
+                RunMessage::StopTurn { by },
+                r#"{"to":{"name":":stop"},"data":null,"by":"anna","key":2,"kind":"any"}"#,
+            ),
+        ] {
+            let signal = message.clone().pack();
+            assert_eq!(serde_json::to_string(&signal).unwrap(), packed);
+            assert_eq!(RunMessage::unpack(Box::new(signal)), message);
+        }
+    }
+
+    #[test]
+    fn a_users_signal_with_such_a_name_stays_a_signal() {
+        for key in [None, Some(0xabcd)] {
+            let signal = Box::new(Signal {
+                key,
+                ..RunMessage::ClearRewind { by: None }.pack()
+            });
+            assert_eq!(
+                RunMessage::unpack(signal.clone()),
+                RunMessage::Signal(signal)
+            );
+        }
+    }
+}

@@ -1,0 +1,5 @@
+//! Adapters between the released types and functions, which cannot change, and the ones that Crane works with.
+//!
+//! Architecture Invariant: an adapter converts and delegates. It decides nothing.
+
+mod commands;

@@ -1,0 +1,51 @@
+//! What every decision of a turn is given, and where it leaves its results.
+
+use std::sync::Arc;
+
+use super::messages::{Decision, Turn};
+use crate::event::Fact;
+use crate::limits::Limits;
+use crate::time::Timestamp;
+
+/// A turn while it is decided.
+///
+/// A decision adds its facts and effects to `decision`, which changes nothing yet. `Run::commit`
+/// then applies them to the run, and moves them into `turn`.
+pub(in crate::run) struct Context<'a> {
+    /// The time of all events of the turn.
+    pub(in crate::run) now: Timestamp,
+    pub(in crate::run) limits: &'a Limits,
+    /// What is decided and not yet applied. It is empty between two commands.
+    pub(in crate::run) decision: Decision,
+    /// What is applied so far.
+    pub(in crate::run) turn: Turn,
+}
+
+impl<'a> Context<'a> {
+    /// The context at the start of a turn.
+    pub(in crate::run) fn new(now: Timestamp, limits: &'a Limits) -> Self {
+        Self {
+            now,
+            limits,
+            decision: Decision::default(),
+            turn: Turn::default(),
+        }
+    }
+
+    /// An empty context with this time and these limits, for a decision that its caller may yet drop.
+    pub(in crate::run) fn draft(&self) -> Self {
+        Self::new(self.now, self.limits)
+    }
+
+    /// Adds a fact to the decision.
+    pub(in crate::run) fn note(&mut self, fact: impl Into<Fact>) {
+        self.decision.note(fact);
+    }
+
+    /// Names the person or client that has caused all facts of the decision.
+    pub(in crate::run) fn attribute_to(&mut self, by: Option<&Arc<str>>) {
+        for fact in &mut self.decision.events {
+            fact.by = by.cloned();
+        }
+    }
+}

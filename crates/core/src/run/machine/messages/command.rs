@@ -1,0 +1,242 @@
+//! The commands that the machine decides on.
+
+use std::sync::Arc;
+
+use super::child::{ChildReport, ChildRetry};
+use super::inbox::Gathered;
+use super::{Control, Outcome, PlannerCall, RetryOptions, Signal, Submission};
+use crate::concurrency::thread::{Handover, JoinEnd, Opening};
+use crate::event::{Addition, ParentOrder, TaskLease, WaitKind};
+use crate::ids::{Address, Attempt, Round, Seq, StepIndex};
+use crate::json::Json;
+use crate::model::History;
+use crate::payload::Payload;
+use crate::plan::Plan;
+use crate::proxy::ProxyInput;
+use crate::time::Timestamp;
+use crate::tool::ToolError;
+use crate::workflow::EntryInput;
+
+/// What may arrive at a run.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub enum Command {
+    /// The run is submitted. Only for an empty run.
+    Submit(Box<Submission>),
+    /// The planner is done with the run's prompt.
+    Planned(Result<Arc<Plan>, Arc<str>>),
+    /// The planner calls a model.
+    Planning(PlannerCall),
+    /// The run got a slot.
+    Start,
+    /// The run got a place in this line, for this round.
+    Admit(crate::RunId, Round),
+    /// What the run has beside its request. It follows [`Command::Submit`] in the same turn, before [`Command::Start`].
+    Open(Box<Opening>),
+    /// The run got its turn in its thread, for this round.
+    AdmitTurn(Round, Box<Handover>),
+    /// This turn of its thread wants its message. That is never refused: [`Run::joined`](crate::Run::joined) has the outcome.
+    Join(crate::RunId),
+    /// That turn has ended.
+    JoinEnded(crate::RunId, JoinEnd),
+    /// An attempt ended.
+    StepReported {
+        /// The step.
+        step: StepIndex,
+        /// The attempt.
+        attempt: Attempt,
+        /// How.
+        outcome: Outcome,
+        /// How long it took, in microseconds.
+        duration_us: u64,
+    },
+    /// An attempt continues outside the node, and fails at this time if it is not reported.
+    StepTaken {
+        /// The step.
+        step: StepIndex,
+        /// The attempt.
+        attempt: Attempt,
+        /// The time.
+        until: Timestamp,
+        /// The label of the worker that has taken it.
+        worker: Option<Arc<str>>,
+        /// On which terms a worker holds it.
+        lease: Option<Arc<TaskLease>>,
+        /// The code version of that worker, if the attempt is one of a function.
+        code_version: Option<Arc<str>>,
+    },
+    /// Workers serve these versions. A held function runs again if one of them has not held it yet.
+    VersionsServed(Arc<[crate::workflow::ServedVersion]>),
+    /// An attempt has been waiting for a worker for a while.
+    StepQueued {
+        /// The step.
+        step: StepIndex,
+        /// The attempt.
+        attempt: Attempt,
+        /// Why.
+        kind: WaitKind,
+    },
+    /// A call has been waiting in the queue of a tool of this node for a while.
+    CallQueued {
+        /// The step.
+        step: StepIndex,
+        /// The attempt.
+        attempt: Attempt,
+        /// Why.
+        kind: WaitKind,
+        /// When its rate allows the next call, if it waits for that.
+        next_call_at: Option<Timestamp>,
+    },
+    /// Such a call has got its permit. If it [needs that](crate::run::Run::needs_durable_permit), it begins only once this
+    /// is accepted and durable.
+    CallAdmitted {
+        /// The step.
+        step: StepIndex,
+        /// The attempt.
+        attempt: Attempt,
+        /// When its timeout ends.
+        until: Timestamp,
+    },
+    /// Somebody has sent something to the run, or to a step that asked for it.
+    Signal(Box<Signal>),
+    /// A worker has reported the output of a call in doubt after its attempt was over.
+    SettleLate(Box<LateOutput>),
+    /// A worker's validation has changed the input of a running attempt.
+    JudgeValidated(Box<ValidatedInput>),
+    /// An operator lets the deadlines and undos of a rewound run go on. It changes no other run.
+    ClearRewind {
+        /// The operator, if they have a name.
+        by: Option<Arc<str>>,
+    },
+    /// A chat page stops its turn. It is accepted and refused as a cancel is.
+    StopTurn {
+        /// The name of the page's pass.
+        by: Option<Arc<str>>,
+        /// The texts so far. Only the run's actor has them, so it adds them just before the run decides.
+        streamed: Vec<Streamed>,
+    },
+    /// The payloads that [`Effect::Load`](super::Effect::Load) has asked for, each under the hash of its reference.
+    Loaded(Vec<Payload>),
+    /// The messages that [`Effect::Recall`](super::Effect::Recall) has asked for, for this agent.
+    Recalled(StepIndex, Result<Arc<History>, ToolError>),
+    /// The function of a workflow has sent an entry. It is never refused, and [`Turn::answers`](super::Turn::answers) has its answer.
+    Entry(Box<EntryInput>),
+    /// It has sent a request to a model. That is never refused either, and [`Turn::proxied`](super::Turn::proxied) of this turn or a later one
+    /// has its answer.
+    Proxy(Box<ProxyInput>),
+    /// The node has noticed something about the function with this step. That is never refused.
+    Warn(StepIndex, Box<[crate::warning::Warning]>),
+    /// The earliest timer is due.
+    TimerFired,
+    /// Somebody wants the run cancelled.
+    Cancel,
+    /// The run is about to be erased, and ends at once without undos.
+    Abort,
+    /// Somebody wants it paused, resumed or undone.
+    Control(Control),
+    /// Somebody wants the next attempt of this step now.
+    TryNow(Address),
+    /// Somebody wants that of every step now.
+    TryAllNow,
+    /// Somebody wants its next timer to end now.
+    SkipTimer,
+    /// Its parent has sent an order, with what the run needs to begin again.
+    Order(Box<ParentOrder>, Option<ChildRetry>),
+    /// The response to an [`Effect::OrderChild`](super::Effect::OrderChild) of this step, with the `seq` of the order.
+    ChildReported(StepIndex, Seq, ChildReport),
+    /// The child of this step seems to have ended. It is only a hint: the run asks for itself.
+    ChildChanged(Address),
+    /// The response to an [`Effect::Gather`](super::Effect::Gather) for this attempt of an inbox call. It is never refused.
+    Gathered(StepIndex, Attempt, Gathered),
+    /// Somebody wants the ended run to continue.
+    Retry(Box<Retry>),
+    /// The run was loaded from the store after its process or actor died.
+    Recovered {
+        /// Whether nothing else was running there that could have caused it, or it was on [trial](crate::quarantine).
+        alone: bool,
+    },
+    /// The supervisor gives the run up: its actor failed too often.
+    Poison(Arc<str>),
+}
+
+/// A request to continue a run that has failed or was cancelled.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Retry {
+    /// What the user knows about steps that may have had their effect.
+    pub options: RetryOptions,
+    /// Whether the options must name every at-most-once call that may have had an effect. They must always name the
+    /// calls whose outcome is unknown.
+    pub is_guarded: bool,
+}
+
+/// The output that a worker has reported after its attempt was over.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq)]
+pub struct LateOutput {
+    /// The call.
+    pub step: Address,
+    /// The attempt that has produced the output.
+    pub attempt: Attempt,
+    /// The output.
+    pub output: Json,
+}
+
+/// The input of a running attempt as its worker has validated it.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct ValidatedInput {
+    /// The call.
+    pub step: StepIndex,
+    /// The attempt whose body waits for the run's verdict.
+    pub attempt: Attempt,
+    /// The input after validation.
+    pub input: Json,
+}
+
+/// The text or the reasoning that a running attempt had streamed when its turn was stopped.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct Streamed {
+    /// The step.
+    pub step: StepIndex,
+    /// The attempt.
+    pub attempt: Attempt,
+    /// The event that records the text.
+    pub addition: Addition,
+}
+
+/// What is sent to a run from another node, beside a [`RunCommand`](crate::RunCommand). The router and the runtime pass
+/// it on, and its owner turns it into a [`Command`].
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq)]
+pub enum RunMessage {
+    /// A signal or an answer.
+    Signal(Box<Signal>),
+    /// As [`Command::SettleLate`].
+    SettleLate(Box<LateOutput>),
+    /// As [`Command::ClearRewind`].
+    ClearRewind {
+        /// The operator, if they have a name.
+        by: Option<Arc<str>>,
+    },
+    /// As [`Command::StopTurn`].
+    StopTurn {
+        /// The name of the page's pass.
+        by: Option<Arc<str>>,
+    },
+}
+
+impl From<RunMessage> for Command {
+    fn from(message: RunMessage) -> Self {
+        match message {
+            RunMessage::Signal(signal) => Self::Signal(signal),
+            RunMessage::SettleLate(late) => Self::SettleLate(late),
+            RunMessage::ClearRewind { by } => Self::ClearRewind { by },
+            RunMessage::StopTurn { by } => Self::StopTurn {
+                by,
+                streamed: Vec::new(),
+            },
+        }
+    }
+}
