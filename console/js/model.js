@@ -3,6 +3,8 @@
 // Events only move statuses and times. All that needs the rules of a run (what a retry reopens, what was spent, why the
 // run waits) comes with the next snapshot, so these rules exist only in the node.
 
+import { failedAddress, isRetrying, waitsForDoubt } from "./compat.js";
+
 /** Statuses of steps. */
 const STATUSES = ["failed", "running", "waiting", "cancelled", "pending", "completed", "skipped"];
 /** What steps are drawn as, the most urgent first. */
@@ -48,10 +50,6 @@ export function shortAddress(address, workflow) {
   return (workflow ? short.slice(short.indexOf(".") + 1) : short).replace(/^(.*):undo$/, "undo of $1");
 }
 
-/** The error of a run, without the name of its own workflow in front. */
-export const errorOf = ({ error, workflow }) =>
-  workflow && error?.startsWith(`${workflow}: `) ? error.slice(workflow.length + 2) : error;
-
 /**
  * Whether a function of the run is held, whatever else the run does.
  * @param {{waiting_for?: {kind: string}, asking?: {kind: string}}} run
@@ -64,7 +62,7 @@ export function standing(run) {
   if (isHeld(run)) return ["waiting", "held"];
   // A function stays on its worker for a few seconds after it has asked, so the node still says "running".
   if (run.asking) return ["waiting", "waiting"];
-  return [run.status, run.retrying && !run.calls_in_doubt ? "retrying" : run.status];
+  return [run.status, isRetrying(run) ? "retrying" : run.status];
 }
 
 /** How far a run is, from its `calls`, or else from the numbers of its steps by status. */
@@ -140,12 +138,12 @@ export class Run {
     }
   }
 
-  /** For the sake of earlier clients, the node says that a call in doubt waits for a retry. */
+  /** Gives each call in doubt, and whatever waits for it, a wait of the kind "outcome". */
   #nameDoubts() {
     for (const call of this.steps.filter((step) => step.in_doubt && !hasEnded(step))) {
       call.waiting_for = { kind: "outcome", since: call.in_doubt.since };
       for (const around of [this.view, ...this.steps.filter((step) => isInside(call.id, step.id))]) {
-        if (around.waiting_for?.kind === "retry") around.waiting_for = call.waiting_for;
+        if (waitsForDoubt(around)) around.waiting_for = call.waiting_for;
       }
     }
   }
@@ -201,7 +199,7 @@ export class Run {
   culprit() {
     if (this.view.status !== "failed") return undefined;
     const step =
-      this.byId.get(this.view.error?.split(":", 1)[0]) ??
+      this.byId.get(failedAddress(this.view)) ??
       this.steps.find((step) => step.status === "failed" && !this.children.has(step.id));
     return step && this.#origin(isCode(step) ? this.byId.get(step.parent) : step);
   }

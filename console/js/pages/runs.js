@@ -3,9 +3,10 @@
 import { may, mayStart } from "../access.js";
 import { evaluationLink, here, param, runLink } from "../address.js";
 import { follow, list, listRuns, query } from "../api.js";
+import { errorOf } from "../compat.js";
 import { h, patch } from "../dom.js";
 import { ESTIMATED, count, cut, dollars, duration, number, runWaiting } from "../format.js";
-import { elapsed, errorOf, isEvaluation, isHeld, progress, standing } from "../model.js";
+import { elapsed, isEvaluation, isHeld, progress, standing } from "../model.js";
 import { paced, poll, sleep } from "../pace.js";
 import { evaluateButton } from "../parts/evaluate.js";
 import { PERIODS } from "../parts/figures.js";

@@ -2,6 +2,7 @@
 
 import { may, onlyApproves, session } from "../access.js";
 import { get, list, path, post, query } from "../api.js";
+import { asksForBudget } from "../compat.js";
 import { h } from "../dom.js";
 import { withFileNames } from "../format.js";
 import { approvers, whyNotDecide } from "./approvers.js";
@@ -118,7 +119,7 @@ function buildControls(wait, done) {
 function decision(wait, answer) {
   const { call } = wait;
   const mayEdit = call?.editable && !call.cut && may("submit");
-  const isBudget = !call && !wait.approvers && wait.text.startsWith("budget exhausted");
+  const isBudget = asksForBudget(wait);
   const name = onlyApproves() ? "this request" : wait.step;
   const decide = (title, verb, fields) => {
     const comment = h("input", { autofocus: !fields });

@@ -2,6 +2,7 @@
 
 import { isBound } from "../access.js";
 import { ApiError, get, path, post } from "../api.js";
+import { lacksRetryGuard } from "../compat.js";
 import { h } from "../dom.js";
 import { CHECK_FIRST, GUARD, MAY_HAVE_ACTED, askToRepeat, callList, drawCall, readCall } from "./effects.js";
 import { dialog, field, jsonField } from "./forms.js";
@@ -20,7 +21,7 @@ export async function retry(id, options, retried) {
   /** @type {(error: unknown, guard: object) => Promise<void>} */
   async function ask(error, guard) {
     if (!(error instanceof ApiError)) throw error;
-    if (error.status === 422 && error.message.includes("refuse_unknown_outcomes")) {
+    if (lacksRetryGuard(error)) {
       const anyway = () => send({}).catch((next) => ask(next, {}));
       return dialog("Retry this run?", h("p", {}, UNGUARDED), "Retry anyway", anyway);
     }

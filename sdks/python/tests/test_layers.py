@@ -16,10 +16,8 @@ from crane._serialization.packing import pack, unpack
 
 ROOT = Path(crane.__file__).parent
 SOURCES = {path.relative_to(ROOT): path.read_text() for path in ROOT.rglob("*.py")}
-LAYERS: Sequence[
-    str
-] = """models _support _serialization _mutations _errors _http _protocol _discovery _engine _model_proxy
-    _integrations _patches _workflow _client _worker sync _scripted_model testing __init__""".split()
+LAYERS: Sequence[str] = """models _compat _support _serialization _mutations _errors _http _protocol _discovery _engine
+    _model_proxy _integrations _patches _workflow _client _worker sync _scripted_model testing __init__""".split()
 MOST_ATTRIBUTES = 27
 
 

@@ -1,5 +1,6 @@
 // The errors that the SDK throws, and those that tools throw.
 
+import { lacksOutage } from './compat.js'
 import type { Duration, Run } from './serialization/values.js'
 import { CraneError, Permanent } from './support/base-errors.js'
 import { printable } from './support/redaction.js'
@@ -150,7 +151,7 @@ export class ApiError extends CraneError {
     const { error_type, detail, details } = parse(body)
     const more = (details?.errors ?? []).filter((error) => !detail.includes(error.message))
     const lines = [`${detail} (${status} ${error_type})`, ...more.map((error) => `  ${error.path}: ${error.message}`)]
-    if (detail.includes('unknown field `outage`, expected one of `strict`')) {
+    if (lacksOutage(detail)) {
       lines.push('  this node is too old for the option outage of workflows; upgrade it')
     }
     super(printable(lines.join('\n')))

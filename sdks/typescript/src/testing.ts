@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Client, type RunRef, type Settlement, type SettleOptions } from './client/client.js'
+import { lookUpTool } from './compat.js'
 import { program } from './discovery/binary.js'
 import { targetOf } from './engine/options.js'
 import { bursts, preparation } from './engine/scope.js'
@@ -19,7 +20,6 @@ import { defaultToken } from './http/token-file.js'
 import { scriptedServers } from './model-proxy/scripted.js'
 import { install } from './patches/install.js'
 import { PATCHES, WHEN } from './patches/table.js'
-import { LOOK_UP } from './protocol/messages.js'
 import type { ToolContext } from './protocol/tool-context.js'
 import { replaceKeys } from './scripted-model/keys.js'
 import { Provider } from './scripted-model/provider.js'
@@ -200,7 +200,7 @@ export class Server {
     }
     if (this.#isClosed) throw new CraneError('this server is closed; call stub on the one that gets the runs')
     const stub: Stub = { ...callee, server: this, replacement: fn }
-    for (const one of reconcile ? [stub, { ...stub, name: LOOK_UP + stub.name, replacement: reconcile }] : [stub]) {
+    for (const one of reconcile ? [stub, { ...stub, name: lookUpTool(stub.name), replacement: reconcile }] : [stub]) {
       this.#stubs.push(one)
       stubs.add(one)
     }

@@ -7,7 +7,7 @@ import { it } from 'node:test'
 
 /** The lowest comes first. The last four are the entry points. */
 const LAYERS = [
-  ...['models', 'support', 'serialization', 'mutations', 'errors', 'http', 'protocol', 'discovery', 'engine'],
+  ...['models', 'compat', 'support', 'serialization', 'mutations', 'errors', 'http', 'protocol', 'discovery', 'engine'],
   ...['model-proxy', 'integrations', 'patches', 'workflow', 'client', 'worker', 'scripted-model'],
   ...['index', 'testing', 'launcher', 'copies'],
 ]

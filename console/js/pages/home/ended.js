@@ -3,9 +3,10 @@
 import { may, mayStart } from "../../access.js";
 import { param, runLink, runsLink } from "../../address.js";
 import { listRuns, path, post } from "../../api.js";
+import { errorOf } from "../../compat.js";
 import { h } from "../../dom.js";
 import { count, cut, line } from "../../format.js";
-import { errorOf, hasEnded } from "../../model.js";
+import { hasEnded } from "../../model.js";
 import { callList, doubtfulCalls } from "../../parts/effects.js";
 import { dialog, field } from "../../parts/forms.js";
 import { panel } from "../../parts/panel.js";

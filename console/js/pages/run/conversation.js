@@ -1,5 +1,6 @@
 // The conversation of an agent or a model call.
 
+import { editedArguments } from "../../compat.js";
 import { h } from "../../dom.js";
 import { count, cut, json } from "../../format.js";
 import { attachments } from "../../parts/files.js";
@@ -47,7 +48,7 @@ function drawTurn({ role, text, files, calls = [], number, results, edited }) {
 
 function drawCall(call, result, hasEdits) {
   // The messages are what the model sees: its own arguments, and a note behind the result.
-  const changed = hasEdits && result?.text?.match(/^.*\n\(A person has changed the arguments to (.*)\.\)$/s)?.[1];
+  const changed = hasEdits && editedArguments(result);
   const status = !result ? "waiting" : result.error ? "failed" : "completed";
   return h(
     "details",

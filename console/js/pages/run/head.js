@@ -3,9 +3,10 @@
 import { isBound, may, mayStart } from "../../access.js";
 import { here, param, runLink, runsLink } from "../../address.js";
 import { path, query, request } from "../../api.js";
+import { errorOf, exhaustedLimit } from "../../compat.js";
 import { h } from "../../dom.js";
 import { ESTIMATED, cut, dollars, duration, milliseconds, number, runWaiting } from "../../format.js";
-import { elapsed, errorOf, hasEnded, progress, standing, tally } from "../../model.js";
+import { elapsed, hasEnded, progress, standing, tally } from "../../model.js";
 import { budgetFields, dialog } from "../../parts/forms.js";
 import { lateResult } from "../../parts/late.js";
 import { retry } from "../../parts/retry.js";
@@ -149,7 +150,7 @@ function actions(view, retried) {
       () => request(url, { method: "DELETE" }),
     );
   const raise = () => {
-    const limit = view.error?.match(/\((usd|tokens|model_calls|tool_calls|time)\)/)?.[1];
+    const limit = exhaustedLimit(view);
     const { element, read } = budgetFields({ [limit]: view.budget?.[limit] });
     dialog("Add to the budget", [h("p.note", {}, view.error), element], "Retry", () => {
       // The budget of a label is not the run's own, and has room again the next day.

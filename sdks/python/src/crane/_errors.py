@@ -1,24 +1,13 @@
 """The errors that the SDK raises, and those that tools raise."""
 
 import json
-import re
 from typing import Any
 
+from ._compat import node_lacks, unknown_pass_option
 from ._serialization.values import Duration, duration
 from ._support.redaction import printable
 
 _EMBEDDED_ADVICE = "the embedded node is started again, and attach/node.log in its data folder says why it has ended"
-
-_WITHOUT_THREADS = re.compile(
-    r'unknown field (`thread`, expected one of `strict`|"(delay|at)" \(known are prompt)|there is no /api/v1/threads\b'
-)
-_WITHOUT_OUTAGE = "unknown field `outage`, expected one of `strict`"
-_WITHOUT_SHOWN = re.compile(r"unknown field `(unstreamed|sources|reasoning)`, expected one of `workflow`")
-_WITHOUT_EFFECTS = re.compile(
-    r"unknown field (`(reconcile|approve|transaction)`, expected one of `(description|pure)`"
-    r"|.on_behalf_of. \(known are prompt)"
-    r"|^options: invalid type: map, expected a boolean"
-)
 
 embedded_urls: set[str] = set()
 """The nodes that this process keeps running itself."""
@@ -125,16 +114,16 @@ class ApiError(Error):
     def __str__(self) -> str:
         more = [error for error in self.details.get("errors", []) if error["message"] not in self.detail]
         lines = [f"  {error['path']}: {error['message']}" for error in more]
-        if _WITHOUT_THREADS.search(self.detail):
+        if node_lacks("threads", self.detail):
             lines.append("  this node is too old for threads and delayed runs; upgrade it")
-        if _WITHOUT_OUTAGE in self.detail:
+        if node_lacks("outage", self.detail):
             lines.append("  this node is too old for the option outage of workflows; upgrade it")
         if advice := upgrade_advice(self.detail):
             lines.append(f"  {advice}")
         if self.details.get("path") == "/api/v1/passes":
             lines.append("  this node is too old for chat passes; upgrade it")
-        if option := _WITHOUT_SHOWN.search(self.detail):
-            lines.append(f"  this node is too old for {option[1]} in a chat pass; upgrade it")
+        if option := unknown_pass_option(self.detail):
+            lines.append(f"  this node is too old for {option} in a chat pass; upgrade it")
         return "\n".join([f"{self.detail} ({self.status} {self.error_type})", *lines])
 
 
@@ -144,10 +133,9 @@ class StaleToken(ApiError):
 
 def upgrade_advice(refusal: str) -> str | None:
     """What to add if these are the words of a node that does not know an option yet."""
-    is_unknown = _WITHOUT_EFFECTS.search(refusal)
-    return (
-        "this node is too old for reconcile, Approve, transactions and on_behalf_of; upgrade it" if is_unknown else None
-    )
+    if node_lacks("effects", refusal):
+        return "this node is too old for reconcile, Approve, transactions and on_behalf_of; upgrade it"
+    return None
 
 
 def is_retryable(error: Error) -> bool:

@@ -1,5 +1,6 @@
 // Chat passes, for clients and for workflows.
 
+import { unknownMember } from '../compat.js'
 import { type Callee, checkOptions, namesOf } from '../engine/options.js'
 import { outsideOfSteps } from '../engine/scope.js'
 import { ApiError, CraneError } from '../errors.js'
@@ -69,7 +70,7 @@ export async function sendPass(transport: Transport, data: object): Promise<Chat
     return jsonOf(await transport.request('POST', '/passes', { data, repeat: true })) as ChatPass
   } catch (error) {
     if (!(error instanceof ApiError)) throw error
-    const option = SHOWN.find((name) => error.message.includes(`unknown field \`${name}\``))
+    const option = unknownMember(error, SHOWN)
     if (option) error.message += `\n  this node is too old for ${option} in a chat pass; upgrade it`
     if (error.details.path === '/api/v1/passes') {
       error.message += '\n  this node is too old for chat passes; upgrade it'

@@ -1,6 +1,7 @@
 // A run that a workflow, a step or a tool starts has the labels of the starting run, and so belongs to its tenant.
 
 import { randomUUID } from 'node:crypto'
+import { isReusedKey } from '../compat.js'
 import { canonical, hash } from '../engine/identity.js'
 import { referenceOf } from '../engine/references.js'
 import { currentScope, currentTool } from '../engine/scope.js'
@@ -123,7 +124,7 @@ function isUsedWithoutTenant(transport: Transport, key: string): Promise<boolean
 
 /** Those of the run that has the key, if that is why a request is refused. */
 async function labelsOfRun(transport: Transport, error: unknown): Promise<Labels | undefined> {
-  const isReused = error instanceof ApiError && error.status === 409 && /idempotency-key/i.test(error.detail)
+  const isReused = error instanceof ApiError && isReusedKey(error)
   if (!isReused || typeof error.details.run_id !== 'string') return undefined
   return transport.request('GET', `${path('runs', error.details.run_id)}?view=summary`).then(
     ({ json = {} }) => (json as { labels?: Labels }).labels ?? {},

@@ -1,7 +1,7 @@
 // The calls of one attempt: their match with the record, and the order in which their ends are handed over.
 
+import { causeOf, expectsFlag, unknownCallOption } from '../compat.js'
 import { CraneError, misuses, Permanent } from '../errors.js'
-import { NO_EFFECT } from '../protocol/messages.js'
 import { decode } from '../serialization/decode.js'
 import { encode } from '../serialization/encode.js'
 import { isSignal, renewInterrupt } from '../serialization/langchain.js'
@@ -382,19 +382,19 @@ function mayWait({ kind, needsApproval }: Request): boolean {
 
 /** Whether the call's own wait has timed out, and not its work or a wait inside it. */
 function hasExpired({ kind }: Request, error: RecordedError): boolean {
-  return error.kind === 'timeout' && (kind === 'wait' || error.message.startsWith('nobody answered within'))
+  return error.kind === 'timeout' && (kind === 'wait' || causeOf(error) === 'expired')
 }
 
 /** The `NoEffect` that a look-up has returned is recorded without its class. */
 function withVerdict({ kind }: Request, error: RecordedError): RecordedError {
   const isOwn = (kind === 'step' || kind === 'tool') && error.kind === 'transient' && !error.type
-  return isOwn && error.message.startsWith(NO_EFFECT) ? { ...error, type: 'NoEffect' } : error
+  return isOwn && causeOf(error) === 'no_effect' ? { ...error, type: 'NoEffect' } : error
 }
 
-/** A node of an earlier release refuses the newer options in the words of its parser. */
+/** Advises an upgrade if a node of an earlier release has refused one of the newer options. */
 function withAdvice({ judge }: Request, error: RecordedError): RecordedError {
-  const unknown = /^options: unknown field .(reconcile|transaction)/.exec(error.message)?.[1]
-  if (!unknown && !(judge && error.message.startsWith('options: invalid type: map, expected a boolean'))) return error
+  const unknown = unknownCallOption(error)
+  if (!unknown && !(judge && expectsFlag(error))) return error
   const option = unknown ?? 'approve with fields'
   return { ...error, message: `the call has the option ${option}, but the node is of an earlier release; upgrade it` }
 }

@@ -7,6 +7,7 @@
 //   4. an entry is sent, if none is on its way
 //   5. a timer is set, for a note of the order, for the guard or for suspension
 
+import { startFacts } from '../compat.js'
 import { ApiError } from '../errors.js'
 import type { Task } from '../protocol/messages.js'
 import { encode } from '../serialization/encode.js'
@@ -23,7 +24,7 @@ import type { Evictable } from './stays.js'
 import { dropTimers, hasNearTimer } from './timers.js'
 import { Upkeep } from './upkeep.js'
 import { Unsent } from './warnings.js'
-import { type Answer, START } from './wire.js'
+import type { Answer } from './wire.js'
 
 // A task that cannot go on is released, but not so soon that workers would pass it around in a busy loop.
 const REFUSED_MS = 5_000
@@ -315,7 +316,8 @@ export class Execution implements EntrySource, Evictable {
       if (calls.size && !entry.isTentative) this.refusedAt = undefined
     }
     for (const item of record) {
-      if (item.id.startsWith(START)) Object.assign(start.find(({ id }) => START + id === item.id) ?? {}, item.value)
+      const started = startFacts(item)
+      if (started) Object.assign(start.find(({ id }) => id === started.call) ?? {}, started.facts)
       if (!attempt.calls.update(item, results)) continue
       this.#wantsReplay ||= this.host.replays
       this.#isOutdated = this.#definition !== this.host.definition(this.task.tool)

@@ -3,6 +3,7 @@
 // Reads are numbered. Each wait has a *mark* with the number of reads before it, and a replay counts on from there. A
 // read that a recorded wait has no room for gets an id outside of that count.
 
+import { clockNote } from '../compat.js'
 import type { Request } from './call.js'
 import { MARK, type Mark } from './record.js'
 import type { Scope } from './scope.js'
@@ -54,7 +55,7 @@ export class Times {
       (attempt.record.get(`${start}.${this.#reads + this.#further - this.#moved}`)?.value as string | undefined)
     const draw = () => {
       if (this.#unwritten) attempt.remember(MARK + this.#wait, this.#unwritten, parent)
-      if (!parent) attempt.remember(`:clock.${start}`, true)
+      if (!parent) attempt.remember(...clockNote(start))
       this.#hasDrawn = true
       return (isFurther && attempt.calls.isReplaying && this.#last) || own || new Date().toISOString()
     }

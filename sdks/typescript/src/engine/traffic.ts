@@ -1,6 +1,7 @@
 // What an attempt knows about its requests to the model proxy. They do not travel in entries.
 
 import { createHash, randomBytes } from 'node:crypto'
+import { passedWaits } from '../compat.js'
 import type { Attempt } from './attempt.js'
 import type { Piece } from './outbox.js'
 import type { Scope } from './scope.js'
@@ -78,7 +79,7 @@ export class Traffic {
   tellPassed(): void {
     const value = this.attempt.record.passed?.splice(0)
     if (!value) return
-    this.attempt.outbox.push({ list: 'values', json: JSON.stringify({ id: ':passed', value }) })
+    this.attempt.outbox.push({ list: 'values', json: passedWaits(value) })
     this.attempt.wake()
   }
 

@@ -1,6 +1,7 @@
 // A run as a turn of its thread: the state that it gets and leaves, and what earlier turns have not finished.
 
 import type { z } from 'zod'
+import { cutOffNote } from '../compat.js'
 import { CraneError, Permanent } from '../errors.js'
 import type { Handover, Interrupted, ThreadId } from '../protocol/messages.js'
 import { decode } from '../serialization/decode.js'
@@ -108,7 +109,7 @@ export class Turn {
 
   /** Records who deals with what agents had in interrupted turns. Only the first decision of a turn counts. */
   #leaveCutOff({ toAgents }: { toAgents: boolean }): void {
-    if (this.#handover.cut_off && !this.#root.isOver) this.#root.attempt.remember(':interrupted', toAgents)
+    if (this.#handover.cut_off && !this.#root.isOver) this.#root.attempt.remember(...cutOffNote(toAgents))
   }
 
   #reviewDrift(): void {

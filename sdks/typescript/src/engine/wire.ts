@@ -36,18 +36,15 @@ export interface Item {
   value?: unknown
 }
 
-/** With the id of a call, it is the id of an item whose value has more members of that call's `Start`. */
-export const START = ':start.'
-
 /** An attempt of a step whose body is to run now. */
 export interface Start {
   id: string
   attempt: number
   step: string
   key: string
-  /** How often the call has started over, after an undo or by a person's order. It comes in the item `START`. */
+  /** How often the call has started over, after an undo or by a person's order. It comes from `startFacts`. */
   repeats?: number
-  /** Comes in the same item. */
+  /** Also comes from `startFacts`. */
   approval?: Approval
 }
 

@@ -1,11 +1,12 @@
 // One start of a worker in the session's thread: it declares the tools, and then connects a session to the tools' thread.
 
 import type { MessagePort } from 'node:worker_threads'
+import { lookUpTool } from '../compat.js'
 import { ApiError, embeddedUrls, Unrecognized } from '../errors.js'
 import { endpoints, path } from '../http/endpoint.js'
 import { Nodes } from '../http/nodes.js'
 import { Ledger } from './ledger.js'
-import { type Command, LOOK_UP, LOOK_UP_SLOTS, type Notice, type Setup } from './messages.js'
+import { type Command, LOOK_UP_SLOTS, type Notice, type Setup } from './messages.js'
 import { Session } from './session.js'
 
 const PARENT_MS = 500
@@ -95,7 +96,7 @@ async function serve(setup: Setup, own: SessionState): Promise<void> {
   const ledger = new Ledger(identity, setup.slots, setup.workflowSlots, version)
   const session = (own.session = new Session(nodes, ledger, send))
   if (setup.lookUps.length) {
-    const names = setup.lookUps.map((name) => LOOK_UP + name)
+    const names = setup.lookUps.map(lookUpTool)
     const looking = { worker: setup.name, session: `${setup.session}.0`, group: setup.group, tools: names }
     own.lookUps = new Session(nodes, new Ledger(looking, LOOK_UP_SLOTS), send)
   }

@@ -1,19 +1,11 @@
 // The JSON of `POST /work`, and the messages between the tools' thread and the session's thread.
 
+import { causeOf, invalidOutputMessage, messageWithCause } from '../compat.js'
 import type { Connection } from '../http/endpoint.js'
 import type { Approval } from '../serialization/values.js'
 import { hidden } from '../support/redaction.js'
 
 const MESSAGE_CHARACTERS = 4_000
-
-/** Begins the message of a call that may have had its effect. */
-export const UNKNOWN = 'outcome unknown: '
-
-/** Begins the message of a call that has certainly had no effect. */
-export const NO_EFFECT = 'no effect: '
-
-/** With the name of a tool or a workflow, it is the `tool` of their look-ups. */
-export const LOOK_UP = 'reconcile:'
 
 /** How many look-ups a worker runs at a time, besides its tools. */
 export const LOOK_UP_SLOTS = 64
@@ -156,15 +148,16 @@ export type Notice =
 
 /** Encodes the result of a call that has returned, and whose output cannot be used. */
 export function invalidOutput(task: string, reason: string): string {
-  return failure(task, 'permanent', `${UNKNOWN}the tool has returned an invalid output: ${reason}`)
+  return failure(task, 'permanent', invalidOutputMessage(reason))
 }
 
 /** Encodes what is sent in place of a result that the server refuses. It reports the same about the effect. */
 export function substitute(task: string, result: string, reason: string): string {
   const { error } = JSON.parse(result) as { error?: Failure }
   if (!error) return invalidOutput(task, `cannot send it: ${reason}`)
-  const prefix = [UNKNOWN, NO_EFFECT].find((one) => error.message.startsWith(one)) ?? ''
-  return failure(task, error.kind, `${prefix}cannot send the result: ${reason}`)
+  const cause = causeOf(error)
+  const effect = cause === 'outcome_unknown' || cause === 'no_effect' ? cause : undefined
+  return failure(task, error.kind, messageWithCause(effect, `cannot send the result: ${reason}`))
 }
 
 /** Encodes the result of a failed attempt. */
@@ -174,8 +167,8 @@ export function failure(task: string, kind: Failure['kind'], message: string): s
 
 /** The failure of a step or a workflow whose output cannot be used. */
 export function invalid(reason: string, isUnknown: boolean): Failure {
-  const message = isUnknown ? `${UNKNOWN}the tool has returned an invalid output: ` : 'invalid output: '
-  return shortened({ kind: 'permanent', message: message + reason })
+  const message = isUnknown ? invalidOutputMessage(reason) : `invalid output: ${reason}`
+  return shortened({ kind: 'permanent', message })
 }
 
 /** A failure with a message that the server takes. */

@@ -2,6 +2,7 @@
 
 import { relative } from 'node:path'
 import type { Submission } from '../client/client.js'
+import { isReusedKey } from '../compat.js'
 import type { Embedded } from '../discovery/embedded.js'
 import { canonical, hash } from '../engine/identity.js'
 import { budgetOf } from '../engine/options.js'
@@ -45,7 +46,7 @@ export function headerKey({ key }: RunOptions): string | undefined {
 
 /** Throws the error of a submission, with the user's key if that is what the server refuses. */
 export function explainKey(error: unknown, { key }: RunOptions): never {
-  if (key && error instanceof ApiError && error.status === 409 && /idempotency-key/i.test(error.detail)) {
+  if (key && error instanceof ApiError && isReusedKey(error)) {
     error.message = `the key "${key}" belongs to a run with another input or other options; use a new key (409 conflict)`
   }
   throw error

@@ -1,5 +1,6 @@
 // One start of a worker: the session's thread, the tools' runner, the workflows, and the order in which they stop.
 
+import { isLookUp, unknownDeclaredOption } from '../compat.js'
 import { EntrySender } from '../engine/entry-sender.js'
 import { Host, type Workflows } from '../engine/host.js'
 import { ApiError, Unrecognized } from '../errors.js'
@@ -7,7 +8,7 @@ import { endpoints } from '../http/endpoint.js'
 import { Nodes, restartedByKit } from '../http/nodes.js'
 import { installForWorker } from '../patches/install.js'
 import { logUnkept } from '../protocol/late-results.js'
-import { type Command, LOOK_UP, LOOK_UP_SLOTS, type Notice, type Setup, type Task } from '../protocol/messages.js'
+import { type Command, LOOK_UP_SLOTS, type Notice, type Setup, type Task } from '../protocol/messages.js'
 import { isReplayWorker, strayTask } from '../protocol/replay-worker.js'
 import { explained, returnThread, takeThread } from '../protocol/session-threads.js'
 import { TextSender } from '../protocol/text-sender.js'
@@ -159,7 +160,7 @@ export class Service {
       return this.stop()
     }
     // Look-ups come from a session of their own.
-    if (all[0]?.tool.startsWith(LOOK_UP)) return this.#lookUps.start(all, receivedAt)
+    if (all[0] && isLookUp(all[0])) return this.#lookUps.start(all, receivedAt)
     const tasks = all.filter(({ workflow }) => !workflow)
     if (tasks.length) this.#runner.start(tasks, receivedAt)
     this.#host?.start(all.filter(({ workflow }) => workflow))
@@ -174,7 +175,7 @@ export class Service {
 
 function refusal({ status, body, declaring }: Notice & { type: 'refused' }): ApiError {
   const error = new ApiError(status, body)
-  const [, lacking] = /unknown field .(thread|reconcile|approve)\b/.exec(error.message) ?? []
+  const lacking = unknownDeclaredOption(error)
   if (!declaring || (status !== 422 && !lacking)) return error
   const feature = lacking === 'thread' ? 'threads' : `the option ${lacking} of tools`
   const reason = lacking ? `the server is of a release without ${feature}; upgrade it` : error.message

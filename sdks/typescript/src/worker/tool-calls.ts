@@ -1,8 +1,9 @@
 // Finds the function for the task of a tool or a look-up, and calls it in its context.
 
+import { isLookUp, lookedUpName } from '../compat.js'
 import { wrapped } from '../engine/around.js'
 import { inTool } from '../engine/scope.js'
-import { LOOK_UP, type Task } from '../protocol/messages.js'
+import type { Task } from '../protocol/messages.js'
 import type { ToolContext } from '../protocol/tool-context.js'
 import type { AsyncContext } from '../support/detached.js'
 import { hasLookUps, look, lookUpOfStep } from '../workflow/look-ups.js'
@@ -23,7 +24,7 @@ export function lookUpNames({ tools, steps, workflows }: WorkerCore): string[] {
 export function toolCaller(core: WorkerCore, inContext: AsyncContext): Tools['call'] {
   return (task, context, nodes, isOver, untimed) => {
     const way = { runId: task.run_id, nodes, task: task.task, calling: task, context, isOver }
-    if (task.tool.startsWith(LOOK_UP)) return inContext(() => inTool(way, () => lookUp(core, task, context)))
+    if (isLookUp(task)) return inContext(() => inTool(way, () => lookUp(core, task, context)))
     const [{ runId, step, attempt }, wrapper] = [context, core.options.aroundStep]
     const tool = core.definitions.tool(task.tool)!
     // A program may have put a function of its own into `worker.tools`.
@@ -40,7 +41,7 @@ export function toolCaller(core: WorkerCore, inContext: AsyncContext): Tools['ca
 
 function lookUp({ definitions, options }: WorkerCore, task: Task, context: ToolContext): Promise<object> {
   const { step, input } = task.input as { step?: string; input: unknown }
-  const tool = definitions.tool(task.tool.slice(LOOK_UP.length))
+  const tool = definitions.tool(lookedUpName(task))
   // The text of a look-up is not that of its call.
   context.text = () => {}
   return look(step ? lookUpOfStep(step) : tool && servedTools.get(tool)?.lookUp(context), input, options.errors ?? [])

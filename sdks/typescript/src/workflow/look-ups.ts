@@ -5,6 +5,7 @@
 
 import { inspect, isDeepStrictEqual } from 'node:util'
 import type { z } from 'zod'
+import { lookUpTool } from '../compat.js'
 import { workers } from '../discovery/workers.js'
 import { argumentsOf, type Ignored } from '../engine/identity.js'
 import { difference, keepOutput } from '../engine/lenient-outputs.js'
@@ -13,7 +14,7 @@ import { rebuild } from '../engine/recorded-outputs.js'
 import { misused } from '../engine/warnings.js'
 import { type ErrorClass, NoEffect, Permanent } from '../errors.js'
 import { describe } from '../protocol/causes.js'
-import { LOOK_UP, sendable } from '../protocol/messages.js'
+import { sendable } from '../protocol/messages.js'
 import { decode } from '../serialization/decode.js'
 import { withFiles } from '../serialization/file-values.js'
 import { encodeOutput } from '../serialization/outputs.js'
@@ -95,7 +96,7 @@ export function lookUpOfStep(name: string): LookUp | undefined {
   if (!step) return undefined
   const { fn, ignore, output, mayPack } = step
   return {
-    find: (input) => stubbed('step', LOOK_UP + name, fn)(...argumentsOf(withFiles(input), ignore)),
+    find: (input) => stubbed('step', lookUpTool(name), fn)(...argumentsOf(withFiles(input), ignore)),
     async write(value) {
       if (output) await rebuild(output, decode(encodeOutput(value)), '')
       return keepOutput(value, { what: `step "${name}"`, schema: output, mayPack })

@@ -4,11 +4,11 @@
 // process must know these steps from its imports alone: each has the option `input`, or is the undo of another step.
 
 import { z } from 'zod'
+import { lookUpTool } from '../compat.js'
 import { workers } from '../discovery/workers.js'
 import { type ApproveRule, isApprove } from '../engine/approvals.js'
 import { policyOf, type StepTarget, stepTargets, targetOf } from '../engine/options.js'
 import { misused } from '../engine/warnings.js'
-import { LOOK_UP } from '../protocol/messages.js'
 import type { ToolContext } from '../protocol/tool-context.js'
 import { withFiles } from '../serialization/file-values.js'
 import { isInTask } from '../support/context.js'
@@ -89,7 +89,7 @@ function toolOf({ name, fn, settings }: Source): Tool<never, unknown> {
     timeout: timeout === Infinity ? NO_TIMEOUT : timeout,
     approve: ruleFor(settings),
     reconcile:
-      typeof reconcile === 'function' ? (value) => stubbed('step', LOOK_UP + name, reconcile)(value) : reconcile,
+      typeof reconcile === 'function' ? (value) => stubbed('step', lookUpTool(name), reconcile)(value) : reconcile,
     run(value: unknown, context: ToolContext) {
       servedSteps.set(context, name)
       return stubbed('step', name, fn)(value)

@@ -2,6 +2,7 @@
 
 import { randomUUID } from 'node:crypto'
 import { z } from 'zod'
+import { lookUpTool } from '../compat.js'
 import { type ApproveRule, isApprove, ruleOf } from '../engine/approvals.js'
 import { make } from '../engine/calls.js'
 import { type CallOptions, register, type Target } from '../engine/options.js'
@@ -9,7 +10,6 @@ import { currentScope, currentTool, serving } from '../engine/scope.js'
 import { allowingNoOutput } from '../engine/undos.js'
 import { requireDefaults } from '../engine/unseen-defaults.js'
 import { CraneError } from '../errors.js'
-import { LOOK_UP } from '../protocol/messages.js'
 import { refuseUnrecorded } from '../protocol/replay-worker.js'
 import type { Context, ToolContext } from '../protocol/tool-context.js'
 import { checkInput } from '../serialization/inputs.js'
@@ -182,7 +182,7 @@ function lookUpOf<S extends z.ZodType, O>(
 ): LookUp | undefined {
   if (typeof reconcile !== 'function') return undefined
   return {
-    find: async (value) => stubbed('tool', LOOK_UP + name, reconcile)(await parse(value), context),
+    find: async (value) => stubbed('tool', lookUpTool(name), reconcile)(await parse(value), context),
     write: async (value) => encodeOutput(output ? await checkOutput(output, value) : value),
   }
 }

@@ -8,6 +8,7 @@ from typing import Any
 
 from pydantic_core import from_json
 
+from .._compat import is_reused_key
 from .._engine.identity import digest
 from .._engine.scope import current
 from .._errors import ApiError
@@ -125,7 +126,7 @@ async def _is_used_without_tenant(transport: Transport, key: str) -> bool:
 
 async def _labels_of_run(transport: Transport, error: ApiError) -> Labels | None:
     """Those of the run that has the key, if that is why a request is refused."""
-    if error.status == 409 and "Idempotency-Key" in error.detail and (run_id := error.details.get("run_id")):
+    if is_reused_key(error) and (run_id := error.details.get("run_id")):
         with suppress(ApiError):
             data, _ = await transport.request("GET", path("runs", run_id) + "?view=summary")
             return from_json(data).get("labels") or {}

@@ -2,9 +2,9 @@
 
 from typing import TYPE_CHECKING, Any
 
+from .._compat import message_with_cause
 from .._errors import Error
 from .._protocol import replay_worker
-from .._protocol.ledger import UNKNOWN
 from .._serialization.values import encode
 from .attempt import Attempt
 from .outbox import Entry
@@ -131,8 +131,9 @@ def refused(attempt: Attempt, entry: Entry, reason: str) -> bool:
         outbox.restore(entry)
     elif entry.results and not (result := entry.results[0]).is_replaced:
         form = result.call.form
-        prefix = UNKNOWN if form.is_once else ""
-        result.outcome = {"kind": "permanent", "message": f"{prefix}cannot send the result of {form.what}: {reason}"}
+        cause = "outcome_unknown" if form.is_once else None
+        message = message_with_cause(cause, f"cannot send the result of {form.what}: {reason}")
+        result.outcome = {"kind": "permanent", "message": message}
         result.is_replaced, result.call.body.written = True, None
         outbox.restore(entry)
     elif entry.notes:

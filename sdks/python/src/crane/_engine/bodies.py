@@ -9,10 +9,10 @@ from typing import Any
 
 from pydantic_core import from_json
 
+from .._compat import message_with_cause
 from .._errors import Error, Transient
 from .._http.endpoint import path
 from .._protocol import verdicts
-from .._protocol.ledger import UNKNOWN
 from .._protocol.tool_context import is_in_tool
 from .._protocol.traces import trace
 from .._serialization import frameworks, numbers
@@ -294,7 +294,8 @@ def _written(call: Call, value: object) -> _Outcome:
         reason = str(problem) if isinstance(problem, Unwritable) else verdicts.describe(problem)
     call.body.raised = error = TypeError(f"cannot record the output of {call.form.what}: {reason}")
     if call.form.is_once:
-        return {"kind": "permanent", "message": f"{UNKNOWN}{call.form.what} has run, but its output is lost: {reason}"}
+        detail = f"{call.form.what} has run, but its output is lost: {reason}"
+        return {"kind": "permanent", "message": message_with_cause("outcome_unknown", detail)}
     return recorded_errors.recorded(error, "permanent", str(error))
 
 
@@ -308,7 +309,7 @@ def _failure(call: Call, scope: Scope, error: BaseException) -> _Outcome:
     if is_signal := frameworks.is_signal(error):
         kind = verdicts.final_kind(error, call.form.is_once)
     if isinstance(error, asyncio.CancelledError) and call.form.is_once and not isinstance(error, Abandoned):
-        message = UNKNOWN + message
+        message = message_with_cause("outcome_unknown", message)
     if not (is_signal or verdicts.is_deliberate(error) or verdicts.is_recorded(error)):
         run_id = scope.attempt.task["run_id"]
         log.warning("attempt %d of step %s in run %s failed: %s", scope.number, scope.step, run_id, message)

@@ -9,8 +9,8 @@ from typing import Any, cast
 
 from pydantic_core import from_json
 
+from .._compat import cause_of, detail_of
 from .._errors import NoEffect, upgrade_advice
-from .._protocol.ledger import NO_EFFECT
 from .._serialization import numbers
 from .._serialization.frameworks import context_member, renew_interrupt
 from .._serialization.shapes import dotted
@@ -218,9 +218,9 @@ def result(call: Call) -> Any:
     error = recorded_errors.rebuilt(call.error, call.step, call.body.raised)
     if _has_expired(call.form, call.error):
         raise recorded_errors.as_expired(error)
-    if not (call.form.has_steps or call.error.get("type")) and str(error).startswith(NO_EFFECT):
+    if not (call.form.has_steps or call.error.get("type")) and cause_of(call.error) == "no_effect":
         # The verdict of a look-up names no class.
-        raise recorded_errors.without_retry(NoEffect(str(error).removeprefix(NO_EFFECT)))
+        raise recorded_errors.without_retry(NoEffect(detail_of(call.error, "no_effect")))
     if call.body.raised is None:
         renew_interrupt(error)
     if call.origin:
@@ -240,7 +240,7 @@ def _has_expired(form: Form, error: dict[str, Any]) -> bool:
     """Whether the call's own wait has ended it, and neither its timeout nor a wait among its steps."""
     if error.get("kind") != "timeout" or error.get("type") or (form.has_steps and not form.question):
         return False
-    return error.get("message", "").startswith("nobody answered within")
+    return cause_of(error) == "expired"
 
 
 def _block_on(call: Call) -> None:

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Any
 
+from .._compat import passed_waits
 from .._http.endpoint import Endpoint
 from .._serialization.values import encode, encode_plain
 from .call import Call
@@ -133,7 +134,7 @@ class Outbox:
     def tell_passed(self) -> None:
         """Lists the waits that a replay has passed since the last time."""
         if (passed := self._record.passed) is not None:
-            self.values.append(b'{"id":":passed","value":%b}' % encode(passed))
+            self.values.append(passed_waits(encode(passed)))
             passed.clear()
 
     def restore(self, entry: Entry) -> None:

@@ -4,6 +4,7 @@ from collections import deque
 from collections.abc import Iterator
 from typing import Any
 
+from .._compat import recorded_input, start_facts
 from .call import Call
 
 Item = dict[str, Any]
@@ -13,8 +14,6 @@ RULES = 2
 """The version of the rules for what is recorded. Releases that knew none have recorded under the first."""
 MARK = ":reads."
 """With the id of a wait, it is the id of the value that `times` keeps for that wait."""
-_START = ":start."
-_INPUT = ":input."
 
 
 class Record:
@@ -67,10 +66,14 @@ class Record:
             self.has_notes = self.has_notes or id.startswith("order.")
             if id.startswith(MARK):
                 self.marks.setdefault(item.get("parent") or "", []).append((*item["value"], id.removeprefix(MARK)))
-            elif id.startswith(_START):
-                self.starts[id.removeprefix(_START)] = self.values.pop(id)
-            elif id.startswith(_INPUT):
-                self.starts.setdefault(id.removeprefix(_INPUT), {})["input"] = self.values.pop(id)
+            elif started := start_facts(item):
+                call, facts = started
+                self.starts[call] = facts
+                del self.values[id]
+            elif recorded := recorded_input(item):
+                call, input = recorded
+                self.starts.setdefault(call, {})["input"] = input
+                del self.values[id]
             return
         if parent := item.get("parent"):
             self.inside.setdefault(parent, {})[id] = item

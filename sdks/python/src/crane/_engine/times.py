@@ -8,6 +8,7 @@ import threading
 from collections import deque
 from datetime import datetime, timezone
 
+from .._compat import clock_note
 from .call import Call
 from .identity import digest
 from .record import MARK
@@ -65,7 +66,7 @@ class Times:
             if self._unwritten:
                 attempt.remember(scope, MARK + self._wait, self._unwritten)
             if not scope.id:
-                attempt.remember(scope, f":clock.{self._start}", True)
+                attempt.remember(scope, *clock_note(self._start))
             self._has_drawn = True
         present = datetime.now(timezone.utc).isoformat()
         if not is_further:

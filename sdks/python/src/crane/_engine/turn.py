@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic_core import from_json
 
+from .._compat import cut_off_note
 from .._serialization import dropped, numbers
 from .._serialization.defaults import copy_of
 from .._serialization.outputs import Unwritable
@@ -159,7 +160,7 @@ class Turn:
         """Records who deals with what agents had in interrupted turns. Only the first decision of a turn counts."""
         if self._given.get("cut_off"):
             with attempt.host.lock:
-                attempt.remember(attempt.root, ":interrupted", to_agents)
+                attempt.remember(attempt.root, *cut_off_note(to_agents))
 
     def _returns(self, hint: Any) -> lenient_outputs.Lenient:
         return lenient_outputs.Lenient(self._what, None if hint is Any else output_of(hint))

@@ -4,15 +4,11 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any
 
+from .._compat import invalid_output_message, message_with_cause, reports_unknown_outcome
 from .._serialization.values import encode, encode_plain, present
 
 INLINE_BYTES = 512 * 1024
 """A larger output gets a request of its own."""
-UNKNOWN = "outcome unknown: "
-"""How a message begins that tells the server that the call may have had its effect."""
-NO_EFFECT = "no effect: "
-"""How a message begins that tells it that the call has had none."""
-_INVALID_OUTPUT = f"{UNKNOWN}the tool has returned an invalid output: "
 _REQUEST_BYTES = 999_000
 _MESSAGE_CHARACTERS = 4_000
 
@@ -34,7 +30,7 @@ def failure(task: str, kind: str, message: str, retry_after: str | None = None, 
 
 def invalid_output(task: str, reason: str) -> bytes:
     """Encodes the result of a tool that has returned, and so has had its effect, but whose output cannot be used."""
-    return failure(task, "permanent", _INVALID_OUTPUT + reason)
+    return failure(task, "permanent", invalid_output_message(reason))
 
 
 @dataclass(slots=True)
@@ -150,9 +146,9 @@ def _replacement(task: str, result: bytes, reason: str) -> bytes:
     """A result that says as much about the effect of the call as the one that the server has refused."""
     if result.startswith(success(task, b"")[:-1]):
         return invalid_output(task, f"cannot send it: {reason}")
-    prefix = UNKNOWN if b'"message":"%b' % UNKNOWN.encode() in result else ""
+    cause = "outcome_unknown" if reports_unknown_outcome(result) else None
     kind = "transient" if isinstance(result, Unsure) else "permanent"
-    return failure(task, kind, f"{prefix}cannot send the result: {reason}")
+    return failure(task, kind, message_with_cause(cause, f"cannot send the result: {reason}"))
 
 
 def _take(waiting: dict[str, bytes], room: int, most: int | None = None) -> tuple[dict[str, bytes], int]:

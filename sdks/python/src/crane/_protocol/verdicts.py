@@ -8,8 +8,9 @@ import subprocess
 from collections.abc import Iterator
 from typing import cast
 
+from .._compat import escaped_message, message_with_cause
 from .._errors import CallFailed, NoEffect, OutcomeUnknown, Permanent, Transient
-from .ledger import NO_EFFECT, UNKNOWN, Unsure, failure
+from .ledger import Unsure, failure
 
 RECORDED = "__crane_recorded__"
 """The attribute of an exception that was built from the record."""
@@ -47,18 +48,18 @@ def judge(error: BaseException, is_once: bool, reconciles: bool = False) -> tupl
     message, inside = describe(error), _leaves(error)
     # In a group, or from an inner call, it says nothing of what the rest of the body has done.
     if isinstance(error, NoEffect) and not is_recorded(error):
-        return "transient", NO_EFFECT + message, error.retry_after
-    if message.startswith(NO_EFFECT):
-        message = f"{type(error).__name__}: {message}"
+        return "transient", message_with_cause("no_effect", message), error.retry_after
+    # The words of another service must not pass for the verdict.
+    message = escaped_message(message, type(error).__name__)
     if any(isinstance(one, OutcomeUnknown) and not is_recorded(one) for one in inside):
-        return "permanent", UNKNOWN + message, None
+        return "permanent", message_with_cause("outcome_unknown", message), None
     if all(isinstance(one, Permanent) or is_recorded(one) for one in inside):
         # The `Permanent` of an inner call does not deny an effect of this one.
         is_in_doubt = reconciles and any(map(is_recorded, inside))
         return "transient" if is_in_doubt else final_kind(error, is_once), message, None
     pause = next((one.retry_after for one in inside if isinstance(one, Transient) and one.retry_after), None)
     is_unknown = is_once and not isinstance(error, Transient) and _is_unanswered(error)
-    return "transient", UNKNOWN + message if is_unknown else message, pause
+    return "transient", message_with_cause("outcome_unknown" if is_unknown else None, message), pause
 
 
 def final_kind(error: BaseException, is_once: bool) -> str:

@@ -13,6 +13,7 @@ from typing import Any
 
 from pydantic_core import from_json
 
+from .._compat import look_up_tool, looked_up_name
 from .._engine import around
 from .._engine.around import Around
 from .._errors import Error
@@ -27,8 +28,6 @@ from .._support.detached import detached
 from .._support.thread_pool import ThreadPool
 from .._workflow import look_ups
 from .._workflow.tool import Tool
-
-_PREFIX = "reconcile:"
 
 
 @dataclass(slots=True)
@@ -102,7 +101,9 @@ class LookUpRunner:
 
     def _announce(self) -> None:
         served = self._served.items()
-        names = [_PREFIX + name for name, one in served if (one.look_up if one.kind == "tool" else look_ups.of_steps)]
+        names = [
+            look_up_tool(name) for name, one in served if (one.look_up if one.kind == "tool" else look_ups.of_steps)
+        ]
         with self._lock:
             if names and self._announce in look_ups.listeners:
                 self._ledger.identity = self._ledger.identity | {"tools": names}
@@ -138,7 +139,7 @@ class LookUpRunner:
     def _verdict(self, look: _Look) -> bytes:
         task, context = look.task, look.context
         asked = task["input"] if "input" in task else from_json(self._transfer(look, "GET", "input"))
-        served = self._served[task["tool"].removeprefix(_PREFIX)]
+        served = self._served[looked_up_name(task)]
         if "step" in asked and (look_up := look_ups.of_step(asked["step"], served.made)):
             arguments = look_up.arguments(asked["input"])
         elif "step" not in asked and (look_up := served.look_up):

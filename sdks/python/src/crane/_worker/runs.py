@@ -17,6 +17,7 @@ from pydantic_core import from_json
 import crane
 
 from .._client import passes, recorded_requests, starter
+from .._compat import is_reused_key
 from .._discovery.destination import Destination, destination_of
 from .._engine.identity import digest
 from .._engine.options import with_durations
@@ -249,7 +250,7 @@ class Launch:
             if error.status == 409 and is_noted and b'"$file"' in input and (run_id := error.details.get("run_id")):
                 return from_json((await transport.request("GET", path("runs", run_id) + "?view=summary"))[0])
             # The server names a header that the caller has never seen.
-            if error.status == 409 and "Idempotency-Key" in error.detail and (given := self.options.get("key")):
+            if is_reused_key(error) and (given := self.options.get("key")):
                 error.detail = (
                     f'the key "{given}" belongs to a run with another workflow, other arguments or other options; '
                     "repeat that call exactly, or use a new key"

@@ -14,6 +14,7 @@ from typing import Any
 
 from pydantic_core import from_json
 
+from .._compat import declared_as_step, workflow_of_step
 from .._engine.attempt import Attempt
 from .._engine.scope import Abandoned
 from .._engine.warnings import misused
@@ -30,7 +31,6 @@ from .._workflow.tool import PROTECTIONS, Tool
 
 log = logging.getLogger("crane")
 
-_MARK = "step of workflow "
 _FIRST_LOOK_SECONDS = 1
 _LOOK_SECONDS = 30
 _REQUEST_SECONDS = 5
@@ -138,9 +138,8 @@ class ServedSteps:
                 log.warning("%s", error)
 
     def _declare(self, tool: Tool[..., Any], workflow: str, replaces: bool) -> None:
-        marked = {**tool.declaration.get("output_schema", {}), "$comment": _MARK + workflow}
         target = path("tools", tool.name) + ("" if replaces else "?new_runs=false")
-        stored = self._request("PUT", target, encode(tool.declaration | {"output_schema": marked}))
+        stored = self._request("PUT", target, encode(declared_as_step(tool.declaration, workflow)))
         for option in PROTECTIONS:
             if (is_stored := stored.get(option) not in (None, False)) != bool(tool.settings.get(option)):
                 message = 'as an undo or a tool, step "%s" %s %s, since an earlier declaration holds; to reset it, '
@@ -151,9 +150,8 @@ class ServedSteps:
 
     def _owner(self, stored: dict[str, Any]) -> Tool[..., Any] | None:
         """The workflow of this worker that a declaration names."""
-        schema: Any = stored.get("output_schema")
-        mark = str(schema.get("$comment")) if hasattr(schema, "get") else ""
-        return self._own.get(mark.removeprefix(_MARK)) if mark.startswith(_MARK) else None
+        workflow = workflow_of_step(stored)
+        return None if workflow is None else self._own.get(workflow)
 
     def _stored(self, name: str) -> dict[str, Any]:
         try:

@@ -1,0 +1,165 @@
+"""Packs and unpacks the facts that the protocol carries in fields which mean something else.
+
+Released nodes and SDKs know these facts only in these forms, so the forms must not change. No other module knows them.
+"""
+
+import re
+from collections.abc import Mapping
+from typing import Any, Literal, Protocol
+
+# The cause of an error is a phrase at the start of its message, since older nodes refuse new kinds of errors.
+
+ReportedCause = Literal["outcome_unknown", "no_effect"]
+"""What a worker can say about the effect of a failed call: it may have had one, or it has certainly had none."""
+Cause = ReportedCause | Literal["expired"]
+"""What has caused an error, where its kind is too coarse. `expired` means that nobody has answered a wait in time."""
+
+_PHRASES: dict[Cause, str] = {
+    "outcome_unknown": "outcome unknown: ",
+    "no_effect": "no effect: ",
+    "expired": "nobody answered within",
+}
+
+
+def cause_of(error: Mapping[str, Any]) -> Cause | None:
+    """The cause of an error of the protocol, or `None` if its kind says all that is known."""
+    message: str = error.get("message", "")
+    for cause, phrase in _PHRASES.items():
+        if message.startswith(phrase):
+            return cause
+    return None
+
+
+def detail_of(error: Mapping[str, Any], cause: ReportedCause) -> str:
+    """The message of an error that has this cause, as it was before `message_with_cause`."""
+    return error.get("message", "").removeprefix(_PHRASES[cause])
+
+
+def message_with_cause(cause: ReportedCause | None, detail: str) -> str:
+    """The message that reports a cause to the node. Without a cause, it is the detail."""
+    return _PHRASES[cause] + detail if cause else detail
+
+
+def invalid_output_message(reason: str) -> str:
+    """The message of a call that has returned an output which cannot be used. Its outcome counts as unknown."""
+    return message_with_cause("outcome_unknown", f"the tool has returned an invalid output: {reason}")
+
+
+def escaped_message(message: str, class_name: str) -> str:
+    """The message of an exception, changed if the node would take its words for a report of no effect."""
+    return f"{class_name}: {message}" if message.startswith(_PHRASES["no_effect"]) else message
+
+
+def reports_unknown_outcome(result: bytes) -> bool:
+    """Whether any error in an encoded result has an unknown outcome. The result need not be valid JSON."""
+    return b'"message":"%b' % _PHRASES["outcome_unknown"].encode() in result
+
+
+# Some refusals of requests differ from others only in their words.
+
+
+class Refusal(Protocol):
+    """The response to a request that the node has refused."""
+
+    status: int
+    detail: str
+
+
+Feature = Literal["threads", "outage", "effects"]
+"""What older nodes lack. `threads` includes delayed runs, and `effects` are the options that guard a call's effect."""
+
+_REFUSALS: dict[Feature, re.Pattern[str]] = {
+    "threads": re.compile(
+        r'unknown field (`thread`, expected one of `strict`|"(delay|at)" \(known are prompt)'
+        r"|there is no /api/v1/threads\b"
+    ),
+    "outage": re.compile(r"unknown field `outage`, expected one of `strict`"),
+    "effects": re.compile(
+        r"unknown field (`(reconcile|approve|transaction)`, expected one of `(description|pure)`"
+        r"|.on_behalf_of. \(known are prompt)"
+        r"|^options: invalid type: map, expected a boolean"
+    ),
+}
+_UNKNOWN_PASS_OPTION = re.compile(r"unknown field `(unstreamed|sources|reasoning)`, expected one of `workflow`")
+
+
+def is_reused_key(refusal: Refusal) -> bool:
+    """Whether the idempotency key of a submission belongs to a run with another request."""
+    return refusal.status == 409 and "Idempotency-Key" in refusal.detail
+
+
+def node_lacks(feature: Feature, detail: str) -> bool:
+    """Whether the text of a refusal is that of a node which is too old for the feature."""
+    return bool(_REFUSALS[feature].search(detail))
+
+
+def unknown_pass_option(detail: str) -> str | None:
+    """The option of a chat pass that the node is too old for, according to the text of its refusal."""
+    found = _UNKNOWN_PASS_OPTION.search(detail)
+    return found[1] if found else None
+
+
+# A look-up travels as a task of a tool that does not exist.
+
+_LOOK_UP = "reconcile:"
+
+
+def look_up_tool(name: str) -> str:
+    """The tool for which a worker polls to get the look-ups of a tool or a workflow."""
+    return _LOOK_UP + name
+
+
+def looked_up_name(task: Mapping[str, Any]) -> str:
+    """The tool or workflow whose call the task of a look-up asks about."""
+    return task["tool"].removeprefix(_LOOK_UP)
+
+
+# A declaration has no member for the workflow that a step belongs to, so a comment in its output schema names it.
+
+_STEP_OF = "step of workflow "
+
+
+def declared_as_step(declaration: Mapping[str, Any], workflow: str) -> dict[str, Any]:
+    """A copy of a tool's declaration which says that the tool is a step of this workflow."""
+    schema = {**declaration.get("output_schema", {}), "$comment": _STEP_OF + workflow}
+    return {**declaration, "output_schema": schema}
+
+
+def workflow_of_step(declaration: Mapping[str, Any]) -> str | None:
+    """The workflow that a stored declaration names, if the tool is a step."""
+    schema: Any = declaration.get("output_schema")
+    comment = str(schema.get("$comment")) if hasattr(schema, "get") else ""
+    return comment.removeprefix(_STEP_OF) if comment.startswith(_STEP_OF) else None
+
+
+# Entries and their answers have no members for the following facts, which travel as values with reserved ids.
+
+_START = ":start."
+_INPUT = ":input."
+
+
+def start_facts(item: Mapping[str, Any]) -> tuple[str, dict[str, Any]] | None:
+    """If a value of the record describes the next start of a call: the call's id, and the facts of that start."""
+    id: str = item["id"]
+    return (id.removeprefix(_START), item["value"]) if id.startswith(_START) else None
+
+
+def recorded_input(item: Mapping[str, Any]) -> tuple[str, Any] | None:
+    """If a value of the record is the input for the next start of a call: the call's id, and that input."""
+    id: str = item["id"]
+    return (id.removeprefix(_INPUT), item["value"]) if id.startswith(_INPUT) else None
+
+
+def passed_waits(ids: bytes) -> bytes:
+    """Encodes the value that tells the node which waits a replay has passed, from their encoded ids."""
+    return b'{"id":":passed","value":%b}' % ids
+
+
+def clock_note(start: str) -> tuple[str, bool]:
+    """The id and the value that tell the node how the ids of the function's own times begin."""
+    return f":clock.{start}", True
+
+
+def cut_off_note(to_agents: bool) -> tuple[str, bool]:
+    """The id and the value that tell the node whether to add the turns that were cut off to a conversation."""
+    return ":interrupted", to_agents

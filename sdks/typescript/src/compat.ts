@@ -1,0 +1,123 @@
+// Packs and unpacks the facts that the protocol carries in fields which mean something else.
+//
+// Released nodes and SDKs know these facts only in these forms, which must not change. No other module knows them.
+
+// The cause of an error is a phrase at the start of its message, since older nodes refuse new kinds of errors.
+
+/** What a worker can say about the effect of a failed call: it may have had one, or it has certainly had none. */
+export type ReportedCause = 'outcome_unknown' | 'no_effect'
+
+/** What has caused an error, where its kind is too coarse. 'expired' means that nobody has answered a wait in time. */
+export type Cause = ReportedCause | 'expired'
+
+/** An error of the protocol, as a worker sends it or the record has it. */
+export interface WireError {
+  kind: string
+  message: string
+}
+
+const PHRASES: Record<Cause, string> = {
+  outcome_unknown: 'outcome unknown: ',
+  no_effect: 'no effect: ',
+  expired: 'nobody answered within',
+}
+const CAUSES = Object.keys(PHRASES) as Cause[]
+
+/** The cause of an error, or nothing if its kind says all that is known. */
+export function causeOf(error: WireError): Cause | undefined {
+  return CAUSES.find((cause) => error.message.startsWith(PHRASES[cause]))
+}
+
+/** The message that reports a cause to the node. Without a cause, it is the detail. */
+export function messageWithCause(cause: ReportedCause | undefined, detail: string): string {
+  return cause ? PHRASES[cause] + detail : detail
+}
+
+/** The message of a call that has returned an output which cannot be used. Its outcome counts as unknown. */
+export function invalidOutputMessage(reason: string): string {
+  return messageWithCause('outcome_unknown', `the tool has returned an invalid output: ${reason}`)
+}
+
+/** The message of a thrown error, changed if the node would take its words for a report of no effect. */
+export function escapedMessage(message: string, className: string): string {
+  return message.startsWith(PHRASES.no_effect) ? `${className}: ${message}` : message
+}
+
+// Some refusals of requests differ from others only in their words. Older nodes refuse in the words of their parser.
+
+/** Whether the idempotency key of a submission belongs to a run with another request. */
+export function isReusedKey(refusal: { status: number; detail: string }): boolean {
+  return refusal.status === 409 && /idempotency-key/i.test(refusal.detail)
+}
+
+/** Whether the text of a refusal is that of a node which is too old for the option `outage` of workflows. */
+export function lacksOutage(detail: string): boolean {
+  return detail.includes('unknown field `outage`, expected one of `strict`')
+}
+
+/** The first of a request's members that the node is too old for. */
+export function unknownMember<Name extends string>(refusal: Error, members: readonly Name[]): Name | undefined {
+  return members.find((name) => refusal.message.includes(`unknown field \`${name}\``))
+}
+
+type DeclaredOption = 'thread' | 'reconcile' | 'approve'
+
+/** The option in the declaration of a tool or a workflow that the node is too old for. */
+export function unknownDeclaredOption(refusal: Error): DeclaredOption | undefined {
+  return /unknown field .(thread|reconcile|approve)\b/.exec(refusal.message)?.[1] as DeclaredOption | undefined
+}
+
+type CallOption = 'reconcile' | 'transaction'
+
+/** The option of a call that the node is too old for. */
+export function unknownCallOption(error: WireError): CallOption | undefined {
+  return /^options: unknown field .(reconcile|transaction)/.exec(error.message)?.[1] as CallOption | undefined
+}
+
+/** Whether the node has refused an object as an option of a call, as it does if it knows `approve` only as a flag. */
+export function expectsFlag(error: WireError): boolean {
+  return error.message.startsWith('options: invalid type: map, expected a boolean')
+}
+
+// A look-up travels as a task of a tool that does not exist.
+
+const LOOK_UP = 'reconcile:'
+
+/** The tool for which a worker polls to get the look-ups of a tool or a workflow. No real tool has such a name. */
+export function lookUpTool(name: string): string {
+  return LOOK_UP + name
+}
+
+/** Whether a task is a look-up, and not an attempt of a call. */
+export function isLookUp(task: { tool: string }): boolean {
+  return task.tool.startsWith(LOOK_UP)
+}
+
+/** The tool or workflow whose call the task of a look-up asks about. */
+export function lookedUpName(task: { tool: string }): string {
+  return task.tool.slice(LOOK_UP.length)
+}
+
+// Entries and their answers have no members for the following facts, which travel as values with reserved ids.
+
+const START = ':start.'
+
+/** If an item of the record describes the next start of a call: the call's id, and more members of that start. */
+export function startFacts(item: { id: string; value?: unknown }): { call: string; facts: unknown } | undefined {
+  return item.id.startsWith(START) ? { call: item.id.slice(START.length), facts: item.value } : undefined
+}
+
+/** Encodes the value that tells the node which waits a replay has passed. */
+export function passedWaits(ids: string[]): string {
+  return JSON.stringify({ id: ':passed', value: ids })
+}
+
+/** The id and the value that tell the node how the ids of the function's own times begin. */
+export function clockNote(start: string): [id: string, value: boolean] {
+  return [`:clock.${start}`, true]
+}
+
+/** The id and the value that tell the node whether to add the turns that were cut off to a conversation. */
+export function cutOffNote(toAgents: boolean): [id: string, value: boolean] {
+  return [':interrupted', toAgents]
+}
