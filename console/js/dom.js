@@ -11,7 +11,7 @@ export function h(name, attributes = {}, ...children) {
   return build("http://www.w3.org/1999/xhtml", name, attributes, children);
 }
 
-/** The same for SVG. */
+/** An SVG element, from the same arguments as `h`. */
 export function s(name, attributes = {}, ...children) {
   return build("http://www.w3.org/2000/svg", name, attributes, children);
 }

@@ -16,7 +16,7 @@ export const cut = (text, length) => (text.length > length ? `${text.slice(0, le
 export const words = (name) => name.replaceAll("_", " ");
 export const sum = (items, of) => items.reduce((total, item) => total + (of(item) ?? 0), 0);
 
-/** Those of `parts` that are not empty, on one line. */
+/** The parts that are not empty, on one line. */
 export const line = (...parts) => parts.filter(Boolean).join(" · ");
 
 /** A caller's name without the digits that identify a person from an identity provider. */

@@ -60,7 +60,7 @@ def outlast_lease(cluster: Cluster, runs: list[crane.Run]) -> None:
 @pytest.mark.only_in("typescript")
 @pytest.mark.long
 def test_runs_each_task_once_when_nodes_and_database_die(language: str, stack: ExitStack):
-    """The same tasks go through all failures, since each failure costs a lease."""
+    """One set of tasks goes through all failures, since each failure costs a lease."""
     reader = stack.enter_context(ThreadPoolExecutor(1))
     cluster = Cluster(stack)
     system = Harness(language, stack, cluster.join("a"))

@@ -120,7 +120,7 @@ class Project:
             self.until(lambda: any(wait.run_id == run_id for wait in client.waits()))
 
     def processes(self) -> list[int]:
-        """Those that work in the folder, which the embedded node does, too."""
+        """The ids of the processes that work in the folder, including the embedded node."""
         found: list[int] = []
         for process in Path("/proc").glob("[0-9]*"):
             with suppress(OSError):

@@ -118,7 +118,7 @@ class Sdk:
         self.claim = next(_numbers)
         self.bank = started.banks[self.claim] = Bank()
         self.labels = {"claim": str(self.claim)}
-        """Those of the runs of `start`."""
+        """The labels of the runs that `start` begins."""
         self._app = started
         self._runs: list[str] = []
         self.model.answer = call_first_tool

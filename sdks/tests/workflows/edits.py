@@ -140,7 +140,7 @@ class Editor:
         return Edit(lines, may=("held", "asked again", "changed_prompt", "paid_again"), twice=("proposed",))
 
     def prompt_after_wait(self) -> Edit:
-        """The same messages are sent again after a wait. A `sleep` then causes another replay with the same code."""
+        """The code sends its messages again after a wait. A `sleep` then causes another replay with the same code."""
         again = self._judge() if self._choose("is_same", True, False) else [propose("proxy", "verdict", "safety")]
         lines = [*self._judge(), self.stop(), PAY, *again, line("sleep", ms=500)]
         return Edit(lines, may=("changed_prompt",), is_last=True)

@@ -159,7 +159,7 @@ class Rollout:
         return False
 
     def _events(self, run: _Run) -> list[dict[str, Any]]:
-        """Those of the run and its children."""
+        """The events of the run and its children."""
         assert run.case
         ids = [run.case.id, *(child["run_id"] for child in self._ways.children(run.message.program, run.case.id))]
         events = [one | {"run_id": id} for id in ids for one in self._site.api("GET", f"/runs/{id}/events")]

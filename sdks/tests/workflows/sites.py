@@ -70,7 +70,7 @@ class Site:
         self.workers: dict[str, subprocess.Popen[bytes]] = {}
         self.cases: list[Case] = []
         self.sessions: dict[str, list[str]] = defaultdict(list)
-        """Those of all workers so far, by workflow."""
+        """The sessions of all workers so far, by workflow."""
         self._settings: dict[str, dict[str, Any]] = {}
         self._journal: defaultdict[str, list[dict[str, str]]] = defaultdict(list)
         self._read = 0
@@ -278,7 +278,7 @@ class Case:
         return run
 
     def settle(self) -> dict[str, Any]:
-        """The same with the whole run."""
+        """Waits until the run has ended or is held, and returns the whole run."""
         self.rest()
         return self.get()
 

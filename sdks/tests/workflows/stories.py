@@ -14,7 +14,7 @@ LAST = len(PHASES) - 1
 
 
 def versions(phase: int) -> set[str]:
-    """Those that have a worker."""
+    """The code versions that have a worker in this phase."""
     return {worker.removesuffix("-kept") for worker in PHASES[phase]}
 
 

@@ -69,7 +69,7 @@ def replays(site: Site) -> Iterator[Replays]:
 
 @pytest.fixture
 def alone(language: str, tmp_path: Path) -> Iterator[Replays]:
-    """The same on a node without other runs and declarations."""
+    """Replays on a node without other runs and declarations."""
     with ExitStack() as stack:
         site = Site(language, tmp_path, stack.enter_context(crane.testing.server()))
         stack.callback(lambda: print(site.log()))

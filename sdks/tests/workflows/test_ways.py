@@ -80,7 +80,7 @@ NODE_CONTROLS = [
     alone("third prompt", scripted("third_prompt", 0, 3), "effects of no"),
     (Story("old message", [scripted("reference", 0, 2), short(0, is_old=True)], "flat"), "stuck"),
 ]
-"""The same for the safeguards that the node of the release 168b84c5 lacks."""
+"""Stories that need a safeguard which the node of the release 168b84c5 lacks, each with what the judge says there."""
 
 FOUND = [
     Story("sleep removed", [scripted("deadline", 0, 3, change="sleep", order=("v2", "v1"))]),

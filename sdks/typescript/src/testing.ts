@@ -181,7 +181,7 @@ export class Server {
     fn: NoInfer<(this: This, ...args: A) => R | Promise<R>>,
     more?: NoInfer<{ reconcile?: (...args: A) => Finding<R> | Promise<Finding<R>> }>,
   ): void
-  /** The same for a tool, whose input and output are still checked. */
+  /** In this server's runs, calls `fn` in place of a tool, whose input and output are still checked. */
   stub<I, O>(
     tool: Tool<I, O>,
     fn: NoInfer<(input: I, context: ToolContext) => O | Promise<O>>,

@@ -63,7 +63,7 @@ export function inferred(ctx: Flow): void {
   void worker.workflow('a', { output: z.date(), run: () => 'today' })
 }
 
-/** The same for a turn of a thread. */
+/** A turn of a thread that never runs: the compiler is the test. */
 export const chat = worker.workflow('chat', {
   input: z.object({ text: z.string().default('') }),
   thread: { key: 'one' },

@@ -45,7 +45,7 @@ export const withoutEmpty = (filter) => Object.fromEntries(Object.entries(filter
 export const refine = (changes) => here({ ...changes, before: "" });
 
 /**
- * The same with one more value of a parameter that can be repeated.
+ * A link to the first page with one more value of a parameter that can be repeated.
  * @param {string} name
  * @param {string} value
  */

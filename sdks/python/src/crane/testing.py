@@ -423,7 +423,7 @@ def _server(workers: tuple[Worker, ...], config: str, replay: bool) -> Generator
 
 
 def _raise_warnings(node: Server, service: Service) -> None:
-    """Those of the runs that the test has not waited for. It may have killed the server."""
+    """Raises the warnings of the runs that the test has not waited for. The test may have killed the server."""
     with suppress(Error), sync.Client(node.url, service.worker.token, proxy="", retry_for=0) as client:
         for run in client.list(warnings=True, limit=100):
             service.show_warnings(run.model_dump())

@@ -17,7 +17,7 @@ from pydantic import BaseModel
 import crane
 
 settings: dict[str, Any] = {}
-"""Those of this worker. `plain` lists tools that are no steps, `approve` makes the refund ask, `edit`
+"""The settings of this worker. `plain` lists tools that are no steps, `approve` makes the refund ask, `edit`
 changes the prompts, and `describe` the description of the refund."""
 
 

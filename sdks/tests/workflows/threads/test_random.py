@@ -33,7 +33,7 @@ class Sender:
     """In their order. A delayed message has no place in it."""
     delayed: list[str] = field(default_factory=list[str])
     states: list[list[str]] = field(default_factory=list[list[str]])
-    """Those that it has read, or has seen a turn end with, in that order."""
+    """The states that the client has read, or has seen a turn end with, in that order."""
 
     def work(self, chat: Chat, name: str, random: Random) -> None:
         with crane.sync.Client(chat.site.server.url, proxy="", retry_for=100) as client:

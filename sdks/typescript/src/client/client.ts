@@ -55,7 +55,7 @@ export interface Submission extends Delay {
   onBehalfOf?: string
   /** Default: that of the plan, or 'normal'. */
   priority?: Priority
-  /** The same key again returns the same run. */
+  /** An idempotency key. Using it again returns the first run. */
   key?: string
   /** Returns when the run has ended or this time (up to 60 s) is over. */
   wait?: Duration

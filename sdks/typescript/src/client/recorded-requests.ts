@@ -19,7 +19,7 @@ const DETAILS = ['plan', 'prompt', 'replay', 'outcome_checks', 'unmatched_calls'
 
 /** The attempt of the step that makes a request. */
 export interface RequestAttempt {
-  /** The same in each attempt, in the characters of a header. */
+  /** A key that all attempts of the step share, in the characters of a header. */
   key: string
   attempt: number
   /** The input as it was recorded. The caller may have changed its objects since. */

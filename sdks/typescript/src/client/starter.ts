@@ -122,7 +122,7 @@ function isUsedWithoutTenant(transport: Transport, key: string): Promise<boolean
   )
 }
 
-/** Those of the run that has the key, if that is why a request is refused. */
+/** The labels of the run that has the key, if that is why a request is refused. */
 async function labelsOfRun(transport: Transport, error: unknown): Promise<Labels | undefined> {
   const isReused = error instanceof ApiError && isReusedKey(error)
   if (!isReused || typeof error.details.run_id !== 'string') return undefined

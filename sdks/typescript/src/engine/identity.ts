@@ -43,11 +43,11 @@ export function identityOf(input: unknown, defaults: Map<string, string>): strin
 
 /** The arguments of a step, by what they are to the record. */
 export interface Arguments {
-  /** Those that are recorded, with their positions. */
+  /** The arguments that are recorded, with their positions. */
   own: { index: number; value: unknown }[]
-  /** Those that a framework has supplied. */
+  /** The arguments that a framework has supplied. */
   contexts: unknown[]
-  /** The one of those that may have the user's data anywhere. */
+  /** The context that may have the user's data anywhere. */
   unfamiliar?: object
   /** The id of the model's call, if one of those has it. */
   toolCallId?: string

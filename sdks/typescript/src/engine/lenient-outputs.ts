@@ -209,7 +209,7 @@ function entriesOf(value: object): Iterable<[unknown, unknown]> {
   return Object.entries(value).filter(([name, field]) => !name.startsWith('_') && typeof field !== 'function')
 }
 
-/** The same for all items, so that a loop gives one warning. */
+/** The message without the indexes of items, so that a loop gives one warning. */
 export function general(message: string): string {
   return message.replace(/(?<=^|[. ])\d+(?=[.:]| is )/g, '*')
 }

@@ -50,7 +50,7 @@ export class Order {
   /** The member `missed` of entries, once the replay has not met a timer that has decided a race. */
   missed: string | undefined
   readonly #requests = new Set<number>()
-  /** Those whose answers have not begun. */
+  /** The requests whose answers have not begun. */
   readonly #asking = new Set<number>()
   #begun = 0
   readonly #present = new Map<string, Arrival>()
@@ -76,7 +76,7 @@ export class Order {
     scope.attempt.arrivals.add(this)
   }
 
-  /** Those of an open scope, which are made at the first need. */
+  /** The order of arrivals in an open scope, which is made at the first need. */
   static of(scope: Scope): Order {
     return (scope.arrivals ??= new Order(scope))
   }

@@ -65,7 +65,7 @@ export async function rebuild<S extends z.ZodType>(schema: S, json: unknown, pre
   }
 }
 
-/** The same for a caller that cannot wait, and so for a schema without asynchronous checks. */
+/** Parses JSON as `rebuild` does, for a caller that cannot wait. The schema must have no asynchronous checks. */
 export function rebuildNow(schema: z.ZodType, json: unknown): unknown {
   for (let round = 1; ; round++) {
     const parsed = schema.safeParse(json)

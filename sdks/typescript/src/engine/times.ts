@@ -36,7 +36,7 @@ export class Times {
     this.#ahead = [...(scope.attempt.record.marks?.get(scope.id) ?? [])].sort((a, b) => b.rank - a.rank)
   }
 
-  /** Those of a scope, which are made at the first need. */
+  /** The times of a scope, which are made at the first need. */
   static of(scope: Scope): Times {
     return (scope.times ??= new Times(scope))
   }

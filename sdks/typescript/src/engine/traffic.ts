@@ -44,7 +44,7 @@ export class Traffic {
     attempt.wake()
   }
 
-  /** That of an attempt, which is made at the first need. */
+  /** The traffic of an attempt, which is made at the first need. */
   static of(attempt: Attempt): Traffic {
     return (attempt.traffic ??= new Traffic(attempt))
   }

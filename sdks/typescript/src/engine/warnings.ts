@@ -120,7 +120,7 @@ export function misused(error: Error, scope = currentScope()): Error {
   return error
 }
 
-/** Those of a run. A node of an earlier release sends none. */
+/** The warnings of a run. A node of an earlier release sends none. */
 export function warningsOf(run: object): Warning[] {
   return (run as { warnings?: Warning[] }).warnings ?? []
 }

@@ -17,7 +17,7 @@ export interface Change {
   at: unknown
   set?: unknown
   remove?: boolean
-  /** That of a date. */
+  /** The new time of a date. */
   time?: unknown
   /** What the array or the set has from the index `from` on. */
   items?: unknown[]

@@ -31,9 +31,9 @@ export class Ledger {
   #mostResults = Infinity
   /** Stopped tasks whose functions still run. They keep their permits on the server while requests name them. */
   readonly #overdue = new Set<string>()
-  /** The same for the tasks of workflows whose steps may still run. */
+  /** Tasks of workflows whose steps may still run. They keep their permits on the server while requests name them. */
   readonly working = new Set<string>()
-  /** Those of each request. Older nodes ignore them, and would refuse a new member. */
+  /** The HTTP headers of each request. Older nodes ignore a new header, but refuse a new member of the body. */
   readonly headers: Record<string, string>
 
   constructor(

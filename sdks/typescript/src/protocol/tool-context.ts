@@ -9,7 +9,7 @@ export interface Context {
   /** The step's address. */
   step: string
   attempt: number
-  /** The same for all attempts of this step. A retry of the run can change it, so prefer `reference`. */
+  /** A key that all attempts of this step share. A retry of the run can change it, so prefer `reference`. */
   key: string
   /** When the attempt times out, on the clock of `Date.now()`. */
   deadline: number

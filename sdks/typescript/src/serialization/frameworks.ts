@@ -3,7 +3,7 @@
 // Any other framework's context is recognized by who passes it. These shapes also hold where the user's code hands a
 // context on, and records depend on them: for the ids of calls, and for the paths of changes.
 
-// Those of the Vercel AI SDK, of OpenAI Agents and LangGraph, and of Mastra.
+// The members with the user's data in a context of the Vercel AI SDK, of OpenAI Agents and LangGraph, and of Mastra.
 const STATE = ['experimental_context', 'context', 'requestContext', 'runtimeContext']
 
 /** Whether it is a framework's context that has the id of the model's call itself. */

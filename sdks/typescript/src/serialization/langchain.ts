@@ -30,7 +30,7 @@ export function loadClasses(): Promise<void> | undefined {
   return (loading ??= detached(() => Promise.all(PACKAGES.map(load)).then(() => void (isLoaded = true))))
 }
 
-/** The same if the process uses LangGraph. Loading at the end of a call would let later ends pass that one. */
+/** Loads the classes if the process uses LangGraph. Loading at a call's end would let later ends pass that one. */
 export function preloadClasses(): Promise<void> | undefined {
   return MARK in globalThis ? loadClasses() : undefined
 }

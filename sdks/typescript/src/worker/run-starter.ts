@@ -58,7 +58,7 @@ export class RunStarter implements Starter {
           const earlier = mayJoin ? runWithSameFiles(error, input) : undefined
           return earlier ? server.summaries.get(earlier) : explainKey(error, options)
         })
-      // The same words are a new message once their turn has ended. A person can give up a run with an unknown outcome.
+      // A repeated text is a new message once its turn has ended. A person can give up a run with an unknown outcome.
       const isOver = async (run: Brief) =>
         isTurn
           ? Date.parse(run.created_at) < notes!.attachedAt && Date.parse(run.completed_at ?? '') <= calledAt

@@ -37,7 +37,7 @@ export interface Place {
 export class Questions {
   readonly #runs = new Map<string, Set<(description: string) => void>>()
   readonly #roots = new Map<string, string>()
-  /** Those of the runs that are turns of threads, and so may wait for another turn. */
+  /** The ids of the watched runs that are turns of threads, and so may wait for another turn. */
   readonly #turns = new Set<string>()
   /** The waits that have been shown. Each is aborted when it is over. */
   readonly #shown = new Map<string, AbortController>()

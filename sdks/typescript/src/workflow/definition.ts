@@ -107,7 +107,7 @@ export interface WorkflowDefinition<S extends z.ZodType, R> extends Omit<
 
 /** The options of a new run. */
 export interface RunOptions extends Delay {
-  /** The same key again returns the same run. With another input, it throws `ApiError` (409). */
+  /** An idempotency key. Using it again returns the first run, or throws `ApiError` (409) if the input differs. */
   key?: string
   labels?: Record<string, string>
   /** The person for whom the application acts. An approval with `notSubmitter` excludes them. */

@@ -1,6 +1,6 @@
 // The steps that the node calls itself: undos, and tools of agents.
 //
-// Those calls are made without the workflow's function, so workers serve such a step as a tool of the same name. A fresh
+// The node calls them without the workflow's function, so workers serve such a step as a tool of the same name. A fresh
 // process must know these steps from its imports alone: each has the option `input`, or is the undo of another step.
 
 import { z } from 'zod'

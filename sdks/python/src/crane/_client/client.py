@@ -113,7 +113,7 @@ class Client(Administration):
     ) -> Run:
         """Starts a run of a list of steps, a whole plan, a stored plan, a prompt or a workflow, and saves it.
 
-        The same `key` again returns the same run. With `wait` (up to 60 s) the call returns when the run has
+        A repeated `key` returns the existing run. With `wait` (up to 60 s) the call returns when the run has
         ended or that time is over. A plan may also be YAML, as a string or a `Path`, but then without `input` and
         `labels`: for those, use `put_plan` and `plan_name`. `budget` and `timeout` are for a workflow. With `delay`
         or `at`, the run starts later. `on_behalf_of` names the person for whom the program acts.

@@ -125,7 +125,7 @@ async def _is_used_without_tenant(transport: Transport, key: str) -> bool:
 
 
 async def _labels_of_run(transport: Transport, error: ApiError) -> Labels | None:
-    """Those of the run that has the key, if that is why a request is refused."""
+    """The labels of the run that has the key, if that is why a request is refused."""
     if is_reused_key(error) and (run_id := error.details.get("run_id")):
         with suppress(ApiError):
             data, _ = await transport.request("GET", path("runs", run_id) + "?view=summary")

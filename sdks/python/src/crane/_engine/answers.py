@@ -40,7 +40,7 @@ def apply(execution: "Execution", entry: Entry, answer: dict[str, Any]) -> None:
         steps = list(replay_worker.steps)
         outbox.declared = {"input_schema": schema, "strict": attempt.definition.is_strict, "steps": steps}
     if attempt.record.due:
-        # Those that were sent only to settle a commit. A start takes its cancel back.
+        # Cancels the transactions that were sent only to settle a commit. A start takes its cancel back.
         outbox.cancels |= {call.id: None for call in entry.calls if call.is_settled and call.form.transaction}
     if status == "diverges":
         outbox.restore_calls(entry)

@@ -84,7 +84,7 @@ class Attempt:
             self.order_of(self.root)
 
     def order_of(self, scope: Scope) -> Order:
-        """That of an open scope, which is made at the first need."""
+        """The order of arrivals in an open scope, which is made at the first need."""
         if not scope.order:
             scope.order = Order(scope, self.record)
             self.orders[scope.order] = None

@@ -75,7 +75,7 @@ class Given:
         return copies.hand_back()
 
     def snapshot(self, roots: Mapping[str, Any]) -> PlainSnapshot | None:
-        """That of these arguments as they are now, if they are plain. Mostly it is the one that is held already."""
+        """A snapshot of these arguments as they are now, if they are plain. Mostly it is the one already held."""
         held = self._held
         is_held = [*map(id, held.values.values())] == [*map(id, roots.values())]
         if is_held and held.snapshot and held.snapshot.is_current():

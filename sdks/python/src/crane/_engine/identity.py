@@ -80,7 +80,10 @@ class Parameters:
 
     @functools.cached_property
     def unhashed(self) -> Collection[str]:
-        """Those that differ between attempts for no reason of the program's. Read when their classes exist."""
+        """The parameters that get LangGraph's whole state, which differs between attempts.
+
+        They are found at the first need, when their classes exist.
+        """
         return [name for name in self.names if is_whole_state(self.hint(name))]
 
     def bind(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
@@ -223,7 +226,7 @@ def _both_forms(value: Any, is_copy: bool = False) -> tuple[Any, Any]:
 
 
 def _plain_canonical(value: Any, depth: int) -> Any:
-    """The same as `_canonical` in one walk. It gives up with an error at anything that JSON would change."""
+    """The result of `_canonical`, in one walk. It gives up with an error at anything that JSON would change."""
     kind: type[Any] = type(value)  # pyright: ignore[reportUnknownVariableType]
     if kind is float and math.isfinite(value):
         return int(value) if value.is_integer() else value

@@ -4,7 +4,7 @@ Every loop runs its callbacks in the order in which they were scheduled, and tas
 `loop.call_soon` and the context of their owner. So a function is idle when a probe runs and none of the function's
 callbacks was scheduled after that probe.
 
-The same hook saves turns of the loop. The callback that starts a task, or wakes an idle function, need not queue behind
+The hook also saves turns of the loop. The callback that starts a task, or wakes an idle function, need not queue behind
 anything, so it is caught and run at once.
 """
 

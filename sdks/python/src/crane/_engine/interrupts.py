@@ -21,9 +21,9 @@ class Node:
 
     def __init__(self) -> None:
         self.scratchpad: Any = None
-        """That of the present execution."""
+        """LangGraph's scratchpad for the present execution."""
         self.calls = Counter[_Targets]()
-        """How often that has called each step."""
+        """How often the present execution has called each step."""
         self.askers: dict[tuple[_Targets, int], set[int]] = {}
         """By a step and the number of its call: the numbers of the questions that it has asked."""
 

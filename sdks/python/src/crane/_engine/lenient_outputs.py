@@ -248,7 +248,7 @@ def json_form(value: object) -> bytes | None:
 
 
 def general(path: Path) -> str:
-    """The same for all items, so that a loop gives one warning."""
+    """The path as text without the indexes of items, so that a loop gives one warning."""
     return dotted(tuple(0 if isinstance(part, int) else part for part in path[:6])).replace("[0]", "[]")
 
 

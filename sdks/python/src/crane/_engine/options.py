@@ -242,7 +242,7 @@ class Form:
 
 
 def form_of(callee: Any) -> Form | None:
-    """That of the calls of a step, a tool or a workflow."""
+    """The form of the calls of a step, a tool or a workflow."""
     found = getattr(callee, "remote", None) or getattr(callee, "__crane_step__", [None])[0]
     return getattr(found, "form", None)
 

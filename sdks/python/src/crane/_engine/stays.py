@@ -61,7 +61,7 @@ def begin(execution: "Execution", now: float) -> bool:
 
 
 def cheapest(idle: "list[Attempt]") -> "list[Attempt]":
-    """Those that leave a full worker: all but the most expensive, which may keep a tenth of its slots."""
+    """The idle attempts that leave a full worker: all but the most expensive, which may keep a tenth of its slots."""
     dear = sorted(filter(_worth, idle), key=_worth, reverse=True)
     kept = set(dear[: dear[0].host.hosting.slots // 10] if dear else ())
     return [attempt for attempt in idle if attempt not in kept]

@@ -47,7 +47,7 @@ class Times:
 
     @staticmethod
     def of(scope: Scope) -> "Times":
-        """Those of a scope, for code that is about to read or to wait."""
+        """The times of a scope, for code that is about to read or to wait."""
         times = scope.times = scope.times or Times(scope)
         if times._thread != threading.get_ident():
             scope.attempt.remember(scope, times._shared, True)

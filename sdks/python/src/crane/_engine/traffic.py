@@ -67,7 +67,7 @@ class Traffic:
 
     @staticmethod
     def of(attempt: "Attempt") -> "Traffic":
-        """That of an attempt, which is made at the first need."""
+        """The traffic of an attempt, which is made at the first need."""
         attempt.traffic = attempt.traffic or Traffic(attempt)
         return attempt.traffic
 

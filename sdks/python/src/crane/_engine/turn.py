@@ -51,7 +51,7 @@ class PastCall:
     step: str
     """Its address."""
     name: str
-    """That of its step or tool."""
+    """The name of its step or tool."""
     input: Any
     """Like `output`, it is `None` if it was too large to keep."""
     output: Any
@@ -73,7 +73,7 @@ class Interrupted:
     steps: list[PastCall]
     """The calls that it has finished."""
     unknown: list[PastCall]
-    """Those that may or may not have had their effect."""
+    """The calls that may or may not have had their effect."""
 
 
 class Turn:

@@ -48,7 +48,7 @@ class _Burst:
 class _Opened(threading.local):
     def __init__(self) -> None:
         self.connections: set[Any] = set()
-        """Those that steps, tools and workflows have opened in this thread."""
+        """The connections that steps, tools and workflows have opened in this thread."""
 
 
 _burst, _opened = _Burst(), _Opened()
@@ -71,7 +71,7 @@ def request() -> Generator[None, None, None]:
 
 @contextmanager
 def async_request() -> Generator[None, None, None]:
-    """The same for async code. All of its queries share one thread, and so one connection."""
+    """Releases connections after a block of async code, whose queries all share one thread, and so one connection."""
     try:
         yield
     finally:

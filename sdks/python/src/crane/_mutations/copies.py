@@ -31,7 +31,7 @@ class Held:
         self._buffers: list[tuple[Any, int, str]] = []
         self._ignored = ignored
         self.snapshot = None if ignored else PlainSnapshot.of(values.values())
-        """That of plain arguments, whose `containers` are listed only once something has changed."""
+        """The snapshot of plain arguments, whose `containers` are listed only once something has changed."""
         if not self.snapshot:
             self._hold_all()
 
@@ -169,7 +169,7 @@ def is_buffer(value: object) -> bool:
 
 
 def checksum(buffer: Any) -> int:
-    """That of a buffer's content."""
+    """The CRC-32 of a buffer's content."""
     return zlib.crc32(buffer if isinstance(buffer, bytearray) else buffer.tobytes())
 
 

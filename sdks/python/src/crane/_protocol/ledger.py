@@ -54,7 +54,7 @@ class Ledger:
     ) -> None:
         self.identity = identity
         self.headers = {"x-crane-code-version": version} if version else {}
-        """Those of each request. Older nodes ignore them, and would refuse a new member."""
+        """The HTTP headers of each request. Older nodes ignore a new header, but refuse a new member of the body."""
         self.slots = slots
         self.workflow_slots = workflow_slots
         """`None` in a worker without workflows, which older nodes accept only without that member."""
@@ -68,7 +68,7 @@ class Ledger:
         self._overdue: set[str] = set()
         """Stopped tasks whose functions still run. They keep their permits on the server while requests name them."""
         self.working: Collection[str] = ()
-        """The same for the tasks of workflows whose steps still run. The host changes it."""
+        """Tasks of workflows whose steps still run. Requests name them to keep their permits. The host changes it."""
         self.results: dict[str, bytes] = {}
         self.progress: dict[str, bytes] = {}
         self._suspects: set[str] = set()

@@ -31,7 +31,7 @@ class Context:
     """The step's address."""
     attempt: int = 1
     key: str = "test/test/1"
-    """The same for all attempts of this step. Unlike `reference`, it may change when the run is retried."""
+    """A key that all attempts of this step share. Unlike `reference`, it may change when the run is retried."""
     deadline: float = field(default_factory=lambda: time.time() + 30)
     """When the attempt times out, on the clock of `time.time()`."""
     trace_id: str | None = None

@@ -37,7 +37,7 @@ class Definer:
         self.is_in_own_module: bool = named.__module__ == name
         self._function = (None if self.is_in_own_module else named.__module__, named.__qualname__)
         self.identity = (name, self._home, self._function)
-        """The same for each execution of a module."""
+        """Identifies the definition, and stays the same when its module is executed again."""
 
     def __getstate__(self) -> dict[str, Any]:
         """Frameworks copy tools, and a frame cannot be copied."""

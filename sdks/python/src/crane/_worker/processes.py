@@ -80,7 +80,7 @@ class _Family:
                 how = f"cannot be started: {error}"
             if self._stops[0].done():
                 return
-            # Those that serve still have code and settings that work.
+            # The processes that serve still have code and settings that work.
             if process.ready_at is None and not (is_replacement and self.serving):
                 self.error = Error(f"cannot start the worker: its process {how}")
                 request_stop(self._stops)

@@ -187,7 +187,7 @@ _NO_DETAILS: dict[str, Any] = {"execution_log": [], "input": {}}
 
 
 def _step_key() -> str:
-    """The same in each attempt of the running step, in the characters of a header."""
+    """A key that all attempts of the running step share, in the characters of a header."""
     return digest("", b"signal", running_scope("a signal").key.encode())
 
 

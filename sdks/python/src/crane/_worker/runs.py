@@ -315,7 +315,7 @@ class Launch:
     async def _is_past(self, transport: Transport, run: dict[str, Any], asked: datetime) -> bool:
         """Whether a call of `run` at this time makes a new run in place of a noted one."""
         if self.definition.has_thread:
-            # The same words may be a new message. But the worker of this call may have ended an open turn by now.
+            # A repeated text may be a new message. But the worker of this call may have ended an open turn by now.
             return run["status"] in Outcome.ENDS and _time(run["completed_at"]) < asked
         return await _is_given_up(transport, run)
 

@@ -39,7 +39,7 @@ class _Shared:
         self.ended = _start(self._serve(), loop)
 
     async def _serve(self) -> None:
-        # Those who wait find the error in the service.
+        # Callers that wait find the error in the service.
         with suppress(Exception):
             await self.service.serve()
 

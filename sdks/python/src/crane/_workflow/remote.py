@@ -37,7 +37,7 @@ class Remote:
         self.returns = Lenient(self.form.what, tool.output)
 
     def with_options(self, options: Mapping[str, Any]) -> "Remote":
-        """The same target with more options."""
+        """A copy of this target with more options."""
         return Remote(self._kind, self._tool, merged(self.options, options))
 
     def prepare(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call:

@@ -23,11 +23,11 @@ class Stub(NamedTuple):
 
 
 stubs: list[Stub] = []
-"""Those of the open servers, the oldest first."""
+"""The stubs of the open servers, the oldest first."""
 
 
 def key_of(target: Target) -> object:
-    """The same for each execution of its module, and for its copies with options."""
+    """A key that identifies the target in each execution of its module, and in its copies with options."""
     origin = (getattr(target.function, name, None) for name in ("__module__", "__qualname__"))
     return (type(target), target.name, *origin)
 
