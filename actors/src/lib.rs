@@ -15,6 +15,8 @@
 //! A folder uses only those below it, and `tests/it/architecture/layout.rs` checks that.
 //!
 //! ```text
+//!   the boundary   compat      adapters for released types and functions
+//!                  codec       packed forms, for the store and for other nodes
 //!   the handle     runtime
 //!   the tree       node > shard > run > step                       and, further down, tools
 //!   features       jobs        bulk actions, erasures, evaluations
@@ -22,7 +24,8 @@
 //!                  triggers    requests, stored plans, schedules, hooks, subscriptions, concurrency keys
 //!   in between     mail        messages and addresses of the actors; readers of a run's events
 //!   calls          models      calls of models, the proxy, planning
-//!                  tools       the tools' actors, their calls, task queues
+//!                  tasks       declared tools, the queues of their tasks, the sessions of workers
+//!                  tools       the tools' actors and their calls
 //!   the base       observe     metrics, activity
 //!                  admission   slots, gates, caps, tenants, the quarantine
 //!                  ports       traits and options that other crates fill
@@ -44,6 +47,8 @@
 //! only actor other nodes can reach.
 
 pub mod admission;
+mod codec;
+mod compat;
 mod jobs;
 mod mail;
 pub mod models;
@@ -55,6 +60,7 @@ pub mod runtime;
 mod shard;
 mod step;
 mod support;
+mod tasks;
 pub mod tools;
 mod triggers;
 pub mod workers;

@@ -23,7 +23,6 @@ pub(crate) mod schema;
 pub(crate) mod services;
 pub(crate) mod sleeping;
 pub(crate) mod supervisor;
-pub(crate) mod tasks;
 mod wait_limit;
 pub(crate) mod waiting;
 

@@ -34,7 +34,9 @@ pub(crate) mod trial;
 #[doc(hidden)]
 pub mod validated;
 
-pub use crate::tools::tasks::{declaration, messages, relay, workflow};
+#[doc(hidden)]
+pub use crate::tasks::{assignment, definition};
+pub use crate::tasks::{declaration, messages, relay, workflow};
 
 /// Another path of [`service`].
 pub mod desk {

@@ -11,8 +11,8 @@ use crate::mail::submit::SubmitError;
 use crate::mail::viewer::Viewer;
 use crate::models::proxy::calls::{Asking, Decided};
 use crate::support::error::ChangeError;
-use crate::tools::tasks::queues::text::TextPlace;
-use crate::tools::tasks::token::TaskId;
+use crate::tasks::queues::text::TextPlace;
+use crate::tasks::token::TaskId;
 
 /// An input and who waits for its verdict.
 #[derive(Debug)]

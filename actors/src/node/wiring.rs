@@ -24,7 +24,7 @@ use crate::support::alarms::Alarms;
 use crate::support::lease::Lease;
 use crate::support::memory::Memory;
 use crate::support::payloads::PayloadReader;
-use crate::tools::tasks::queues::SharedQueues;
+use crate::tasks::queues::SharedQueues;
 use crate::tools::{Registry, ToolSet};
 use crate::triggers::hooks::Hooks;
 use crate::triggers::notify::state::Notifier;
@@ -44,6 +44,7 @@ pub(crate) fn services(mut options: Options) -> Result<Services, StartError> {
         prompts: Default::default(),
     };
     let below = triggers::services::Services {
+        tasks: SharedQueues::new(below.admission.clone()),
         below,
         hooks: Hooks::new(),
         notifier: Notifier::new(store.clone(), &options.limits),
@@ -88,7 +89,6 @@ fn for_tools(options: &mut Options) -> Result<tools::services::Services, StartEr
         tools: Registry::new(set),
         plans: Default::default(),
         sleeping: Default::default(),
-        tasks: SharedQueues::new(admission.clone()),
         admission,
         tenants,
         caps,

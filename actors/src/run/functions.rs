@@ -8,8 +8,8 @@ use tokio::time::Instant;
 
 use super::RunState;
 use crate::mail::queued::{Queued, Reply};
-use crate::tools::tasks::queues::text::TextPlace;
-use crate::tools::tasks::token::TaskId;
+use crate::tasks::queues::text::TextPlace;
+use crate::tasks::token::TaskId;
 
 impl RunState {
     /// Gives the entries among the first `count` inputs the leases of their tasks. One for a running attempt that its

@@ -13,9 +13,9 @@ use crate::mail::queued::Queued;
 use crate::mail::run::RunMsg;
 use crate::observe::mailbox::Mail;
 use crate::observe::metrics::tasks::TaskOutcome;
-use crate::tools::tasks::declaration::DeclaredTool;
-use crate::tools::tasks::queues::task::AttemptEnd;
-use crate::tools::tasks::token::TaskId;
+use crate::tasks::definition::DeclaredTool;
+use crate::tasks::queues::task::AttemptEnd;
+use crate::tasks::token::TaskId;
 use crate::workers::catalog;
 use crate::workers::sweeper::Sweeper;
 

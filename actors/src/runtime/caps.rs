@@ -73,15 +73,15 @@ impl Runtime {
         if self.caps().is_empty() {
             return BTreeMap::new();
         }
-        let mut tools = self.task_service().records();
-        tools.retain(|tool| tool.declaration.lease > lease);
+        let mut tools = self.task_service().catalog();
+        tools.retain(|tool| tool.definition.lease > lease);
         let caps = self.caps().rows().current();
         let leases = caps.iter().filter_map(|(name, cap)| {
             let capped = tools.iter().filter(|tool| {
                 let (name, endpoint) = (tool.name.as_str(), None);
                 cap.settings.applies(Resource::Call { name, endpoint })
             });
-            let longest = capped.map(|tool| tool.declaration.lease).max()?;
+            let longest = capped.map(|tool| tool.definition.lease).max()?;
             Some((name.clone(), longest))
         });
         leases.collect()

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use crane_core::approvers::People;
 use crane_core::tenant::Tenant;
 use crane_core::{Run, RunId, Timestamp, limits};
+use crane_store::ClusterFeature;
 
 use super::{ReadError, Runtime};
 use crate::mail::submit::{Derived, Request, SubmitError, read_to_submit};
@@ -109,9 +110,10 @@ impl Runtime {
             );
             return Err(SubmitError::Invalid(vec![finding("", problem)]));
         }
+        let store = &self.services.store;
         // A released program must still be able to start runs during an upgrade.
         if people.on_behalf_of.is_some()
-            || !people.is_empty() && self.services.store.keeps_additions().await?
+            || !people.is_empty() && store.supports(ClusterFeature::Additions).await?
         {
             request.terms.get_or_insert_default().people = Some(people);
         }

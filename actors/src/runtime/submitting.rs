@@ -7,6 +7,7 @@ use crane_core::plan::Finding;
 use crane_core::run::{Command, Submission};
 use crane_core::trace::trace_id;
 use crane_core::{Plan, Round, Run, RunId};
+use crane_store::ClusterFeature;
 use tokio::sync::oneshot;
 
 use super::Runtime;
@@ -63,7 +64,8 @@ impl Runtime {
     /// # Errors
     /// [`SubmitError::Invalid`] in that case; or when the store fails.
     pub async fn check_upgraded(&self) -> Result<(), SubmitError> {
-        if self.services.store.keeps_large_tables().await? {
+        let store = &self.services.store;
+        if store.supports(ClusterFeature::LargeTables).await? {
             return Ok(());
         }
         let problem = "a node of an earlier release is in the cluster, and knows neither delays nor threads, \

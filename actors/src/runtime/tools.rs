@@ -21,10 +21,10 @@ use crate::ports::tool::{Followers, Origin, Outcome, Tool};
 use crate::step::services::Services;
 use crate::support::background::background;
 use crate::support::lease::is_loss;
+use crate::tasks::declaration::ToolRecord;
+use crate::tasks::messages::Staffing;
 use crate::tools::call::{self, Call};
 use crate::tools::entry::{ToolEntry, WaitLimit};
-use crate::tools::tasks::declaration::ToolRecord;
-use crate::tools::tasks::messages::Staffing;
 use crate::tools::{self, EndpointView, rows};
 use crate::workers::{catalog, trial};
 
@@ -91,7 +91,7 @@ impl Runtime {
         let (queues, name) = (&self.services.tasks, &tool.spec().name);
         let declared = queues
             .tool(name)
-            .map(|tool| (tool.record.clone(), queues.lock().staffing(name, now)));
+            .map(|tool| (tool.shown.clone(), queues.lock().staffing(name, now)));
         ToolView {
             spec: tool.spec().clone(),
             breaker,

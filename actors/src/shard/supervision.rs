@@ -19,7 +19,7 @@ use crate::step::services::Services;
 use crate::support::background::background;
 use crate::support::error::LoadError;
 use crate::support::term::ShardTerm;
-use crate::tools::tasks::token::TaskId;
+use crate::tasks::token::TaskId;
 use crate::triggers::notify::{self, Outbox};
 use crate::triggers::threads::updates::Writing;
 

@@ -9,6 +9,7 @@ use crane_core::run::{Outcome, StartStep};
 use crane_core::tenant::Priority;
 use crane_core::trace::{SpanKey, TraceContext};
 use crane_core::{Json, RunId, Timestamp, limits};
+use crane_store::ClusterFeature;
 
 use super::AttemptId;
 use crate::admission::caps::Lender;
@@ -190,7 +191,7 @@ impl Work {
                 // A node of an earlier release could not load a run that records grounds.
                 if let Ok(completion) = &mut called.result
                     && completion.reply.grounds().is_some()
-                    && !services.store.keeps_additions().await.unwrap_or(false)
+                    && !supports_additions(services).await
                 {
                     completion.reply.drop_grounds();
                 }
@@ -314,4 +315,10 @@ impl Work {
             duration_us: u64::try_from(called.took.as_micros()).unwrap_or(u64::MAX),
         }
     }
+}
+
+/// Whether all nodes follow the additions to the released events. A store that fails to answer counts as a no.
+async fn supports_additions(services: &Services) -> bool {
+    let answer = services.store.supports(ClusterFeature::Additions).await;
+    answer.unwrap_or(false)
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crane_core::Run;
 use crane_core::run::Rewinds;
-use crane_store::Error;
+use crane_store::{ClusterFeature, Error};
 use tokio::sync::{Mutex, watch};
 
 use super::services::Services;
@@ -82,7 +82,10 @@ impl Services {
         }
         let is_new = *known.for_runs.borrow() != marks;
         // A certain mark has locked older nodes out.
-        if is_new && (marks.certain_at().is_some() || self.store.keeps_additions().await?) {
+        if is_new
+            && (marks.certain_at().is_some()
+                || self.store.supports(ClusterFeature::Additions).await?)
+        {
             known.concerns_runs.store(true, Ordering::Release);
             known.for_runs.send_replace(marks);
         }

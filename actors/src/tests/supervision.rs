@@ -13,7 +13,7 @@ use crate::mail::queued::{Queued, Reply};
 use crate::mail::shards::ShardMsg;
 use crate::mail::submit::SubmitError;
 use crate::mail::viewer::Viewer;
-use crate::tools::tasks::declaration::Declaration;
+use crate::tasks::declaration::Declaration;
 
 #[tokio::test]
 async fn a_panicking_tool_fails_its_attempt_and_nothing_else() {

@@ -12,7 +12,6 @@ use serde_json::Value;
 use super::Registry;
 use super::plans::{ParsedPlan, PlanCache};
 use super::sleeping::SleepingCalls;
-use super::tasks::queues::SharedQueues;
 use crate::admission::Admission;
 use crate::admission::caps::Caps;
 use crate::admission::tenants::Tenants;
@@ -33,8 +32,6 @@ pub(crate) struct Services {
     pub(crate) plans: PlanCache,
     /// The steps that sleep until their tools take calls again.
     pub(crate) sleeping: SleepingCalls,
-    /// Tasks for workers, and their sessions.
-    pub(crate) tasks: SharedQueues,
     /// Decides whether runs and calls may start.
     pub(crate) admission: Admission,
     pub(crate) tenants: Arc<Tenants>,

@@ -15,10 +15,13 @@ use crate::models;
 use crate::support::background::background;
 use crate::support::services::stands_on;
 use crate::support::term::ShardTerm;
+use crate::tasks::queues::SharedQueues;
 
 /// The state of triggers, on top of the layer below.
 pub(crate) struct Services {
     pub(crate) below: models::services::Services,
+    /// Tasks for workers, their sessions, and the declared tools.
+    pub(crate) tasks: SharedQueues,
     pub(crate) hooks: Hooks,
     pub(crate) notifier: Notifier,
     /// Runs that wait for concurrency keys.

@@ -4,8 +4,8 @@ use crane_core::payload::Payload;
 use crane_core::{Json, Run, RunId, limits};
 
 use crate::mail::submit::{SubmitError, read_to_submit};
-use crate::models::services::Services;
 use crate::support::error::finding;
+use crate::triggers::services::Services;
 
 /// A copy of that run.
 pub(crate) struct Source<'a> {

@@ -16,16 +16,17 @@ use crane_core::concurrency::thread::ThreadSpec;
 use crane_core::plan::Finding;
 use crane_core::{Json, Timestamp, ToolName, limits};
 use crane_store::tables::TOOLS;
-use crane_store::{Error, RowQuery, RowWrite, rows};
+use crane_store::{ClusterFeature, Error, RowQuery, RowWrite, rows};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::ports::tool::Tool as _;
 use crate::support::error::finding;
+use crate::tasks::declaration::DeclareError;
+use crate::tasks::definition::{CatalogRecord, DeclaredTool, ToolDefinition};
 use crate::tools::entry::ToolEntry;
 use crate::tools::plans::ParsedPlan;
 use crate::tools::schema::Schema;
-use crate::tools::tasks::declaration::{Declaration, DeclareError, DeclaredTool, ToolRecord};
 use crate::triggers::schedules::state::is_name;
 use crate::triggers::services::Services;
 
@@ -36,8 +37,8 @@ const RESERVED: [&str; 2] = ["llm", "agent"];
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 enum Head {
-    Plain(ToolRecord),
-    Safeguarded { safeguarded: ToolRecord },
+    Plain(CatalogRecord),
+    Safeguarded { safeguarded: CatalogRecord },
 }
 
 /// Why a new option cannot be used yet, if a node of the cluster would not follow it.
@@ -46,7 +47,7 @@ pub(crate) async fn refusal_of_option(
     option: &str,
 ) -> Result<Option<Finding>, Error> {
     let problem = "a node of an earlier release is in the cluster, and would not follow this option; finish the upgrade first";
-    let is_known = services.store.keeps_additions().await?;
+    let is_known = services.store.supports(ClusterFeature::Additions).await?;
     Ok((!is_known).then(|| finding(option, problem)))
 }
 
@@ -54,16 +55,16 @@ pub(crate) async fn refusal_of_option(
 pub(super) async fn declare(
     services: &Services,
     name: &ToolName,
-    declaration: &Declaration,
+    definition: &ToolDefinition,
     schema: &Value,
-) -> Result<Option<ToolRecord>, DeclareError> {
-    let hash = check(services, name, declaration, schema).await?;
-    starting::check_thread_key(declaration.workflow.as_ref(), schema)?;
-    let next = |stored: Option<&ToolRecord>| {
+) -> Result<Option<CatalogRecord>, DeclareError> {
+    let hash = check(services, name, definition, schema).await?;
+    starting::check_thread_key(definition.workflow.as_ref(), schema)?;
+    let next = |stored: Option<&CatalogRecord>| {
         let schemas = with_schema(services, stored, 0, &hash, schema);
-        revised(services, stored, name, declaration, schemas)
+        revised(services, stored, name, definition, schemas)
     };
-    let schedule = declaration
+    let schedule = definition
         .workflow
         .as_ref()
         .and_then(|workflow| workflow.schedule.as_ref());
@@ -82,21 +83,21 @@ pub(super) async fn declare(
 pub(super) async fn declare_older(
     services: &Services,
     name: &ToolName,
-    declaration: &Declaration,
+    definition: &ToolDefinition,
     schema: &Value,
-) -> Result<(Arc<str>, Option<ToolRecord>), DeclareError> {
-    let mut declaration = declaration.clone();
-    if let Some(workflow) = &mut declaration.workflow {
+) -> Result<(Arc<str>, Option<CatalogRecord>), DeclareError> {
+    let mut definition = definition.clone();
+    if let Some(workflow) = &mut definition.workflow {
         (workflow.schedule, workflow.hook) = (None, None);
     }
-    let hash = check(services, name, &declaration, schema).await?;
-    let next = |stored: Option<&ToolRecord>| {
+    let hash = check(services, name, &definition, schema).await?;
+    let next = |stored: Option<&CatalogRecord>| {
         let in_use = stored.filter(|stored| !stored.is_deleted);
         let newest = in_use.and_then(|record| record.schemas.first());
         let place = usize::from(newest.is_some_and(|(newest, _)| *newest != hash));
         let schemas = with_schema(services, stored, place, &hash, schema);
-        let declaration = in_use.map_or(&declaration, |record| &record.declaration);
-        revised(services, stored, name, declaration, schemas)
+        let definition = in_use.map_or(&definition, |record| &record.definition);
+        revised(services, stored, name, definition, schemas)
     };
     let record = change(services, name, next).await?;
     Ok((hash, record))
@@ -106,22 +107,22 @@ pub(super) async fn declare_older(
 async fn check(
     services: &Services,
     name: &ToolName,
-    declaration: &Declaration,
+    definition: &ToolDefinition,
     schema: &Value,
 ) -> Result<Arc<str>, DeclareError> {
     check_name(services, name)?;
     check_schema("input_schema", schema, limits::ROW_BYTES)?;
-    if let Some(schema) = declaration.declared_output() {
+    if let Some(schema) = &definition.output_schema {
         check_schema("output_schema", schema, limits::ROW_BYTES / 2)?;
     }
-    let safeguards = declaration.safeguards();
+    let safeguards = &definition.safeguards;
     safeguards.compile().map_err(DeclareError::Invalid)?;
     if let Some(option) = safeguards.first_option()
         && let Some(refusal) = refusal_of_option(services, option).await?
     {
         return Err(DeclareError::Invalid(refusal));
     }
-    if let Some(workflow) = &declaration.workflow {
+    if let Some(workflow) = &definition.workflow {
         starting::check(services, workflow, name, schema).await?;
     }
     let records = services.tasks.lock().records();
@@ -139,7 +140,7 @@ async fn check(
 /// The stored schemas with this one at `place`. Only a new schema displaces old ones, and then those that no worker serves.
 fn with_schema(
     services: &Services,
-    stored: Option<&ToolRecord>,
+    stored: Option<&CatalogRecord>,
     place: usize,
     hash: &Arc<str>,
     schema: &Value,
@@ -167,16 +168,16 @@ fn with_schema(
 /// The next revision of a tool, unless the stored one is the same.
 fn revised(
     services: &Services,
-    stored: Option<&ToolRecord>,
+    stored: Option<&CatalogRecord>,
     name: &ToolName,
-    declaration: &Declaration,
+    definition: &ToolDefinition,
     schemas: Vec<(Arc<str>, Value)>,
-) -> Option<ToolRecord> {
-    let mut record = ToolRecord {
+) -> Option<CatalogRecord> {
+    let mut record = CatalogRecord {
         name: name.clone(),
         revision: stored.map_or(0, |stored| stored.revision),
         is_deleted: false,
-        declaration: declaration.replacing(stored),
+        definition: definition.replacing(stored),
         schemas,
     };
     if stored == Some(&record) {
@@ -190,13 +191,13 @@ fn revised(
 pub(super) async fn delete(
     services: &Services,
     name: &ToolName,
-) -> Result<Option<ToolRecord>, DeclareError> {
+) -> Result<Option<CatalogRecord>, DeclareError> {
     check_name(services, name)?;
     end_schedule(services, name).await?;
-    let next = |stored: Option<&ToolRecord>| {
+    let next = |stored: Option<&CatalogRecord>| {
         stored
             .filter(|stored| !stored.is_deleted)
-            .map(|stored| ToolRecord {
+            .map(|stored| CatalogRecord {
                 revision: next_revision(services, stored),
                 is_deleted: true,
                 ..stored.clone()
@@ -217,14 +218,14 @@ async fn end_schedule(services: &Services, name: &ToolName) -> Result<(), Declar
 /// Whether a workflow with a schedule has this name.
 pub(crate) fn is_scheduled(services: &Services, name: &ToolName) -> bool {
     services.tasks.workflow(name).is_some_and(|tool| {
-        let workflow = tool.record.declaration.workflow.as_ref();
+        let workflow = tool.record.definition.workflow.as_ref();
         workflow.is_some_and(|workflow| workflow.schedule.is_some())
     })
 }
 
 /// Accepts the record of another node if it is newer than the stored one.
-pub(crate) async fn merge(services: &Services, record: &ToolRecord) -> Result<(), Error> {
-    let next = |stored: Option<&ToolRecord>| {
+pub(crate) async fn merge(services: &Services, record: &CatalogRecord) -> Result<(), Error> {
+    let next = |stored: Option<&CatalogRecord>| {
         let is_newer = stored.is_none_or(|stored| stored.revision < record.revision);
         is_newer.then(|| record.clone())
     };
@@ -270,7 +271,7 @@ pub(crate) async fn learn_for(services: &Services, plan: &Value) -> Result<(), E
 }
 
 /// By the time of day, so that revisions also grow over a restore from a backup.
-fn next_revision(services: &Services, record: &ToolRecord) -> i64 {
+fn next_revision(services: &Services, record: &CatalogRecord) -> i64 {
     services.clock.now().0.max(record.revision + 1)
 }
 
@@ -307,8 +308,8 @@ fn check_schema(path: &str, schema: &Value, limit: usize) -> Result<(), DeclareE
 async fn change(
     services: &Services,
     name: &ToolName,
-    next: impl Fn(Option<&ToolRecord>) -> Option<ToolRecord>,
-) -> Result<Option<ToolRecord>, Error> {
+    next: impl Fn(Option<&CatalogRecord>) -> Option<CatalogRecord>,
+) -> Result<Option<CatalogRecord>, Error> {
     let (head, next) = (&format!("{name}/"), &next);
     let stage = |mut write: RowWrite| async move {
         let mut before = read(services, Some(name)).await?;
@@ -322,7 +323,7 @@ async fn change(
             let schema = Json::from_value(&schema.take());
             write.rows.insert(format!("{head}{hash}"), Some(schema));
         }
-        let bare = match bare.is_deleted || bare.declaration.safeguards().first_option().is_none() {
+        let bare = match bare.is_deleted || bare.definition.safeguards.first_option().is_none() {
             true => Head::Plain(bare),
             false => Head::Safeguarded { safeguarded: bare },
         };
@@ -347,7 +348,7 @@ async fn read(
     Ok(rows.map(|row| (row.key, row.value)).collect())
 }
 
-fn records(rows: &BTreeMap<String, Json>) -> Result<Vec<ToolRecord>, Error> {
+fn records(rows: &BTreeMap<String, Json>) -> Result<Vec<CatalogRecord>, Error> {
     let record = |(key, row): (&String, &Json)| {
         let unknown = || Error::Schema(format!("the stored tool {key} has an unknown form"));
         let (Head::Plain(mut record)
@@ -369,7 +370,7 @@ fn records(rows: &BTreeMap<String, Json>) -> Result<Vec<ToolRecord>, Error> {
 }
 
 /// Brings a record into use, unless the same or a newer one is.
-fn install(services: &Services, record: ToolRecord) {
+fn install(services: &Services, record: CatalogRecord) {
     let is_as_new = |known: &Arc<DeclaredTool>| known.record.revision >= record.revision;
     if (services.tasks.tool(&record.name).as_ref()).is_some_and(is_as_new) {
         return;
@@ -378,7 +379,7 @@ fn install(services: &Services, record: ToolRecord) {
     let (Ok(()), Ok(newest), Ok(rules)) = (
         check_name(services, &name),
         Schema::compile(&spec.input_schema),
-        record.declaration.safeguards().compile(),
+        record.definition.safeguards.compile(),
     ) else {
         tracing::warn!(tool = %name, "a declaration is ignored: this version refuses its name, schema or safeguards");
         return;
@@ -386,7 +387,7 @@ fn install(services: &Services, record: ToolRecord) {
     let compile =
         |(hash, schema): &(Arc<str>, Value)| Some((hash.clone(), Schema::compile(schema).ok()?));
     let schemas = record.schemas.iter().filter_map(compile).collect();
-    let workflow = record.declaration.workflow.as_ref();
+    let workflow = record.definition.workflow.as_ref();
     let plan = workflow.map(|workflow| ParsedPlan::own(workflow.plan(&name)));
     let thread = workflow.and_then(|workflow| workflow.thread.as_ref());
     let Ok(thread) = thread
@@ -397,6 +398,7 @@ fn install(services: &Services, record: ToolRecord) {
         return;
     };
     let constant = workflow.and_then(|workflow| workflow.constant_key(&spec.input_schema));
+    let shown = Arc::new(record.clone().into());
     let record = Arc::new(record);
     services.tasks.begin_use();
     // Under one lock, so that queues and registry get changes in the same order.
@@ -429,6 +431,7 @@ fn install(services: &Services, record: ToolRecord) {
     }
     queue.tool = Some(Arc::new(DeclaredTool {
         record,
+        shown,
         entry,
         schemas,
         plan,
@@ -439,12 +442,12 @@ fn install(services: &Services, record: ToolRecord) {
 
 /// A change of the delivery counts from when this node learns of it, which may be long after its revision.
 fn delivery_since(
-    new: &ToolRecord,
+    new: &CatalogRecord,
     old: Option<&DeclaredTool>,
     now: Timestamp,
 ) -> Option<Timestamp> {
     match old {
-        Some(old) if old.record.declaration.idempotent == new.declaration.idempotent => {
+        Some(old) if old.record.definition.idempotent == new.definition.idempotent => {
             old.entry.delivery_since
         }
         Some(_) => Some(now.max(Timestamp(new.revision))),

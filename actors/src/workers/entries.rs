@@ -19,8 +19,8 @@ use super::{catalog, hiding};
 use crate::mail::queued::{Queued, Reply};
 use crate::support::error::ReadError;
 use crate::support::memory::clients::Taker;
-use crate::tools::tasks::messages::{Entries, SessionId};
-use crate::tools::tasks::token::TaskId;
+use crate::tasks::messages::{Entries, SessionId};
+use crate::tasks::token::TaskId;
 
 impl TaskService {
     /// Lets the calls fail whose options a node of the cluster would not follow.

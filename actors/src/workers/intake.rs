@@ -16,13 +16,13 @@ use crate::observe::metrics::Refusal;
 use crate::ports::tool::Origin;
 use crate::support::background::background;
 use crate::support::term::ShardTerm;
+use crate::tasks::assignment::CallTerms;
+use crate::tasks::definition::DeclaredTool;
+use crate::tasks::messages::GivenFunction;
+use crate::tasks::queues::TaskUpdate;
+use crate::tasks::queues::task::{Holder, StepSettings, Task, TaskContent};
+use crate::tasks::token::TaskId;
 use crate::tools::large_input::{self, LargeInput};
-use crate::tools::tasks::call;
-use crate::tools::tasks::declaration::DeclaredTool;
-use crate::tools::tasks::messages::GivenFunction;
-use crate::tools::tasks::queues::TaskUpdate;
-use crate::tools::tasks::queues::task::{Holder, StepSettings, Task, TaskContent};
-use crate::tools::tasks::token::TaskId;
 use crate::triggers::services::Services;
 
 impl Sweeper {
@@ -324,7 +324,7 @@ fn surviving(
             .is_some_and(|since| since <= task.since);
         task.settings
             .is_once
-            .unwrap_or(was_declared && !tool.record.declaration.idempotent)
+            .unwrap_or(was_declared && !tool.record.definition.idempotent)
     };
     (task.is_recorded || services.tasks.tool(&task.tool).is_some_and(is_once)).then_some(task)
 }
@@ -361,11 +361,9 @@ pub(super) fn content_of(services: &Services, run: &Run, start: &StartStep) -> T
         key,
         step,
         attempt: start.attempt,
-        call: call::terms(
-            run.reference(start.step),
-            run.approval(start.step),
-            when_reads,
-        ),
+        call: run
+            .reference(start.step)
+            .map(|reference| CallTerms::new(&reference, run.approval(start.step), when_reads)),
         trace: run.accepted.as_ref().and_then(|accepted| {
             accepted.span(run.id, SpanKey::Attempt(start.step, start.attempt))
         }),

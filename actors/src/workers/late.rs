@@ -13,8 +13,8 @@ use crane_store::{Error, attach, attachment, late_results_name};
 use futures_util::future::{BoxFuture, try_join_all};
 
 use crate::support::error::ReadError;
-use crate::tools::tasks::messages::TaskEnd;
-use crate::tools::tasks::token::TaskId;
+use crate::tasks::messages::TaskEnd;
+use crate::tasks::token::TaskId;
 use crate::triggers::services::Services;
 
 /// What a worker says about a call whose attempt may be over.

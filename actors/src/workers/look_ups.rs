@@ -13,12 +13,12 @@ use super::sweeper::Sweeper;
 use crate::ports::tool::Tool as _;
 use crate::support::background::background;
 use crate::support::term::ShardTerm;
+use crate::tasks::definition::{CatalogRecord, DeclaredTool, ToolDefinition};
+use crate::tasks::queues::TaskQueues;
+use crate::tasks::queues::task::Task;
+use crate::tasks::token::TaskId;
 use crate::tools::entry::ToolEntry;
 use crate::tools::schema::Schema;
-use crate::tools::tasks::declaration::{Declaration, DeclaredTool, ToolRecord};
-use crate::tools::tasks::queues::TaskQueues;
-use crate::tools::tasks::queues::task::Task;
-use crate::tools::tasks::token::TaskId;
 use crate::triggers::services::Services;
 
 impl Sweeper {
@@ -106,11 +106,11 @@ impl Sweeper {
 /// Gives a queue of look-ups the terms that a tool has from its declaration.
 fn open_queue(queues: &mut TaskQueues, name: &ToolName) -> Option<()> {
     let queue = Some(queues.queue(name)).filter(|queue| queue.tool.is_none())?;
-    let record = Arc::new(ToolRecord {
+    let record = Arc::new(CatalogRecord {
         name: name.clone(),
         revision: 0,
         is_deleted: false,
-        declaration: Declaration {
+        definition: ToolDefinition {
             description: String::new(),
             output_schema: None,
             timeout: limits::LOOK_UP_TIMEOUT,
@@ -121,12 +121,15 @@ fn open_queue(queues: &mut TaskQueues, name: &ToolName) -> Option<()> {
             rate_limit: None,
             breaker: Default::default(),
             workflow: None,
+            safeguards: Default::default(),
+            foreign_safeguards: None,
         },
         schemas: Vec::new(),
     });
     let schema = Schema::compile(&json!({})).ok()?;
     let entry = ToolEntry::labeled(record.spec(), schema, record.clone(), &queue.metrics.label);
     queue.tool = Some(Arc::new(DeclaredTool {
+        shown: Arc::new(CatalogRecord::clone(&record).into()),
         record,
         entry: Arc::new(entry),
         schemas: Vec::new(),

@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 
 use super::service::TaskService;
 use crate::support::error::ReadError;
-use crate::tools::tasks::queues::programs::OldSchema;
+use crate::tasks::queues::programs::OldSchema;
 
 impl TaskService {
     /// Counts the runs that have not begun and whose input only this version accepts, and the runs of other programs

@@ -22,7 +22,7 @@ use crate::models::proxy::relay::relay;
 use crate::ports::wires::{ParsedRequest, ProxyRequest};
 use crate::support::background::blocking;
 use crate::support::memory::is_large;
-use crate::tools::tasks::token::TaskId;
+use crate::tasks::token::TaskId;
 use crate::triggers::services::Services;
 use crate::workers::service::TaskService;
 

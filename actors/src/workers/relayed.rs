@@ -8,8 +8,9 @@ use futures_util::future::try_join_all;
 use tokio::time::{Instant, sleep_until};
 
 use super::service::TaskService;
-use crate::tools::tasks::messages::{Claimed, PollId, SessionId, UpdateReply, WorkerUpdate};
-use crate::tools::tasks::relay::{Hint, RelayBatch, RelayedClaim};
+use crate::tasks::assignment::ClaimReply;
+use crate::tasks::messages::{PollId, SessionId, UpdateReply, WorkerUpdate};
+use crate::tasks::relay::{Hint, RelayBatch, RelayedClaim};
 
 impl TaskService {
     /// The node that has got the last poll of a session, and whether it relays the session to this one.
@@ -33,22 +34,23 @@ impl TaskService {
     ///
     /// # Errors
     /// As [`TaskService::update`].
-    pub async fn claim_relayed(
+    #[doc(hidden)]
+    pub async fn claim_relayed_tasks(
         &self,
         claim: &RelayedClaim,
-    ) -> Result<Option<(UpdateReply, Claimed)>, Error> {
+    ) -> Result<Option<(UpdateReply, ClaimReply)>, Error> {
         let update = &claim.update;
         let Some((mut reply, number)) = self.update(update).await?.zip(update.number) else {
             return Ok(None);
         };
         if reply.relay.is_some_and(|relay| relay.is_overtaken) {
-            return Ok(Some((reply, Claimed::default())));
+            return Ok(Some((reply, ClaimReply::default())));
         }
         let poll = PollId {
             session: update.session.clone(),
             number,
         };
-        let claimed = self.claim_at_most(&poll, claim.taken, claim.most).await?;
+        let claimed = self.claim_tasks(&poll, claim.taken, claim.most).await?;
         let mut queues = self.0.services.tasks.lock();
         reply.relay = queues.relay_reply(update, self.0.services.clock.now());
         Ok(Some((reply, claimed)))

@@ -16,9 +16,9 @@ use super::sweeper::Sweeper;
 use crate::observe::metrics::tasks::TaskOutcome;
 use crate::support::error::ChangeError;
 use crate::support::memory::is_large;
-use crate::tools::tasks::messages::{Acknowledgment, TaskEnd, TaskProgress};
-use crate::tools::tasks::queues::task::{AttemptEnd, Holder};
-use crate::tools::tasks::token::{TaskId, parts_of};
+use crate::tasks::messages::{Acknowledgment, TaskEnd, TaskProgress};
+use crate::tasks::queues::task::{AttemptEnd, Holder};
+use crate::tasks::token::{TaskId, parts_of};
 
 /// How the attempts of a run have ended by its journal; `None` if the store has no such run.
 struct StoredEnds(Option<HashMap<TaskId, TaskOutcome>>);

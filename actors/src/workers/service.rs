@@ -16,13 +16,15 @@ use crate::observe::metrics::tasks::TaskOutcome;
 use crate::support::background::background;
 use crate::support::error::{LoadError, ReadError};
 use crate::support::hub::StepProgress;
-use crate::tools::tasks::declaration::{Declaration, DeclareError, ToolRecord};
-use crate::tools::tasks::messages::{
-    Acknowledgment, Claimed, Dismissal, PollId, SessionId, SessionView, StopReason, Taken, TaskEnd,
+use crate::tasks::assignment::ClaimReply;
+use crate::tasks::declaration::DeclareError;
+use crate::tasks::definition::{CatalogRecord, ToolDefinition};
+use crate::tasks::messages::{
+    Acknowledgment, Dismissal, PollId, SessionId, SessionView, StopReason, Taken, TaskEnd,
     TaskProgress, TaskToken, UpdateReply, WorkerUpdate,
 };
-use crate::tools::tasks::queues::Offer;
-use crate::tools::tasks::token::{TaskId, TaskSeal};
+use crate::tasks::queues::Offer;
+use crate::tasks::token::{TaskId, TaskSeal};
 
 /// What one node does for workers. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -33,33 +35,36 @@ impl TaskService {
     ///
     /// # Errors
     /// A reserved name, an invalid schema, too many tools, or the store fails.
-    pub async fn declare(
+    #[doc(hidden)]
+    pub async fn define(
         &self,
         name: &ToolName,
-        declaration: &Declaration,
+        definition: &ToolDefinition,
         schema: &Value,
-    ) -> Result<Option<ToolRecord>, DeclareError> {
-        catalog::declare(&self.0.services, name, declaration, schema).await
+    ) -> Result<Option<CatalogRecord>, DeclareError> {
+        catalog::declare(&self.0.services, name, definition, schema).await
     }
 
     /// Declares a tool for a worker that takes no new runs, which replaces nothing. Returns the hash of its schema too.
     ///
     /// # Errors
-    /// As [`TaskService::declare`].
-    pub async fn declare_older(
+    /// As [`TaskService::define`].
+    #[doc(hidden)]
+    pub async fn define_older(
         &self,
         name: &ToolName,
-        declaration: &Declaration,
+        definition: &ToolDefinition,
         schema: &Value,
-    ) -> Result<(Arc<str>, Option<ToolRecord>), DeclareError> {
-        catalog::declare_older(&self.0.services, name, declaration, schema).await
+    ) -> Result<(Arc<str>, Option<CatalogRecord>), DeclareError> {
+        catalog::declare_older(&self.0.services, name, definition, schema).await
     }
 
     /// Deletes a tool; `None` if it was never declared. Steps that need it wait until it is declared again.
     ///
     /// # Errors
     /// A built-in tool, or the store fails.
-    pub async fn delete(&self, name: &ToolName) -> Result<Option<ToolRecord>, DeclareError> {
+    #[doc(hidden)]
+    pub async fn undefine(&self, name: &ToolName) -> Result<Option<CatalogRecord>, DeclareError> {
         catalog::delete(&self.0.services, name).await
     }
 
@@ -67,12 +72,14 @@ impl TaskService {
     ///
     /// # Errors
     /// When the store fails.
-    pub async fn merge(&self, record: &ToolRecord) -> Result<(), Error> {
+    #[doc(hidden)]
+    pub async fn merge_record(&self, record: &CatalogRecord) -> Result<(), Error> {
         catalog::merge(&self.0.services, record).await
     }
 
     /// All declarations, also the deleted ones.
-    pub fn records(&self) -> Vec<Arc<ToolRecord>> {
+    #[doc(hidden)]
+    pub fn catalog(&self) -> Vec<Arc<CatalogRecord>> {
         self.0.services.tasks.lock().records()
     }
 
@@ -227,37 +234,18 @@ impl TaskService {
         }
     }
 
-    /// Takes what this node has for a poll that has `taken` so many tasks from others. Tasks that do not reach
-    /// the worker are given to its next poll.
+    /// Takes what this node has for a poll that has `taken` some tasks from other nodes. With `most`, the poll leaves the
+    /// rest of its slots to other nodes. Tasks that do not reach the worker are given to its next poll.
     ///
     /// # Errors
     /// As [`TaskService::update`].
-    pub async fn claim(&self, poll: &PollId, taken: usize) -> Result<Claimed, Error> {
-        let taken = Taken {
-            tools: taken,
-            functions: 0,
-        };
-        self.claim_beside(poll, taken).await
-    }
-
-    /// The same for a poll that may have taken functions, too.
-    ///
-    /// # Errors
-    /// As [`TaskService::update`].
-    pub async fn claim_beside(&self, poll: &PollId, taken: Taken) -> Result<Claimed, Error> {
-        self.claim_at_most(poll, taken, None).await
-    }
-
-    /// The same for a poll that may leave some of its slots to other nodes.
-    ///
-    /// # Errors
-    /// As [`TaskService::update`].
-    pub async fn claim_at_most(
+    #[doc(hidden)]
+    pub async fn claim_tasks(
         &self,
         poll: &PollId,
         taken: Taken,
         most: Option<Taken>,
-    ) -> Result<Claimed, Error> {
+    ) -> Result<ClaimReply, Error> {
         let (services, seal) = (&self.0.services, self.seal().await?);
         let (mut claimed, unrecorded) = {
             let (mut queues, now) = (services.tasks.lock(), services.clock.now());

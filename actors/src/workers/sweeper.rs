@@ -13,9 +13,9 @@ use crate::support::memory::clients::Taker;
 use crate::support::memory::{COPIES, Hold, is_large};
 use crate::support::supervised::{fail_point, supervise};
 use crate::support::term::ShardTerm;
+use crate::tasks::queues::{TaskQueues, TaskUpdate};
+use crate::tasks::token::TaskId;
 use crate::tools::large_input::LargeInput;
-use crate::tools::tasks::queues::{TaskQueues, TaskUpdate};
-use crate::tools::tasks::token::TaskId;
 use crate::triggers::services::Services;
 
 /// The way from the queues to the runs of this node.
@@ -168,7 +168,7 @@ impl Sweeper {
     /// Records that a task waits, or who holds it. Returns whether that is durable and still so.
     pub(super) async fn record(&self, id: TaskId) -> bool {
         let clock = &self.services.clock;
-        let lease = |task: &crate::tools::tasks::queues::task::Task| {
+        let lease = |task: &crate::tasks::queues::task::Task| {
             task.holder
                 .as_ref()
                 .map(|holder| (holder.lease.clone(), holder.until))

@@ -9,9 +9,9 @@ use tokio::sync::oneshot;
 use super::results::Journals;
 use super::service::TaskService;
 use crate::mail::queued::{Queued, Reply};
-use crate::tools::tasks::messages::{SessionId, TaskText, TaskTexts};
-use crate::tools::tasks::queues::text::{Streamed, TextPlace};
-use crate::tools::tasks::token::TaskId;
+use crate::tasks::messages::{SessionId, TaskText, TaskTexts};
+use crate::tasks::queues::text::{Streamed, TextPlace};
+use crate::tasks::token::TaskId;
 
 impl TaskService {
     /// Streams pieces of text in their order; those of attempts that have ended are dropped. Returns false if one has

@@ -5,10 +5,10 @@ use crane_core::{Run, StepIndex, limits};
 
 use super::sweeper::Sweeper;
 use crate::support::error::ReadError;
-use crate::tools::tasks::declaration::DeclaredTool;
-use crate::tools::tasks::messages::GivenThread;
-use crate::tools::tasks::queues::task::TaskContent;
-use crate::tools::tasks::token::TaskId;
+use crate::tasks::definition::DeclaredTool;
+use crate::tasks::messages::GivenThread;
+use crate::tasks::queues::task::TaskContent;
+use crate::tasks::token::TaskId;
 
 /// The thread of the function with this step. Its values may still be references.
 pub(super) fn given(run: &Run, code: StepIndex) -> Option<Box<GivenThread>> {

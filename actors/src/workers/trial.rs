@@ -10,12 +10,12 @@ use crane_core::{Address, Attempt, Event, Json, RunId, StepIndex, ToolName, limi
 use serde_json::Value;
 use tokio::sync::oneshot;
 
-use crate::tools::services::Services;
-use crate::tools::tasks::call;
-use crate::tools::tasks::declaration::DeclaredTool;
-use crate::tools::tasks::queues::task::{StepSettings, Task, TaskContent, Trial};
-use crate::tools::tasks::queues::{TaskQueues, unavailable};
-use crate::tools::tasks::token::TaskId;
+use crate::tasks::assignment::CallTerms;
+use crate::tasks::definition::DeclaredTool;
+use crate::tasks::queues::task::{StepSettings, Task, TaskContent, Trial};
+use crate::tasks::queues::{TaskQueues, unavailable};
+use crate::tasks::token::TaskId;
+use crate::triggers::services::Services;
 
 /// Lets a worker call the tool once. `new_id` returns ids that no run has.
 pub(crate) async fn try_out(
@@ -61,11 +61,11 @@ pub(crate) async fn try_out(
         step: Address::new("test"),
         key: format!("{run}/test/1"),
         attempt: Attempt(1),
-        call: call::terms(
-            Some(run.to_string().replace('-', "")),
+        call: Some(CallTerms::new(
+            &run.to_string().replace('-', ""),
             None,
             Some(rule.map_or_else(Vec::new, ApprovalRule::reads)),
-        ),
+        )),
         trace: None,
         input: Json::from_value(&input),
         links: Vec::new(),
@@ -89,7 +89,7 @@ pub(crate) async fn try_out(
         ..Task::new(id, term, name.clone(), now)
     }));
     let (result, duration) = answer.await.unwrap_or_else(|_| moved());
-    match tool.record.declaration.idempotent {
+    match tool.record.definition.idempotent {
         true => (result, duration),
         false => (result.map_err(with_warning), duration),
     }

@@ -9,7 +9,7 @@ use super::service::TaskService;
 use super::sweeper::Sweeper;
 use super::trial;
 use crate::support::error::ChangeError;
-use crate::tools::tasks::token::TaskId;
+use crate::tasks::token::TaskId;
 
 /// What a worker is to do with a task whose validated input it has sent.
 #[doc(hidden)]

@@ -26,8 +26,9 @@ mod updates;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use crane_actors::workers::assignment::{AssignedTask, ClaimReply};
 use crane_actors::workers::messages::{
-    Claimed, Dismissal, GivenTask, StopReason, TaskEnd, TaskToken, UpdateReply, WorkerUpdate,
+    Dismissal, StopReason, TaskEnd, TaskToken, UpdateReply, WorkerUpdate,
 };
 use crane_actors::workers::service::TaskService;
 use crane_core::{NodeName, limits};
@@ -50,9 +51,10 @@ pub struct WorkerFrontend {
 
 /// The answer to a request of a worker.
 #[derive(Debug)]
-pub struct Worked {
+#[doc(hidden)]
+pub struct WorkReply {
     /// Its new tasks.
-    pub tasks: Vec<GivenTask>,
+    pub tasks: Vec<AssignedTask>,
     /// The tasks that it has to stop.
     pub stop: Vec<(TaskToken, StopReason)>,
     /// The tasks whose results do not count.
@@ -89,12 +91,13 @@ impl WorkerFrontend {
     ///
     /// # Errors
     /// A result cannot be made durable at the moment, or there are too many sessions. The request is to be repeated.
-    pub async fn work(
+    #[doc(hidden)]
+    pub async fn serve_request(
         &self,
         mut update: WorkerUpdate,
         ends: Vec<(TaskToken, TaskEnd)>,
         stop: impl Future<Output = ()>,
-    ) -> Result<Worked, RouteError> {
+    ) -> Result<WorkReply, RouteError> {
         let begun = Instant::now();
         self.check_contact(&update)?;
         let too_many = || {
@@ -142,11 +145,11 @@ impl WorkerFrontend {
     fn sum_up(
         &self,
         update: &WorkerUpdate,
-        claimed: Claimed,
+        claimed: ClaimReply,
         replies: Replies,
         refused: Vec<TaskToken>,
-    ) -> Worked {
-        let Claimed {
+    ) -> WorkReply {
+        let ClaimReply {
             mut tasks,
             mut stop,
             mut news,
@@ -166,7 +169,7 @@ impl WorkerFrontend {
         news.dedup();
         stop.sort_by(|one, other| one.0.cmp(&other.0));
         stop.dedup();
-        Worked {
+        WorkReply {
             tasks,
             stop,
             refused,

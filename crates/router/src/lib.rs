@@ -20,6 +20,7 @@ mod alone;
 mod attempts;
 mod caps;
 mod cluster_view;
+mod compat;
 pub mod condition;
 mod dispatch;
 mod error;
@@ -45,9 +46,12 @@ mod wire;
 
 pub use caps::{CapLink, CapUsage};
 pub use cluster_view::{ClusterView, NodeLife, Peer, Place};
+pub use compat::Worked;
 pub use dispatch::Dispatcher;
 pub use error::{ErrorKind, RouteError};
-pub use frontend::{ProxyReader, Worked, WorkerFrontend, WorkerFrontend as Door};
+#[doc(hidden)]
+pub use frontend::WorkReply;
+pub use frontend::{ProxyReader, WorkerFrontend, WorkerFrontend as Door};
 pub use inspection::Inspection;
 pub use local::repeats::PossibleEffect;
 pub use protocol::{ListedRun, Outline, RunPage, RunValue, StepQuery, Stop, View, Wait};

@@ -212,12 +212,6 @@ impl PostgresConfig {
             sql_views: true,
         }
     }
-
-    /// Whether the server's storage keeps commits without `fsync` and `full_page_writes`.
-    #[doc(hidden)]
-    pub fn is_durable_without_fsync(&self) -> bool {
-        self.url.is_durable_without_fsync()
-    }
 }
 
 /// The schema of a database unless another is named.

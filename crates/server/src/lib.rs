@@ -14,6 +14,7 @@ pub mod api;
 pub mod backup;
 pub mod cluster;
 pub mod commit;
+mod compat;
 pub mod config;
 pub mod life;
 pub mod metrics;

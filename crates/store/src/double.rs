@@ -14,12 +14,13 @@ use crane_core::{Json, RunId, RunStatus, Seq, ShardId};
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
 
+use crate::compat::features::released_queries;
 use crate::figures::{Figures, Query};
 use crate::files::FileStore;
 use crate::scores::ByRun;
 use crate::{
-    Ack, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row, RowQuery, RunImage,
-    RunStore, Summary, Table, Unfinished, Write,
+    Ack, ClusterFeature, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row,
+    RowQuery, RunImage, RunStore, Summary, Table, Unfinished, Write,
 };
 
 /// A [`RunStore`] that hands everything on to another one, but for the methods that it defines itself.
@@ -196,13 +197,19 @@ impl<D: Double> RunStore for D {
         Double::rows(self, query)
     }
 
-    fn keeps_large_tables(&self) -> BoxFuture<'_, Result<bool, Error>> {
-        self.inner().keeps_large_tables()
+    fn supports(&self, feature: ClusterFeature) -> BoxFuture<'_, Result<bool, Error>> {
+        self.inner().supports(feature)
     }
 
-    fn keeps_additions(&self) -> BoxFuture<'_, Result<bool, Error>> {
-        self.inner().keeps_additions()
+    fn begin_using(&self, feature: ClusterFeature) -> BoxFuture<'_, Result<bool, Error>> {
+        if feature == ClusterFeature::Chunks {
+            Double::begin_chunks(self)
+        } else {
+            self.inner().begin_using(feature)
+        }
     }
+
+    released_queries!();
 
     fn begin_chunks(&self) -> BoxFuture<'_, Result<bool, Error>> {
         Double::begin_chunks(self)

@@ -18,6 +18,7 @@
 pub mod catalog;
 pub mod chunks;
 pub mod codec;
+mod compat;
 #[cfg(any(test, feature = "testing"))]
 pub mod conformance;
 #[cfg(any(test, feature = "testing"))]
@@ -31,6 +32,7 @@ pub mod faults;
 #[cfg(not(any(test, feature = "testing")))]
 #[path = "faults/none.rs"]
 mod faults;
+mod features;
 pub mod figures;
 pub mod files;
 mod format1;
@@ -76,6 +78,8 @@ pub use erasure::attachments::{attach, attachment};
 pub use erasure::unchecked::{checks_key, late_results_name};
 pub use erasure::{LabelQuery, LabeledRun};
 pub use error::Error;
+#[doc(hidden)]
+pub use features::ClusterFeature;
 pub use rows::{Receipt, Row, RowQuery, RowWrite, Table, rewinds};
 pub use waiter::wakes::{wake, wake_together};
 
@@ -509,6 +513,19 @@ pub trait RunStore: fmt::Debug + Send + Sync + 'static {
 
     /// A page of rows, by shard and key.
     fn rows(&self, query: RowQuery) -> BoxFuture<'_, Result<Vec<Row>, Error>>;
+
+    /// Whether all nodes of the cluster know a feature. It changes nothing, and is cheap while it is true.
+    #[doc(hidden)]
+    fn supports(&self, feature: ClusterFeature) -> BoxFuture<'_, Result<bool, Error>> {
+        compat::features::supports(self, feature)
+    }
+
+    /// Prepares the first use of a feature. If the feature demands it, this locks out the releases without it, durably
+    /// and for good. Returns `false`, and changes nothing, while such a node is in the cluster. Cheap once it is true.
+    #[doc(hidden)]
+    fn begin_using(&self, feature: ClusterFeature) -> BoxFuture<'_, Result<bool, Error>> {
+        compat::features::begin_using(self, feature)
+    }
 
     /// Whether [`tables::THREADS`] can be written, which it cannot while a node of an older release is in the cluster.
     /// Cheap once it is true.

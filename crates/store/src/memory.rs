@@ -35,14 +35,15 @@ use data::{Data, lock};
 use worker::{Job, Worker};
 
 use crate::catalog::Catalog;
+use crate::compat::features::released_queries;
 use crate::figures::scan::{self, InMemory};
 use crate::figures::{Figures, Query};
 use crate::files::FileStore;
 use crate::rows::RowData;
 use crate::scores::{ByRun, receipts};
 use crate::{
-    Ack, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row, RowQuery, RunImage,
-    RunStore, Summary, Table, Unfinished, Write, blocks,
+    Ack, ClusterFeature, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row,
+    RowQuery, RunImage, RunStore, Summary, Table, Unfinished, Write, blocks,
 };
 
 /// A store whose data are gone with its last handle.
@@ -297,15 +298,13 @@ impl RunStore for MemoryStore {
         future::ready(Ok(self.lock().rows.rows(&query))).boxed()
     }
 
-    fn keeps_large_tables(&self) -> BoxFuture<'_, Result<bool, Error>> {
+    fn supports(&self, _: ClusterFeature) -> BoxFuture<'_, Result<bool, Error>> {
         future::ready(Ok(true)).boxed()
     }
+
+    released_queries!();
 
     fn begin_chunks(&self) -> BoxFuture<'_, Result<bool, Error>> {
-        future::ready(Ok(true)).boxed()
-    }
-
-    fn keeps_additions(&self) -> BoxFuture<'_, Result<bool, Error>> {
         future::ready(Ok(true)).boxed()
     }
 

@@ -11,6 +11,7 @@ const LAYERS: &[&str] = &[
     "admission",
     "observe",
     "tools",
+    "tasks",
     "models",
     "mail",
     "triggers",
@@ -21,6 +22,8 @@ const LAYERS: &[&str] = &[
     "shard",
     "node",
     "runtime",
+    "codec",
+    "compat",
 ];
 
 /// Each use of a higher layer, as a sentence. The root of the crate is above all, so nothing is reached through it.

@@ -10,7 +10,7 @@ use crane_core::{Plan, RunId, ToolName};
 use serde_json::{Value, json};
 
 use crate::mail::submit::Request;
-use crate::tools::services::Services;
+use crate::triggers::services::Services;
 
 /// The run in which `scorer` scores a run. It holds the data of that run, and so has its tenant.
 pub(super) fn request(

@@ -169,5 +169,5 @@ impl ProxyCalls {
 }
 
 fn ends_attempt(event: &Event) -> bool {
-    crate::tools::tasks::queues::task::AttemptEnd::of(event).is_some()
+    crate::tasks::queues::task::AttemptEnd::of(event).is_some()
 }

@@ -22,10 +22,10 @@ use crate::mail::shards::ShardMsg;
 use crate::mail::submit::{Request, SubmitError, WorkflowRun};
 use crate::mail::viewer::Viewer;
 use crate::runtime::{Leased, Owning, Runtime, ThreadView};
+use crate::tasks::declaration::Declaration;
+use crate::tasks::messages::{Entries, GivenTask, PollId, WorkerUpdate};
 use crate::tests::Node;
 use crate::tests::world::World;
-use crate::tools::tasks::declaration::Declaration;
-use crate::tools::tasks::messages::{Entries, GivenTask, PollId, WorkerUpdate};
 
 /// The store as one node sees it.
 #[derive(Default)]

@@ -10,7 +10,7 @@
 use crane_core::concurrency::Claim;
 use crane_core::{Json, RunId, Timestamp, limits};
 use crane_store::tables::THREADS;
-use crane_store::{Error, RowQuery, RowWrite, Table, Write, commit};
+use crane_store::{ClusterFeature, Error, RowQuery, RowWrite, Table, Write, commit};
 use serde::{Deserialize, Serialize};
 
 use super::line::{Line, RoundState, parse, row, state_of};
@@ -75,7 +75,7 @@ pub(super) async fn join_overdue(
 /// Deletes the rows of this node's runs that have ended before their time, or have never come.
 pub(super) async fn sweep(services: &Services) -> Result<(), Error> {
     let mut query = RowQuery::page(THREADS, PREFIX, None, limits::THREAD_PAGE);
-    while !services.is_stopping() && services.store.keeps_large_tables().await? {
+    while !services.is_stopping() && services.store.supports(ClusterFeature::LargeTables).await? {
         let page = services.store.rows(query.clone()).await?;
         let Some(last) = page.last() else { break };
         query.after = Some((None, last.key.clone()));

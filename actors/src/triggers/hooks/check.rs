@@ -2,7 +2,7 @@
 
 use crane_core::{Plan, ToolName};
 
-use crate::models::services::Services;
+use crate::triggers::services::Services;
 use crate::triggers::submit::Checker;
 
 /// Adds the reasons why every webhook for the plan of this name would be refused.
@@ -20,7 +20,7 @@ pub(crate) fn check_name(services: &Services, name: &str, checker: &mut Checker<
     let tool = services.tasks.workflow(&ToolName::new(name));
     let workflow = tool
         .as_ref()
-        .and_then(|tool| tool.record.declaration.workflow.as_ref());
+        .and_then(|tool| tool.record.definition.workflow.as_ref());
     if workflow.is_some_and(|workflow| workflow.hook.is_some()) {
         let problem = format!(
             "a workflow with a hook is named \"{name}\", and hooks go by name; choose another one"

@@ -12,8 +12,8 @@ use serde_json::{Map, Value};
 
 use super::claims;
 use crate::mail::submit::{Request, SubmitError, UsedPlans};
-use crate::models::services::Services;
 use crate::support::error::finding;
+use crate::triggers::services::Services;
 
 /// Checks a request and compiles its plan; `request_hash` is its [`Request::fingerprint`] if it has a key.
 pub(crate) fn check(

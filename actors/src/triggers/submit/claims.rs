@@ -5,8 +5,8 @@ use crane_core::{Json, Plan, limits};
 use serde_json::Value;
 
 use crate::mail::submit::{Derived, Request};
-use crate::tools::services::Services;
-use crate::tools::tasks::declaration::DeclaredTool;
+use crate::tasks::definition::DeclaredTool;
+use crate::triggers::services::Services;
 
 /// The claims of a run, or why its input gives no key.
 pub(super) fn of(

@@ -3,11 +3,12 @@
 use crane_core::concurrency::thread::{Opening, Thread};
 use crane_core::limits;
 use crane_core::run::{Lineage, Rewound, Submission};
+use crane_store::ClusterFeature;
 
 use super::claims::parameters;
 use crate::mail::submit::{Derived, Request, SubmitError};
 use crate::support::error::{ThreadRefusal, finding};
-use crate::tools::services::Services;
+use crate::triggers::services::Services;
 
 /// The opening of a checked request; `None` for most runs.
 pub(crate) fn opening(
@@ -63,7 +64,7 @@ pub(crate) async fn hand_on(
     lineage: Lineage,
 ) -> Result<(), crane_store::Error> {
     if lineage.rewound.is_some()
-        || lineage.seed.is_some() && services.store.keeps_additions().await?
+        || lineage.seed.is_some() && services.store.supports(ClusterFeature::Additions).await?
     {
         request.terms.get_or_insert_default().lineage = lineage;
     }

@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 use super::check;
 use super::claims::parameters;
 use crate::mail::submit::SubmitError;
-use crate::models::services::Services;
 use crate::support::error::finding;
-use crate::tools::tasks::declaration::DeclaredTool;
+use crate::tasks::definition::DeclaredTool;
 use crate::triggers::passes::{FILES, Order, TEXT, request};
+use crate::triggers::services::Services;
 
 /// The thread of the pass, or all that is wrong with the order.
 pub(crate) fn check_pass(services: &Services, order: &Order) -> Result<Thread, Vec<Finding>> {

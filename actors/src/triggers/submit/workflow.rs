@@ -8,8 +8,8 @@ use serde_json::{Map, Value};
 
 use super::Checker;
 use crate::mail::submit::{Request, WorkflowRun};
-use crate::tools::tasks::declaration::DeclaredTool;
-use crate::tools::tasks::workflow::{Workflow, as_setting};
+use crate::tasks::definition::DeclaredTool;
+use crate::tasks::workflow::{Workflow, as_setting};
 
 impl Checker<'_> {
     /// The plan of a run of a workflow.
@@ -33,7 +33,7 @@ impl Checker<'_> {
         let compiled = if run.budget.is_none() && run.timeout.is_none() {
             self.services.check_parsed_plan(tool.plan.as_ref()?)
         } else {
-            let declared = tool.record.declaration.workflow.clone()?;
+            let declared = tool.record.definition.workflow.clone()?;
             let settings = Workflow {
                 budget: run.budget.clone().or(declared.budget),
                 timeout: run.timeout.clone().or(declared.timeout),
@@ -75,7 +75,7 @@ impl Checker<'_> {
         let records = self.services.tasks.lock().records();
         let workflows = records
             .iter()
-            .filter(|record| !record.is_deleted && record.declaration.workflow.is_some());
+            .filter(|record| !record.is_deleted && record.definition.workflow.is_some());
         match nearest(name, workflows.map(|record| record.name.as_str())) {
             hint if hint.is_empty() => {
                 format!("unknown workflow \"{shown}\"; start the worker that declares it")

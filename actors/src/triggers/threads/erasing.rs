@@ -10,7 +10,7 @@ use std::time::Duration;
 use crane_core::file::FileId;
 use crane_core::{Run, RunId, Timestamp, limits};
 use crane_store::tables::THREADS;
-use crane_store::{Error, RowQuery};
+use crane_store::{ClusterFeature, Error, RowQuery};
 
 use super::line::{Line, change};
 use super::rows::{self, Head, Numbered, Turn};
@@ -50,7 +50,7 @@ pub(crate) async fn lines_of(services: &Services, tenant: &str) -> Result<Vec<Ru
 }
 
 async fn first_keys(services: &Services, prefix: &str, limit: usize) -> Result<Vec<String>, Error> {
-    if !services.store.keeps_large_tables().await? {
+    if !services.store.supports(ClusterFeature::LargeTables).await? {
         return Ok(Vec::new());
     }
     let query = RowQuery::page(THREADS, prefix, None, limit);

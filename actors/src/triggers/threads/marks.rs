@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use crane_core::concurrency::thread::Thread;
 use crane_core::{Json, RunId, Timestamp, limits};
-use crane_store::{Error, Row, RowWrite, Write, commit};
+use crane_store::{ClusterFeature, Error, Row, RowWrite, Write, commit};
 use serde::{Deserialize, Serialize};
 
 use super::rows::{self, ERASED, PASSES, parse, row};
@@ -43,7 +43,7 @@ struct Mark {
 /// The marks of a thread as they are now.
 pub(crate) async fn read(services: &Services, thread: &Thread) -> Result<EraseMarks, Error> {
     let mut marks = EraseMarks::default();
-    if services.store.keeps_large_tables().await? {
+    if services.store.supports(ClusterFeature::LargeTables).await? {
         marks.thread = job_in(services, &key(thread.line())).await?;
         if let Some(tenant) = &thread.tenant {
             marks.tenant = job_in(services, &key_of_tenant(tenant)).await?;
@@ -95,7 +95,8 @@ pub(super) async fn remove_if_old(services: &Services, row: Row) -> Result<(), E
 
 async fn has_passes(services: &Services) -> Result<bool, Error> {
     let store = &services.store;
-    Ok(store.keeps_large_tables().await? && store.row(&rows::table(), PASSES).await?.is_some())
+    Ok(store.supports(ClusterFeature::LargeTables).await?
+        && store.row(&rows::table(), PASSES).await?.is_some())
 }
 
 async fn job_in(services: &Services, key: &str) -> Result<Option<RunId>, Error> {

@@ -1,8 +1,8 @@
 //! Reading and writing a thread's state. A line stages it as one row, whatever its [pieces](super::pieces) will be.
 
 use crane_core::{Json, RunId};
-use crane_store::Error;
 use crane_store::chunks::SMALLEST_VALUE;
+use crane_store::{ClusterFeature, Error};
 
 use super::pieces::Pieces;
 use super::rows::{self, Head, Rows};
@@ -42,7 +42,7 @@ pub(super) async fn change(
     Ok(match cut {
         Some(change) if change.is_empty() => (change, had_pieces),
         // An older release would find no state.
-        Some(change) if services.store.begin_chunks().await.unwrap_or(false) => (change, true),
+        Some(change) if begin_chunks(services).await => (change, true),
         Some(_) | None => (whole, false),
     })
 }
@@ -59,4 +59,10 @@ async fn compute<T: Send + 'static>(
     let _copies = services.memory.charge(bytes);
     let stopped = || Error::Unavailable("the work on a thread's state was cut short".into());
     blocking(work).await.ok_or_else(stopped)?
+}
+
+/// Locks out the releases that cannot read chunks. Returns `false` if such a node is there, or the store fails.
+async fn begin_chunks(services: &Services) -> bool {
+    let begun = services.store.begin_using(ClusterFeature::Chunks).await;
+    begun.unwrap_or(false)
 }

@@ -4,7 +4,7 @@
 
 use crane_core::{RunId, limits};
 use crane_store::tables::{SPARE_PREFIX, THREADS};
-use crane_store::{Error, Row, RowQuery};
+use crane_store::{ClusterFeature, Error, Row, RowQuery};
 
 use super::erasing::{purge, remains};
 use super::line::{Line, change};
@@ -95,7 +95,7 @@ impl<'a> Pages<'a> {
 
     async fn next(&mut self) -> Result<Option<Vec<Row>>, Error> {
         let store = &self.services.store;
-        if self.services.is_stopping() || !store.keeps_large_tables().await? {
+        if self.services.is_stopping() || !store.supports(ClusterFeature::LargeTables).await? {
             return Ok(None);
         }
         let page = store.rows(self.query.clone()).await?;

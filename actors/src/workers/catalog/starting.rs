@@ -4,14 +4,14 @@ use crane_core::concurrency::thread::ThreadSpec;
 use crane_core::plan::Finding;
 use crane_core::{Json, Plan, ToolName};
 use crane_store::tables::PLANS;
-use crane_store::{RowWrite, rows};
+use crane_store::{ClusterFeature, RowWrite, rows};
 use serde_json::{Value, json};
 
 use crate::mail::runs::Hint;
 use crate::support::error::{ReadError, finding};
+use crate::tasks::declaration::DeclareError;
+use crate::tasks::workflow::{Workflow, as_setting};
 use crate::tools::schema::Schema;
-use crate::tools::tasks::declaration::DeclareError;
-use crate::tools::tasks::workflow::{Workflow, as_setting};
 use crate::triggers::schedules::{state, ticker};
 use crate::triggers::services::Services;
 use crate::triggers::stored_plans;
@@ -64,7 +64,7 @@ pub(super) async fn check(
                 "a thread runs one turn at a time by itself; remove \"concurrency\"",
             );
         }
-        if !services.store.keeps_large_tables().await? {
+        if !services.store.supports(ClusterFeature::LargeTables).await? {
             let problem =
                 "a node of the cluster has a release without threads; upgrade all nodes first";
             checker.add("thread", problem);

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use crane_actors::workers::declaration::ToolRecord;
+use crane_actors::workers::definition::CatalogRecord;
 use crane_actors::workers::messages::{
     Dismissal, Entries, PollId, Taken, TaskEnd, TaskProgress, TaskTexts, TaskToken, WorkerUpdate,
 };
@@ -31,7 +31,7 @@ pub(super) enum WorkCall {
     Input(TaskToken),
     /// Progress that this node has checked, and has sent to its own followers.
     Progress(NodeName, Vec<TaskProgress>),
-    Merge(Box<ToolRecord>),
+    Merge(Box<CatalogRecord>),
     /// Return the declarations that are newer than these revisions.
     Records(HashMap<ToolName, i64>),
     /// A claim of a poll that has taken functions; earlier versions know only [`WorkCall::Claim`].
@@ -139,15 +139,23 @@ impl WorkerFrontend {
                 reply(service.update(&update).await)
             }
             Ok(WorkCall::Relay(batch)) => reply(service.relay(&batch).await),
-            Ok(WorkCall::Take(claim)) => reply(service.claim_relayed(&claim).await),
+            Ok(WorkCall::Take(claim)) => reply(service.claim_relayed_tasks(&claim).await),
             Ok(WorkCall::Forward(update)) => reply(Ok(self.take_forwarded(*update).await)),
             Ok(WorkCall::Watch(id, wait)) => {
                 reply(Ok(
                     tokio::time::timeout(wait, service.watch(&id)).await == Ok(true)
                 ))
             }
-            Ok(WorkCall::Claim(id, taken)) => reply(service.claim(&id, taken).await),
-            Ok(WorkCall::ClaimBeside(id, taken)) => reply(service.claim_beside(&id, taken).await),
+            Ok(WorkCall::Claim(id, tools)) => {
+                let taken = Taken {
+                    tools,
+                    functions: 0,
+                };
+                reply(service.claim_tasks(&id, taken, None).await)
+            }
+            Ok(WorkCall::ClaimBeside(id, taken)) => {
+                reply(service.claim_tasks(&id, taken, None).await)
+            }
             Ok(WorkCall::Enter(sent)) => reply(service.enter(sent).await),
             Ok(WorkCall::Stream(sent)) => reply(service.stream(&sent).await),
             Ok(WorkCall::Dismiss(dismissal)) => {
@@ -169,9 +177,9 @@ impl WorkerFrontend {
                 }
                 reply(Ok(()))
             }
-            Ok(WorkCall::Merge(record)) => reply(service.merge(&record).await),
+            Ok(WorkCall::Merge(record)) => reply(service.merge_record(&record).await),
             Ok(WorkCall::Records(known)) => {
-                let mut records = service.records();
+                let mut records = service.catalog();
                 records.retain(|record| {
                     known
                         .get(&record.name)

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use crane_actors::workers::declaration::{Declaration, DeclareError, ToolRecord};
+use crane_actors::workers::declaration::DeclareError;
+use crane_actors::workers::definition::{CatalogRecord, ToolDefinition};
 use crane_core::{ToolName, limits};
 use serde_json::Value;
 use tokio::time::Instant;
@@ -16,13 +17,14 @@ impl WorkerFrontend {
     ///
     /// # Errors
     /// A reserved name, an invalid schema, too many tools, or the store fails.
-    pub async fn declare(
+    #[doc(hidden)]
+    pub async fn define(
         &self,
         name: &ToolName,
-        declaration: &Declaration,
+        definition: &ToolDefinition,
         schema: &Value,
     ) -> Result<Option<Arc<str>>, RouteError> {
-        let record = self.service.declare(name, declaration, schema).await?;
+        let record = self.service.define(name, definition, schema).await?;
         let hash = record
             .as_ref()
             .and_then(|record| Some(record.schemas.first()?.0.clone()));
@@ -30,20 +32,18 @@ impl WorkerFrontend {
         Ok(hash)
     }
 
-    /// The same for a worker that takes no new runs: a tool that is declared only gets one more schema.
+    /// Declares a tool for a worker that takes no new runs: a tool that is declared only gets one more schema.
     ///
     /// # Errors
-    /// As [`WorkerFrontend::declare`].
-    pub async fn declare_older(
+    /// As [`WorkerFrontend::define`].
+    #[doc(hidden)]
+    pub async fn define_older(
         &self,
         name: &ToolName,
-        declaration: &Declaration,
+        definition: &ToolDefinition,
         schema: &Value,
     ) -> Result<Arc<str>, RouteError> {
-        let (hash, record) = self
-            .service
-            .declare_older(name, declaration, schema)
-            .await?;
+        let (hash, record) = self.service.define_older(name, definition, schema).await?;
         self.announce(record).await;
         Ok(hash)
     }
@@ -53,11 +53,11 @@ impl WorkerFrontend {
     /// # Errors
     /// A built-in tool, or the store fails.
     pub async fn delete(&self, name: &ToolName) -> Result<(), RouteError> {
-        self.announce(self.service.delete(name).await?).await;
+        self.announce(self.service.undefine(name).await?).await;
         Ok(())
     }
 
-    async fn announce(&self, record: Option<ToolRecord>) {
+    async fn announce(&self, record: Option<CatalogRecord>) {
         if let Some(record) = record {
             self.call_all(&WorkCall::Merge(Box::new(record)), limits::DECLARATION_SYNC)
                 .await;
@@ -76,17 +76,17 @@ impl WorkerFrontend {
             compared.retain(|node| peers.contains(node));
             peers.retain(|node| !compared.contains(node));
             for node in peers {
-                let known = self.service.records().into_iter();
+                let known = self.service.catalog().into_iter();
                 let call = WorkCall::Records(
                     known
                         .map(|record| (record.name.clone(), record.revision))
                         .collect(),
                 );
-                let newer: Option<Vec<ToolRecord>> =
+                let newer: Option<Vec<CatalogRecord>> =
                     self.call(&node, &call, limits::DECLARATION_SYNC).await;
                 compared.extend(newer.is_some().then_some(node));
                 for record in newer.unwrap_or_default() {
-                    if let Err(error) = self.service.merge(&record).await {
+                    if let Err(error) = self.service.merge_record(&record).await {
                         tracing::warn!(tool = %record.name, %error, "a declaration of another node was not stored");
                     }
                 }

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::pin::pin;
 
-use crane_actors::workers::messages::{Claimed, PollId, Taken, UpdateReply, WorkerUpdate};
+use crane_actors::workers::assignment::ClaimReply;
+use crane_actors::workers::messages::{PollId, Taken, UpdateReply, WorkerUpdate};
 use crane_actors::workers::relay::{Offers, RelayedClaim};
 use crane_core::{NodeName, limits};
 use futures_util::StreamExt as _;
@@ -19,7 +20,7 @@ pub(super) struct OpenPoll<'a> {
     frontend: &'a WorkerFrontend,
     update: &'a WorkerUpdate,
     id: PollId,
-    claimed: Claimed,
+    claimed: ClaimReply,
     /// The responses to its relayed claims.
     replies: Replies,
     is_answered: bool,
@@ -51,14 +52,14 @@ impl<'a> OpenPoll<'a> {
             frontend,
             update,
             id,
-            claimed: Claimed::default(),
+            claimed: ClaimReply::default(),
             replies: Vec::new(),
             is_answered: false,
         })
     }
 
     /// Ends the poll, and returns what it has got.
-    pub(super) fn answer(mut self) -> (Claimed, Replies) {
+    pub(super) fn answer(mut self) -> (ClaimReply, Replies) {
         self.is_answered = true;
         let taken = self.claimed.taken();
         self.with_session(|session| session.answer(taken));
@@ -187,8 +188,8 @@ impl<'a> OpenPoll<'a> {
     /// Adds what a watched node has. Returns whether its response was lost; the next poll then gets its tasks again.
     async fn claim(&mut self, node: &NodeName, most: Option<Taken>) -> bool {
         let (frontend, id, taken) = (self.frontend, &self.id, self.claimed.taken());
-        let more: Option<Claimed> = if node == frontend.me() {
-            frontend.service.claim_at_most(id, taken, most).await.ok()
+        let more: Option<ClaimReply> = if node == frontend.me() {
+            frontend.service.claim_tasks(id, taken, most).await.ok()
         } else {
             let call = match taken.functions {
                 0 => WorkCall::Claim(id.clone(), taken.tools),
@@ -220,7 +221,7 @@ impl<'a> OpenPoll<'a> {
             taken,
             most,
         }));
-        let response: Option<Option<(UpdateReply, Claimed)>> =
+        let response: Option<Option<(UpdateReply, ClaimReply)>> =
             frontend.call(node, &call, 2 * limits::UPDATE_WAIT).await;
         let Some((reply, more)) = response.flatten() else {
             frontend.follow(&self.id, node, None);
@@ -233,7 +234,7 @@ impl<'a> OpenPoll<'a> {
         is_over
     }
 
-    fn add(&mut self, node: &NodeName, mut more: Claimed) {
+    fn add(&mut self, node: &NodeName, mut more: ClaimReply) {
         if !more.tasks.is_empty() {
             // A run's new owner may not have been told of a task that the earlier one has given out. Now it knows.
             let mut new = BTreeSet::from_iter(more.tasks.iter().map(|task| task.task.clone()));

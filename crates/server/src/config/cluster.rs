@@ -85,12 +85,13 @@ pub(super) fn postgres(store: &mut Section<'_>) -> (Option<PostgresConfig>, Vec<
     let allow_unsafe = store.boolean("allow_unsafe", false);
     let sql_views = store.boolean("sql_views", true);
     let config = url.or(from_file).map(|url| PostgresConfig {
-        url: url.with_durable_without_fsync(is_durable),
+        url,
         schema,
         ca,
         allow_unsafe,
         sql_views,
     });
+    let config = config.map(|config| config.with_durable_without_fsync(is_durable));
     (config, complaints)
 }
 

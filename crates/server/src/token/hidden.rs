@@ -9,9 +9,8 @@ pub struct Hidden {
     text: String,
     /// The file in which a newer value may appear.
     file: Option<PathBuf>,
-    /// For the URL of a database, whether it leads to one that is durable without `fsync`. No struct of the settings
-    /// can have this field, since programs construct them.
-    is_durable_without_fsync: bool,
+    /// Reserved for the module `compat`, which alone gives it a meaning. It counts for equality.
+    pub(crate) compat_flag: bool,
 }
 
 impl Hidden {
@@ -20,7 +19,7 @@ impl Hidden {
         Self {
             text: text.into(),
             file: None,
-            is_durable_without_fsync: false,
+            compat_flag: false,
         }
     }
 
@@ -35,17 +34,6 @@ impl Hidden {
         self.file.clone()
     }
 
-    /// Notes what `store.durable_without_fsync` says of the database at this URL.
-    pub(crate) fn with_durable_without_fsync(mut self, is_durable: bool) -> Self {
-        self.is_durable_without_fsync = is_durable;
-        self
-    }
-
-    /// What `store.durable_without_fsync` says of the database at this URL.
-    pub(crate) fn is_durable_without_fsync(&self) -> bool {
-        self.is_durable_without_fsync
-    }
-
     /// The secret itself.
     pub fn reveal(&self) -> &str {
         &self.text
@@ -54,7 +42,7 @@ impl Hidden {
 
 impl PartialEq for Hidden {
     fn eq(&self, other: &Self) -> bool {
-        self.text == other.text && self.is_durable_without_fsync == other.is_durable_without_fsync
+        self.text == other.text && self.compat_flag == other.compat_flag
     }
 }
 

@@ -22,14 +22,15 @@ use super::readers::{self, Request};
 use super::shared::Shared;
 use super::{backup, lock, payloads, read, write};
 use crate::catalog::Catalog;
+use crate::compat::features::released_queries;
 use crate::figures::scan::{self, InMemory};
 use crate::figures::{Figures, Query};
 use crate::files::FileStore;
 use crate::rows::RowData;
 use crate::scores::{ByRun, receipts};
 use crate::{
-    Ack, Backup, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row, RowQuery,
-    RunImage, RunStore, Summary, Table, Unfinished, Write, blocks,
+    Ack, Backup, ClusterFeature, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row,
+    RowQuery, RunImage, RunStore, Summary, Table, Unfinished, Write, blocks,
 };
 
 /// The embedded store: a handle to its threads and to the state that they share.
@@ -256,13 +257,11 @@ impl RunStore for EmbeddedStore {
         Box::pin(std::future::ready(Ok(rows)))
     }
 
-    fn keeps_large_tables(&self) -> BoxFuture<'_, Result<bool, Error>> {
+    fn supports(&self, _: ClusterFeature) -> BoxFuture<'_, Result<bool, Error>> {
         Box::pin(std::future::ready(Ok(true)))
     }
 
-    fn keeps_additions(&self) -> BoxFuture<'_, Result<bool, Error>> {
-        Box::pin(std::future::ready(Ok(true)))
-    }
+    released_queries!();
 
     fn begin_chunks(&self) -> BoxFuture<'_, Result<bool, Error>> {
         Box::pin(async { self.mark_chunked().await.map(|()| true) })

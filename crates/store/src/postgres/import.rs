@@ -29,7 +29,7 @@ use crate::embedded::{self, EmbeddedStore};
 use crate::engine::Engine;
 use crate::figures::scan::InMemory as _;
 use crate::tables::REWINDS;
-use crate::{Error, Fence, RunStore, replicated};
+use crate::{ClusterFeature, Error, Fence, RunStore, replicated};
 use target::Target;
 pub(super) use target::admit;
 
@@ -132,7 +132,8 @@ async fn fill(
     };
     // The rows of threads may have chunks even if no payload gets any.
     if embedded::layout::is_chunked(source.root()) {
-        verify(target.begin_chunks().await?, "versions of nodes")?;
+        let have_begun = target.begin_using(ClusterFeature::Chunks).await?;
+        verify(have_begun, "versions of nodes")?;
     }
     copier.count(|done| done.all_runs = source.look(|catalog, _| catalog.len()));
     let copying = async {

@@ -54,7 +54,7 @@ pub(crate) async fn rows(shared: &Shared, wanted: &RowQuery) -> Result<Vec<Row>,
     rows.iter().map(read).collect()
 }
 
-/// As [`RunStore::keeps_large_tables`](crate::RunStore::keeps_large_tables). Each write decides that for itself.
+/// Whether every node with a lease knows the large table. Each write decides that for itself.
 pub(crate) async fn is_upgraded(shared: &Shared) -> Result<bool, Error> {
     let rows = query(shared, "read the nodes", IS_UPGRADED, &[]).await?;
     let answer = rows.first().map(|row| row.try_get(0)).transpose();

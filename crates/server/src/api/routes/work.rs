@@ -15,16 +15,15 @@ use axum::Extension;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
-use crane_actors::workers::messages::{
-    Dismissal, GivenTask, GivenThread, StopReason, TaskEnd, parts_of,
-};
+use crane_actors::workers::assignment::{AssignedTask, CallTerms};
+use crane_actors::workers::messages::{Dismissal, GivenThread, StopReason, TaskEnd, parts_of};
 use crane_api_types::{
     ErrorType, Role, Task, TaskNotice, TaskThread, WorkRequest, WorkResponse, WorkerSession,
     WorkflowTask,
 };
 use crane_core::tool::LOOK_UPS;
 use crane_core::{Json, ToolName, limits};
-use crane_router::Worked;
+use crane_router::WorkReply;
 use serde::Serialize;
 use serde_json::json;
 
@@ -88,7 +87,7 @@ async fn post_work(
         api.node
             .router()
             .frontend()
-            .work(update, ends, stop)
+            .serve_request(update, ends, stop)
             .await?,
     )
 }
@@ -153,7 +152,7 @@ async fn put_output(
         .await?;
     respond(
         &api,
-        Worked {
+        WorkReply {
             tasks: Vec::new(),
             stop: Vec::new(),
             refused,
@@ -263,7 +262,7 @@ struct SentTask {
     call: Option<Json>,
 }
 
-fn respond(api: &Api, worked: Worked) -> Result<Response, ApiError> {
+fn respond(api: &Api, worked: WorkReply) -> Result<Response, ApiError> {
     let notice = |(task, reason): (Arc<str>, StopReason)| TaskNotice {
         task: task.to_string(),
         reason: reason.as_str().to_owned(),
@@ -272,8 +271,8 @@ fn respond(api: &Api, worked: Worked) -> Result<Response, ApiError> {
         .refused
         .into_iter()
         .map(|task| (task, StopReason::Stale));
-    let with_call = |mut given: GivenTask| SentTask {
-        call: given.take_call(),
+    let with_call = |mut given: AssignedTask| SentTask {
+        call: given.call.take().map(CallTerms::into_json),
         task: task(given),
     };
     let response = SentResponse {
@@ -291,7 +290,7 @@ fn respond(api: &Api, worked: Worked) -> Result<Response, ApiError> {
     answer::json(StatusCode::OK, &response)
 }
 
-fn task(given: GivenTask) -> Task {
+fn task(given: AssignedTask) -> Task {
     Task {
         task: given.task.to_string(),
         tool: given.tool.to_string(),

@@ -19,14 +19,15 @@ use tokio::sync::oneshot;
 
 use super::database::fence_of;
 use super::{Database, SharedStore, Statement, unavailable};
+use crate::compat::features::released_queries;
 use crate::embedded::lock;
 use crate::figures::{Figures, Query};
 use crate::files::{Chunk, FileStore};
 use crate::leases::{Death, Leases, Owner, ShardTable};
 use crate::scores::{ByRun, receipts};
 use crate::{
-    Ack, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row, RowQuery, RunImage,
-    RunStore, Summary, Table, Unfinished, Write,
+    Ack, ClusterFeature, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row,
+    RowQuery, RunImage, RunStore, Summary, Table, Unfinished, Write,
 };
 
 type Answer<'a, T> = BoxFuture<'a, Result<T, Error>>;
@@ -131,15 +132,13 @@ impl RunStore for SharedStore {
         })
     }
 
-    fn keeps_large_tables(&self) -> Answer<'_, bool> {
+    fn supports(&self, _: ClusterFeature) -> Answer<'_, bool> {
         future::ok(true).boxed()
     }
+
+    released_queries!();
 
     fn begin_chunks(&self) -> Answer<'_, bool> {
-        future::ok(true).boxed()
-    }
-
-    fn keeps_additions(&self) -> Answer<'_, bool> {
         future::ok(true).boxed()
     }
 

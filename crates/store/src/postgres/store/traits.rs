@@ -18,21 +18,51 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio::sync::oneshot;
 
 use super::PostgresStore;
+use crate::compat::features::released_queries;
+use crate::figures::{Figures, Query};
+use crate::files::{Chunk, FileStore};
 use crate::leases::{Death, Leases, Owner, ShardTable};
 use crate::postgres::queue::Task;
 use crate::postgres::reads::{self, Restore};
 use crate::postgres::sql::KEEPS_ADDITIONS;
-
-use crate::figures::{Figures, Query};
-use crate::files::{Chunk, FileStore};
 use crate::postgres::{
     counts, digests, erasure, figures, files, large, list, payloads, renewal, scores, shards,
 };
 use crate::scores::ByRun;
 use crate::{
-    Ack, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row, RowQuery, RunImage,
-    RunStore, Summary, Table, Unfinished, Write, pages,
+    Ack, ClusterFeature, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row,
+    RowQuery, RunImage, RunStore, Summary, Table, Unfinished, Write, pages,
 };
+
+impl PostgresStore {
+    /// Whether every node with a lease knows [`ClusterFeature::LargeTables`].
+    fn nodes_keep_large_tables(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        if self.shared.is_upgraded.load(Ordering::Relaxed) {
+            return Box::pin(std::future::ready(Ok(true)));
+        }
+        let shared = Arc::clone(&self.shared);
+        self.on_engine(async move { large::is_upgraded(&shared).await })
+    }
+
+    /// Whether every node with a lease knows [`ClusterFeature::Additions`].
+    fn nodes_keep_additions(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        // The answer is kept only for a moment, since an upgrade may be taken back.
+        let second = crane_system::boot_time().as_secs();
+        if self.shared.additions_kept_at.load(Ordering::Relaxed) == second {
+            return Box::pin(std::future::ready(Ok(true)));
+        }
+        let shared = Arc::clone(&self.shared);
+        self.on_engine(async move {
+            let rows = reads::query(&shared, "read the nodes", KEEPS_ADDITIONS, &[]).await?;
+            let answer = rows.first().map(|row| row.try_get(0)).transpose();
+            let keeps = answer.map_err(reads::unreadable)?.unwrap_or(false);
+            if keeps {
+                shared.additions_kept_at.store(second, Ordering::Relaxed);
+            }
+            Ok(keeps)
+        })
+    }
+}
 
 impl RunStore for PostgresStore {
     fn submit(&self, write: Write, ack: Ack) {
@@ -202,23 +232,14 @@ impl RunStore for PostgresStore {
         self.on_engine(async move { reads::rows(&shared, &query).await })
     }
 
-    fn keeps_additions(&self) -> BoxFuture<'_, Result<bool, Error>> {
-        // The answer is kept only for a moment, since an upgrade may be taken back.
-        let second = crane_system::boot_time().as_secs();
-        if self.shared.additions_kept_at.load(Ordering::Relaxed) == second {
-            return Box::pin(std::future::ready(Ok(true)));
+    fn supports(&self, feature: ClusterFeature) -> BoxFuture<'_, Result<bool, Error>> {
+        match feature {
+            ClusterFeature::LargeTables => self.nodes_keep_large_tables(),
+            ClusterFeature::Additions | ClusterFeature::Chunks => self.nodes_keep_additions(),
         }
-        let shared = Arc::clone(&self.shared);
-        self.on_engine(async move {
-            let rows = reads::query(&shared, "read the nodes", KEEPS_ADDITIONS, &[]).await?;
-            let answer = rows.first().map(|row| row.try_get(0)).transpose();
-            let keeps = answer.map_err(reads::unreadable)?.unwrap_or(false);
-            if keeps {
-                shared.additions_kept_at.store(second, Ordering::Relaxed);
-            }
-            Ok(keeps)
-        })
     }
+
+    released_queries!();
 
     fn begin_chunks(&self) -> BoxFuture<'_, Result<bool, Error>> {
         if self.shared.chunks.have_begun(self.shared.incarnation()) {
@@ -226,14 +247,6 @@ impl RunStore for PostgresStore {
         }
         let shared = Arc::clone(&self.shared);
         self.on_engine(async move { payloads::begin_chunks(&shared).await })
-    }
-
-    fn keeps_large_tables(&self) -> BoxFuture<'_, Result<bool, Error>> {
-        if self.shared.is_upgraded.load(Ordering::Relaxed) {
-            return Box::pin(std::future::ready(Ok(true)));
-        }
-        let shared = Arc::clone(&self.shared);
-        self.on_engine(async move { large::is_upgraded(&shared).await })
     }
 
     fn checkpoint(&self) -> BoxFuture<'_, Result<(), Error>> {

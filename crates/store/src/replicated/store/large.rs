@@ -16,7 +16,7 @@ use crate::replicated::{MemberStatus, links};
 use crate::rows::needs_upgrade;
 
 impl ReplicatedStore {
-    /// As [`RunStore::keeps_large_tables`](crate::RunStore::keeps_large_tables).
+    /// Whether all members know the large table. Cheap once it is true.
     pub(super) async fn is_upgraded(&self) -> Result<bool, Error> {
         if self.shared.is_known_upgraded() {
             return Ok(true);
@@ -30,7 +30,7 @@ impl ReplicatedStore {
             .unwrap_or_else(|_| Err(self.shared.unavailable()))
     }
 
-    /// As [`RunStore::keeps_additions`](crate::RunStore::keeps_additions).
+    /// Whether all members follow the additions to the released events. Cheap while it is true.
     pub(super) async fn members_keep_additions(&self) -> Result<bool, Error> {
         if self.shared.keeps_additions.load(Ordering::Relaxed) {
             return Ok(true);

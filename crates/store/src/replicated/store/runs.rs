@@ -18,6 +18,7 @@ use futures_util::{FutureExt as _, StreamExt as _, TryFutureExt as _, stream};
 
 use super::ReplicatedStore;
 
+use crate::compat::features::released_queries;
 use crate::embedded::{EmbeddedStore, horizon};
 use crate::figures::{Figures, Query};
 use crate::files::FileStore;
@@ -26,8 +27,8 @@ use crate::replicated::session::Job;
 use crate::scores::{ByRun, receipts};
 use crate::waiter::Waiter;
 use crate::{
-    Ack, Backup, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row, RowQuery,
-    RunImage, RunStore, Summary, Table, Unfinished, Write,
+    Ack, Backup, ClusterFeature, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row,
+    RowQuery, RunImage, RunStore, Summary, Table, Unfinished, Write,
 };
 
 /// How long a list waits for an election, before it comes from the local copy as that is.
@@ -225,16 +226,19 @@ impl RunStore for ReplicatedStore {
         Box::pin(async move { self.current(None).await?.rows(query).await })
     }
 
-    fn keeps_additions(&self) -> BoxFuture<'_, Result<bool, Error>> {
-        Box::pin(self.members_keep_additions())
+    fn supports(&self, feature: ClusterFeature) -> BoxFuture<'_, Result<bool, Error>> {
+        match feature {
+            ClusterFeature::LargeTables => Box::pin(self.is_upgraded()),
+            ClusterFeature::Additions | ClusterFeature::Chunks => {
+                Box::pin(self.members_keep_additions())
+            }
+        }
     }
+
+    released_queries!();
 
     fn begin_chunks(&self) -> BoxFuture<'_, Result<bool, Error>> {
         Box::pin(self.open_gate())
-    }
-
-    fn keeps_large_tables(&self) -> BoxFuture<'_, Result<bool, Error>> {
-        Box::pin(self.is_upgraded())
     }
 
     fn checkpoint(&self) -> BoxFuture<'_, Result<(), Error>> {

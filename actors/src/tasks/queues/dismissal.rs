@@ -1,0 +1,69 @@
+//! Sessions that are known to be dead, so that nobody waits for their leases.
+
+use std::collections::HashMap;
+
+use crane_core::{Timestamp, limits};
+
+use super::TaskQueues;
+use crate::tasks::messages::{Dismissal, TIMED};
+
+/// When sessions were dismissed. They are remembered for the runs that are loaded later.
+#[derive(Debug, Default)]
+pub(super) struct Dismissed {
+    /// By the name that the worker has chosen; each with the name of its token, or `None` for any token.
+    by_name: HashMap<String, Vec<(Option<String>, Timestamp)>>,
+}
+
+impl Dismissed {
+    fn add(&mut self, dismissal: &Dismissal, now: Timestamp) {
+        if self.by_name.len() >= limits::DISMISSED_SESSIONS {
+            let latest = |known: &[(_, Timestamp)]| known.iter().map(|(_, at)| *at).max();
+            let oldest = self.by_name.values().map(|known| latest(known)).min();
+            self.by_name.retain(|_, known| Some(latest(known)) > oldest);
+        }
+        let known = self.by_name.entry(dismissal.session.clone()).or_default();
+        known.retain(|(token, _)| *token != dismissal.token);
+        known.push((dismissal.token.clone(), now));
+    }
+
+    /// When a session was dismissed, by its own name or by the one that it has without a suffix `.N` or [`TIMED`].
+    pub(super) fn at(&self, session: &str) -> Option<Timestamp> {
+        if self.by_name.is_empty() {
+            return None;
+        }
+        let (token, name) = session.split_once('/')?;
+        let stem = name
+            .rsplit_once('.')
+            .filter(|(_, number)| number.parse::<u64>().is_ok());
+        let names = std::iter::once(name).chain(stem.map(|(stem, _)| stem));
+        let names = names.flat_map(|name| std::iter::once(name).chain(name.strip_prefix(TIMED)));
+        let known = names.filter_map(|name| self.by_name.get(name)).flatten();
+        known
+            .filter(|(of, _)| of.as_deref().is_none_or(|of| of == token))
+            .map(|(_, at)| *at)
+            .max()
+    }
+}
+
+impl TaskQueues {
+    /// Whether a session was dismissed so lately that requests of it may still be on their way.
+    pub(super) fn is_dismissed(&self, session: &str, now: Timestamp) -> bool {
+        let at = self.dismissed.at(session);
+        at.is_some_and(|at| now.since(at) < limits::TASK_LEASE)
+    }
+
+    /// Ends the polls of dead sessions. The next sweep finds their tasks lost.
+    pub(crate) fn dismiss(&mut self, dismissal: &Dismissal, now: Timestamp) {
+        self.dismissed.add(dismissal, now);
+        for (id, session) in &mut self.sessions {
+            if self.dismissed.at(id) == Some(now) {
+                (
+                    session.last_poll.open_until,
+                    session.last_poll.cut_at,
+                    session.remote,
+                ) = (None, Some(now), None);
+                session.changed.notify_waiters();
+            }
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! Calls that go on after a timeout or a cancellation has ended their attempts, as a function in a thread does. They
+//! keep their places under `max_parallel` and under caps for as long as their workers name them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crane_core::tenant::Tenant;
+use crane_core::{Run, StepIndex, Timestamp, ToolName, limits};
+
+use super::TaskQueues;
+use super::lanes::Lane;
+use super::task::Task;
+use crate::admission::Request;
+use crate::admission::caps::{CapPermit, Place};
+use crate::tasks::messages::{SessionId, StopReason};
+use crate::tasks::token::TaskId;
+
+/// The places of one such call. Its breaker has its verdict already.
+#[derive(Debug)]
+pub(super) struct Overdue {
+    session: SessionId,
+    lease: Duration,
+    tool: ToolName,
+    lane: Lane,
+    tenant: Tenant,
+    _caps: Option<CapPermit>,
+}
+
+/// The places of the local calls of a function whose task has ended.
+#[derive(Debug)]
+pub(super) struct OverdueSteps {
+    session: SessionId,
+    lease: Duration,
+    _places: Vec<Arc<Place>>,
+}
+
+impl TaskQueues {
+    /// Keeps the places of the bodies that may go on after their function's task.
+    pub(super) fn begin_overdue_steps(&mut self, task: &Task, stop: Option<StopReason>) {
+        let session = task.session().filter(|_| !task.function.overdue.is_empty());
+        if let Some(session) = session.and_then(|id| self.sessions.get_mut(id)) {
+            session.tasks.lingering.insert(task.id);
+        }
+        let is_stopped = stop.is_some_and(|reason| reason != StopReason::Stale);
+        let places = task.function.local.outliving(is_stopped);
+        if let Some((session, holder)) = task.session().zip(task.holder.as_ref())
+            && !places.is_empty()
+        {
+            let steps = OverdueSteps {
+                session: session.clone(),
+                lease: holder.lease.length,
+                _places: places,
+            };
+            self.overdue_steps.insert(task.id, steps);
+        }
+    }
+
+    /// Keeps the places of a task whose worker is told to stop it. Call this before its permit is given back.
+    pub(super) fn begin_overdue(&mut self, task: &Task) -> Option<()> {
+        let (session, lease) = (task.session()?.clone(), task.holder.as_ref()?.lease.length);
+        let queue = self.queues.get_mut(&task.tool)?;
+        let (lane, tenant) = (queue.lanes.of(task.audience()), task.share.tenant.clone());
+        queue.overdue += 1;
+        self.waiting.hold(&lane, &tenant);
+        let request = Request::task(&task.tool, &task.share);
+        let overdue = Overdue {
+            _caps: self.admission.adopt_caps(request),
+            session,
+            lease,
+            tool: task.tool.clone(),
+            lane,
+            tenant,
+        };
+        self.end_overdue(task.id);
+        self.overdue.insert(task.id, overdue);
+        Some(())
+    }
+
+    /// Whether reports under the name of this waiting task are about a removed run, whose key has been used again.
+    pub(crate) fn is_of_removed_run(&self, id: TaskId) -> bool {
+        self.overdue.contains_key(&id) && self.task(id).is_some_and(Task::is_waiting)
+    }
+
+    /// Frees the places of a call that has returned, if it is overdue.
+    pub(crate) fn end_overdue(&mut self, id: TaskId) {
+        let Some(overdue) = self.overdue.remove(&id) else {
+            return;
+        };
+        self.waiting.release(&overdue.lane, &overdue.tenant);
+        let queue = self.queue(&overdue.tool);
+        queue.overdue -= 1;
+        queue.unblock();
+    }
+
+    /// The same for those that a request does not name. One that is no poll may be older than the task, unless the
+    /// worker has been told to stop it.
+    pub(super) fn end_overdue_of(
+        &mut self,
+        session: &SessionId,
+        is_poll: bool,
+        may_hold: impl Fn(&TaskId) -> bool,
+    ) {
+        self.overdue_steps
+            .retain(|id, steps| steps.session != *session || may_hold(id));
+        let Some(session) = self.sessions.get(session) else {
+            return;
+        };
+        let stops = session.stops.iter();
+        let told = stops.filter(|(_, (_, was_sent))| is_poll || *was_sent);
+        let told = told.filter_map(|(token, _)| TaskId::of(token));
+        for id in Vec::from_iter(told.filter(|id| !may_hold(id))) {
+            self.end_overdue(id);
+        }
+    }
+
+    /// The same for those whose workers are gone.
+    pub(super) fn sweep_overdue(&mut self, now: Timestamp) {
+        let mut steps = std::mem::take(&mut self.overdue_steps);
+        steps.retain(|_, steps| !self.is_gone(&steps.session, steps.lease, now));
+        self.overdue_steps = steps;
+        let gone = self.overdue.iter();
+        let gone = gone.filter(|(_, overdue)| self.is_gone(&overdue.session, overdue.lease, now));
+        for id in Vec::from_iter(gone.map(|(id, _)| *id)) {
+            self.end_overdue(id);
+        }
+    }
+
+    /// Whether a worker names an ended attempt of this call, or has had no chance to do so since an outage of this node,
+    /// or since it has owned the run. Any task of the run from before a rewind may be such an attempt.
+    pub(crate) fn may_go_on(
+        &self,
+        run: &Run,
+        call: StepIndex,
+        owned_since: Timestamp,
+        now: Timestamp,
+    ) -> bool {
+        let local = run
+            .recorded_call(call)
+            .filter(|_| run.executor(call).is_inline());
+        let function = local.and_then(|_| run.code_of(run.added_by(call)?));
+        let step = function.unwrap_or(call);
+        let is_own = |id: &TaskId| id.run == run.id && id.step == step && !id.attempt.is_look_up();
+        let is_overdue = local.is_some_and(|local| {
+            let mut tasks = self.tasks_of(run.id).filter(|task| is_own(&task.id));
+            tasks.any(|task| task.function.overdue.contains(&local.id))
+        });
+        let is_named = self.sessions.iter().any(|(id, session)| {
+            let stopped = session.stops.keys().filter_map(|token| TaskId::of(token));
+            let lingering = session.tasks.lingering.range(TaskId::all(run.id)).copied();
+            let mut outdated = session.tasks.outdated.range(TaskId::all(run.id));
+            let names_it = (stopped.chain(lingering))
+                .any(|id| is_own(&id) && self.task(id).is_none())
+                || run.rewound().is_some() && outdated.any(|id| !id.attempt.is_look_up());
+            names_it && !self.is_gone(id, session.lease, now)
+        });
+        let has_stood_still = now.since(self.swept_at) > limits::NODE_PAUSE;
+        let awake_since = if has_stood_still {
+            now
+        } else {
+            self.awake_since.max(owned_since)
+        };
+        let may_be_older = run.rewound().is_some()
+            || run
+                .step(call)
+                .is_some_and(|state| state.attempted_at < awake_since);
+        let is_unheard = may_be_older && now.since(awake_since) < limits::SHORTEST_LEASE;
+        is_overdue || is_named || is_unheard
+    }
+
+    fn is_gone(&self, id: &SessionId, lease: Duration, now: Timestamp) -> bool {
+        self.sessions.get(id).is_none_or(|session| {
+            let silence = now.since(session.seen_at.max(self.awake_since));
+            let is_cut = |at| now.since(at).min(silence) >= limits::SHORTEST_LEASE;
+            silence >= lease + session.delay() || session.last_poll.cut_at.is_some_and(is_cut)
+        }) || self.is_dismissed(id, now)
+    }
+}

@@ -1,0 +1,159 @@
+//! Which code versions serve each workflow. Workers that are alike form a *crew*, so that the way of a task depends on
+//! the number of versions and not on that of workers.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::Arc;
+
+use crane_core::workflow::ServedVersion;
+use crane_core::{Timestamp, ToolName, limits};
+use tokio::sync::Notify;
+
+use crate::tasks::messages::{ServedTool, SessionId};
+
+/// The code that a session runs.
+#[derive(Debug, Default)]
+pub(super) struct SessionCode {
+    pub(super) version: Option<Arc<str>>,
+    pub(super) refuses_new_runs: bool,
+    pub(super) is_stopping: bool,
+    /// As what the rosters count it.
+    pub(super) enlisted: Option<(Terms, Vec<ServedTool>)>,
+}
+
+impl SessionCode {
+    pub(super) fn is_enlisted(&self) -> bool {
+        self.enlisted.is_some()
+    }
+}
+
+/// What the workers of a crew have in common for all their workflows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Terms {
+    pub(super) group: Option<Arc<str>>,
+    pub(super) version: Option<Arc<str>>,
+    pub(super) takes_new_runs: bool,
+}
+
+/// The workers that serve one workflow alike.
+#[derive(Debug)]
+pub(super) struct Crew {
+    pub(super) terms: Terms,
+    /// The hash of the schema that inputs must fit.
+    pub(super) schema: Option<Arc<str>>,
+    /// Since when there has been such a worker.
+    pub(super) since: Timestamp,
+    /// Each with how often it is counted: twice while it changes its other tools.
+    pub(super) members: BTreeMap<SessionId, usize>,
+}
+
+impl Crew {
+    fn is_of(&self, terms: &Terms, tool: &ServedTool) -> bool {
+        self.terms == *terms && self.schema == tool.schema
+    }
+
+    pub(super) fn served(&self, workflow: &ToolName) -> Option<ServedVersion> {
+        let (group, version) = (self.terms.group.clone(), self.terms.version.clone()?);
+        Some(ServedVersion::new(workflow.clone(), group, version))
+    }
+}
+
+/// The crews of all workflows.
+#[derive(Debug, Default)]
+pub(crate) struct Rosters {
+    crews: HashMap<ToolName, Vec<Crew>>,
+    /// Whether this node has been awake for so long that every living worker has found it.
+    pub(super) is_complete: bool,
+    /// The versions that no held run of this node has missed, so that their return changes nothing.
+    offered: HashSet<ServedVersion>,
+    /// Whether a version has appeared that the held runs have to be offered.
+    has_news: bool,
+    /// Notified at that.
+    pub(crate) appeared: Arc<Notify>,
+}
+
+impl Rosters {
+    pub(super) fn of(&self, workflow: &ToolName) -> &[Crew] {
+        self.crews.get(workflow).map_or(&[], Vec::as_slice)
+    }
+
+    pub(super) fn crew(&self, terms: &Terms, tool: &ServedTool) -> Option<&Crew> {
+        let mut crews = self.of(&tool.name).iter();
+        crews.find(|crew| crew.is_of(terms, tool))
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = (&ToolName, &Vec<Crew>)> {
+        self.crews.iter()
+    }
+
+    /// All versions of all workflows.
+    pub(crate) fn served(&self) -> Arc<[ServedVersion]> {
+        let all = self.crews.iter();
+        all.flat_map(|(name, crews)| crews.iter().filter_map(|crew| crew.served(name)))
+            .collect()
+    }
+
+    pub(crate) fn take_news(&mut self) -> bool {
+        std::mem::take(&mut self.has_news)
+    }
+
+    /// There are further held runs, which have missed the versions that are gone.
+    pub(crate) fn forget_gone(&mut self) {
+        let crews = &self.crews;
+        self.offered.retain(|offered| {
+            let mut crews = crews.get(&offered.workflow).into_iter().flatten();
+            crews.any(|crew| crew.served(&offered.workflow).as_ref() == Some(offered))
+        });
+    }
+
+    /// Returns whether the worker is the first of its crew.
+    pub(super) fn add(
+        &mut self,
+        id: &SessionId,
+        terms: &Terms,
+        tool: &ServedTool,
+        now: Timestamp,
+    ) -> bool {
+        let crews = self.crews.entry(tool.name.clone()).or_default();
+        if let Some(crew) = crews.iter_mut().find(|crew| crew.is_of(terms, tool)) {
+            *crew.members.entry(id.clone()).or_default() += 1;
+            return false;
+        }
+        let crew = Crew {
+            terms: terms.clone(),
+            schema: tool.schema.clone(),
+            since: now,
+            members: BTreeMap::from([(id.clone(), 1)]),
+        };
+        let served = crew.served(&tool.name);
+        crews.push(crew);
+        if self.offered.len() >= limits::OFFERED_VERSIONS {
+            self.offered.clear();
+        }
+        if served.is_some_and(|served| self.offered.insert(served)) {
+            self.has_news = true;
+            self.appeared.notify_one();
+        }
+        true
+    }
+
+    /// Returns whether the worker was the last of its crew.
+    pub(super) fn subtract(&mut self, id: &SessionId, terms: &Terms, tool: &ServedTool) -> bool {
+        let Some(crews) = self.crews.get_mut(&tool.name) else {
+            return false;
+        };
+        let before = crews.len();
+        crews.retain_mut(|crew| {
+            if crew.is_of(terms, tool)
+                && let Some(count @ 2..) = crew.members.remove(id)
+            {
+                crew.members.insert(id.clone(), count - 1);
+            }
+            !crew.members.is_empty()
+        });
+        let left = crews.len();
+        if left == 0 {
+            self.crews.remove(&tool.name);
+        }
+        left < before
+    }
+}

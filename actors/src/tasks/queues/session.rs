@@ -1,0 +1,375 @@
+//! Sessions: what each request of a worker changes.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use crane_core::{NodeName, Timestamp, ToolName, limits};
+use tokio::sync::Notify;
+
+use super::TaskQueues;
+use super::function::News;
+use super::hints::Remote;
+use super::roster::SessionCode;
+use super::routes::Route;
+use super::task::Task;
+use crate::tasks::messages::{PollId, ServedTool, SessionId, StopReason, TaskToken, WorkerUpdate};
+use crate::tasks::relay::Offers;
+use crate::tasks::token::{TaskId, TaskSeal};
+
+/// One start of a worker process.
+#[derive(Debug, Default)]
+pub(super) struct Session {
+    pub(super) worker: Option<Arc<str>>,
+    /// `None` for a session that this node only knows from the journal.
+    pub(super) frontend: Option<NodeName>,
+    /// Set while that frontend relays it, and takes hints.
+    pub(super) remote: Option<Remote>,
+    pub(super) is_anonymous: bool,
+    pub(super) is_closing: bool,
+    pub(super) tools: Vec<ServedTool>,
+    /// The shortest lease of its tools and tasks.
+    pub(super) lease: Duration,
+    /// Whether that is the lease of a task, of which its frontend cannot know.
+    pub(super) holds_shorter_lease: bool,
+    pub(super) slots: usize,
+    /// Its free slots for the functions of workflows; `None` if it does not know them.
+    pub(super) workflow_slots: Option<usize>,
+    pub(super) group: Option<Arc<str>>,
+    pub(super) code: SessionCode,
+    /// How many tasks of other nodes it holds.
+    pub(super) held_elsewhere: usize,
+    pub(super) since: Timestamp,
+    pub(super) seen_at: Timestamp,
+    pub(super) last_poll: LastPoll,
+    pub(super) tasks: SessionTasks,
+    pub(super) news: News,
+    /// Tasks that it has to stop, each with whether a poll has got that. They stay as long as it names them,
+    /// since answers may be lost.
+    pub(super) stops: HashMap<TaskToken, (StopReason, bool)>,
+    /// Wakes its poll.
+    pub(super) changed: Arc<Notify>,
+}
+
+/// The tasks of this node that a session holds.
+#[derive(Debug, Default)]
+pub(super) struct SessionTasks {
+    /// Its tasks of this node.
+    pub(super) held: BTreeSet<TaskId>,
+    /// Those that its last poll did not name.
+    pub(super) missing: Vec<TaskId>,
+    /// The same for functions that have sent entries.
+    pub(super) omitted: HashSet<TaskId>,
+    /// The tasks that it names though they are not in these queues, as it does while their bodies go on.
+    pub(super) lingering: BTreeSet<TaskId>,
+    /// The tasks from before a rewind that it names. Their steps and attempts mean nothing any more.
+    pub(super) outdated: BTreeSet<TaskId>,
+    pub(super) portion: Portion,
+}
+
+/// What a session has got of this node's functions.
+#[derive(Debug, Default)]
+pub(super) struct Portion {
+    /// How many it holds that are not quiet.
+    pub(super) working: usize,
+    /// How many it was given in all.
+    pub(super) given: usize,
+    /// The last poll that has got a task, and is therefore being answered.
+    pub(super) served_poll: i64,
+}
+
+impl Portion {
+    /// Notes that a poll has got tasks, and how many of them are functions.
+    pub(super) fn serve(&mut self, poll: i64, functions: usize) {
+        (self.served_poll, self.given) = (poll, self.given.saturating_add(functions));
+    }
+}
+
+/// The last poll of a session.
+#[derive(Debug, Default)]
+pub(super) struct LastPoll {
+    /// The number of its last poll.
+    pub(super) number: i64,
+    /// Until when that is open at most; `None` once it has ended.
+    pub(super) open_until: Option<Timestamp>,
+    /// When it has ended.
+    answered_at: Timestamp,
+    /// When the connection of that poll was closed.
+    pub(super) cut_at: Option<Timestamp>,
+}
+
+/// What a request is to its session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Noted {
+    /// Its latest poll, seen for the first time.
+    Poll,
+    /// A request beside that poll, or the poll relayed once more.
+    Report,
+    /// A poll that a later one has overtaken.
+    Overtaken,
+}
+
+impl Session {
+    pub(super) fn stop(&mut self, token: &TaskToken, reason: StopReason) {
+        self.stops.entry(token.clone()).or_insert((reason, false));
+        self.notice();
+    }
+
+    /// Wakes its poll for something that needs no slot, at whichever frontend.
+    pub(super) fn notice(&mut self) {
+        self.changed.notify_waiters();
+        if let Some(remote) = &mut self.remote {
+            remote.hint(Offers {
+                notices: true,
+                ..Offers::default()
+            });
+        }
+    }
+
+    /// Whether it has a task to stop, or news, that no poll has got.
+    pub(super) fn has_notices(&self) -> bool {
+        self.stops.values().any(|(_, was_sent)| !was_sent) || self.news.is_fresh()
+    }
+
+    /// How much later than its frontend this node may learn of its requests.
+    pub(super) fn delay(&self) -> Duration {
+        match self.remote {
+            Some(_) => limits::RELAY_PERIOD,
+            None => Duration::ZERO,
+        }
+    }
+
+    /// Whether an update is about its last poll. Two frontends may choose the same number.
+    pub(super) fn has_poll_of(&self, update: &WorkerUpdate) -> bool {
+        update.number == Some(self.last_poll.number) && self.frontend.as_ref() == Some(&update.door)
+    }
+
+    /// How many more functions it can take, or how many more tasks of tools.
+    pub(super) fn room(&self, for_functions: bool) -> usize {
+        match for_functions {
+            true => self.workflow_slots.unwrap_or(0),
+            false => self.slots,
+        }
+    }
+
+    /// Whether it is a replay worker, which gets only the tasks of its group.
+    pub(super) fn is_for_replays(&self) -> bool {
+        crane_core::replay::is_replay_group(self.group.as_deref())
+    }
+
+    /// Whether it may take a task of a tool that it serves.
+    pub(super) fn may_take(&self, task: &Task) -> bool {
+        let is_of_group =
+            task.group == self.group || task.group.is_none() && !self.is_for_replays();
+        is_of_group && Route::leading_to(&self.code).any(|route| route == task.function.route)
+    }
+
+    /// The version to record if it takes this task. A node that has just started may get an entry before any poll,
+    /// and then assumes that the run has stayed with its version.
+    pub(super) fn version_for(&self, task: &Task) -> Option<Arc<str>> {
+        let wish = task.function.wish.as_ref();
+        match self.frontend {
+            Some(_) => self.code.version.clone().filter(|_| task.is_function),
+            None => wish.and_then(|wish| wish.pinned.clone()),
+        }
+    }
+
+    pub(super) fn is_open(&self, poll: &PollId) -> bool {
+        self.last_poll.number == poll.number && self.last_poll.open_until.is_some()
+    }
+
+    /// Moves its times along with a clock that was set back.
+    pub(super) fn set_back(&mut self, back: impl Fn(Timestamp) -> Timestamp) {
+        let poll = &mut self.last_poll;
+        (self.seen_at, poll.answered_at) = (back(self.seen_at), back(poll.answered_at));
+        (poll.open_until, poll.cut_at) = (poll.open_until.map(&back), poll.cut_at.map(&back));
+    }
+
+    /// Whether its worker seems to be there.
+    pub(super) fn is_alive(&self, now: Timestamp) -> bool {
+        let is_asking = self.last_poll.open_until.is_some_and(|until| now <= until);
+        let is_done = self.is_closing && self.tasks.held.is_empty() && self.held_elsewhere == 0;
+        let between = now.since(
+            self.last_poll
+                .open_until
+                .unwrap_or(self.last_poll.answered_at),
+        );
+        let is_recent = !self.is_anonymous
+            && (between < limits::QUICK_TASK + self.delay()
+                || now.since(self.seen_at) < self.lease + self.delay());
+        self.last_poll.cut_at.is_none() && !is_done && (is_asking || is_recent)
+    }
+
+    fn note(&mut self, update: &WorkerUpdate, now: Timestamp) -> Noted {
+        if self.frontend.is_none() {
+            (self.since, self.frontend) = (now, Some(update.door.clone()));
+        }
+        let age_ms = update.relay.as_ref().map_or(0, |relay| relay.age_ms);
+        let age = i64::try_from(age_ms.saturating_mul(1_000)).unwrap_or(i64::MAX);
+        let sent_at = Timestamp(now.0.saturating_sub(age));
+        self.seen_at = self.seen_at.max(sent_at).min(now);
+        self.is_anonymous = update.is_anonymous;
+        let is_repeat = update.relay.is_some() && self.has_poll_of(update);
+        let wait = update.wait.filter(|_| !is_repeat);
+        if let Some(wait) = wait {
+            let number = update
+                .number
+                .unwrap_or(now.0.max(self.last_poll.number + 1));
+            if number <= self.last_poll.number {
+                return Noted::Overtaken;
+            }
+            (
+                self.last_poll.number,
+                self.last_poll.open_until,
+                self.last_poll.cut_at,
+            ) = (number, Some(sent_at.after(wait)), None);
+            self.frontend = Some(update.door.clone());
+            self.remote.take_if(|_| update.relay.is_none());
+            (self.slots, self.workflow_slots, self.group) = (1, None, update.group.clone());
+            self.code.refuses_new_runs = update.refuses_new_runs;
+        }
+        self.code.is_stopping |= update.is_stopping;
+        if update.code_version.is_some() {
+            self.code.version.clone_from(&update.code_version);
+        }
+        if let Some(tools) = &update.tools {
+            // Beside a poll, an empty list is what a client sends that has nothing to change.
+            if update.wait.is_some() || !tools.is_empty() {
+                self.tools.clone_from(tools);
+            }
+        }
+        self.worker = update.worker.clone().or(self.worker.take());
+        if update.is_closing {
+            (self.is_closing, self.last_poll.open_until, self.remote) = (true, None, None);
+        }
+        self.slots = match self.is_closing {
+            true => 0,
+            false => update.slots.unwrap_or(self.slots),
+        };
+        let functions = update.workflow_slots.or(self.workflow_slots);
+        let takes_none = self.is_closing || self.code.is_stopping;
+        self.workflow_slots = functions.map(|slots| if takes_none { 0 } else { slots });
+        self.changed.notify_waiters();
+        wait.map_or(Noted::Report, |_| Noted::Poll)
+    }
+}
+
+impl TaskQueues {
+    pub(crate) fn has_room_for(&self, session: &SessionId) -> bool {
+        self.sessions.len() < limits::WORKER_SESSIONS || self.sessions.contains_key(session)
+    }
+
+    /// Whether a worker asks for tasks of this version of a tool.
+    pub(crate) fn is_schema_served(&self, tool: &ToolName, hash: &str, now: Timestamp) -> bool {
+        let sessions = self.sessions.values();
+        sessions
+            .filter(|session| !session.is_closing && session.is_alive(now))
+            .flat_map(|session| &session.tools)
+            .any(|served| served.name == *tool && served.schema.as_deref() == Some(hash))
+    }
+
+    /// Lets all open polls look at the queues again.
+    pub(crate) fn wake_sessions(&mut self) {
+        self.reroute(|_| true);
+        for session in self.sessions.values() {
+            session.changed.notify_waiters();
+        }
+        let relayed = self.sessions.iter();
+        let relayed = relayed.filter(|(_, session)| session.remote.is_some());
+        for id in Vec::from_iter(relayed.map(|(id, _)| id.clone())) {
+            self.listen(&id);
+        }
+    }
+
+    /// Notes a request of a worker. Returns the number of its session's poll, the session's lease, and the tasks
+    /// that it holds of which nothing is known here.
+    pub(crate) fn update(
+        &mut self,
+        update: &WorkerUpdate,
+        seal: &TaskSeal,
+        now: Timestamp,
+    ) -> (i64, Duration, Vec<(TaskId, TaskToken)>) {
+        // A poll of a dead worker may still have been on its way.
+        let is_dismissed = self.is_dismissed(&update.session, now);
+        let session = self.sessions.entry(update.session.clone()).or_default();
+        let noted = session.note(update, now);
+        if is_dismissed {
+            (session.slots, session.workflow_slots) = (0, None);
+        }
+        let served = session
+            .tools
+            .iter()
+            .filter_map(|tool| self.queues.get(&tool.name)?.tool.as_ref());
+        let held = session
+            .tasks
+            .held
+            .iter()
+            .filter_map(|id| self.tasks.get(id)?.holder.as_ref());
+        let leases = served.map(|tool| tool.record.definition.lease);
+        let declared = leases.fold(limits::TASK_LEASE, Duration::min);
+        let leases = held.map(|holder| holder.lease.length);
+        session.lease = leases.fold(declared, Duration::min);
+        session.holds_shorter_lease = session.lease < declared;
+        let (number, lease) = (session.last_poll.number, session.lease);
+        self.enlist(&update.session, now);
+        let unknown = match noted {
+            Noted::Poll => self.compare(update, true, seal, now),
+            Noted::Report if update.holding.is_some() => self.compare(update, false, seal, now),
+            Noted::Report | Noted::Overtaken => Vec::new(),
+        };
+        if noted != Noted::Overtaken && update.relay.as_ref().is_some_and(|relay| relay.is_cut) {
+            let session = update.session.clone();
+            self.leave(&PollId { session, number }, true, now);
+        }
+        (number, lease, unknown)
+    }
+
+    /// A worker that closes and holds nothing is gone. Tasks that were on their way to it get the short lease.
+    pub(crate) fn close(&mut self, update: &WorkerUpdate, now: Timestamp) {
+        if let Some(session) = self.sessions.get_mut(&update.session) {
+            let holds_more = update
+                .holding
+                .iter()
+                .flatten()
+                .any(|token| !update.ending.contains(token));
+            session.last_poll.cut_at = (!holds_more).then_some(now);
+        }
+    }
+
+    /// Ends the poll of a session that holds nothing, though the journal shows this task with it: the task never
+    /// arrived, and the next poll gets it.
+    pub(crate) fn ask_holder(&mut self, task: &Task) {
+        let session = task.session().and_then(|id| self.sessions.get_mut(id));
+        if let Some(session) = session.filter(|session| session.held_elsewhere == 0) {
+            session.last_poll.open_until = None;
+            session.notice();
+        }
+    }
+
+    /// A poll has ended; `is_cut` if its connection was closed before the answer.
+    pub(crate) fn leave(&mut self, poll: &PollId, is_cut: bool, now: Timestamp) {
+        let session = self.sessions.get_mut(&poll.session);
+        if let Some(session) = session.filter(|session| session.is_open(poll)) {
+            session.last_poll.open_until = None;
+            session.last_poll.cut_at = is_cut.then_some(now);
+            session.changed.notify_waiters();
+            session.last_poll.answered_at = now;
+        }
+    }
+
+    /// Adds tasks that a session has to stop, and returns all of them.
+    pub(crate) fn stops(
+        &mut self,
+        session: &SessionId,
+        more: &[(TaskToken, StopReason)],
+    ) -> Vec<(TaskToken, StopReason)> {
+        let session = self.sessions.entry(session.clone()).or_default();
+        for (token, reason) in more {
+            session.stop(token, *reason);
+        }
+        let stops = session.stops.iter();
+        stops
+            .map(|(token, (reason, _))| (token.clone(), *reason))
+            .collect()
+    }
+}

@@ -1,0 +1,3 @@
+//! Thin adapters between the released types and functions and the types that this crate works with.
+
+pub(crate) mod features;
