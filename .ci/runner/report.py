@@ -60,17 +60,18 @@ def run(steps: list[Step], logs: Path = LOGS) -> bool:
             print(f"== {event.step.name} ends at {now}: {event.fault or 'passed'}\n{event.log}", flush=True)
     ordered = [results[step.name] for step in steps]
     failed = [result for result in ordered if result.fault]
-    for result in failed:
-        if result.log:
-            print(f"== the end of {result.step.name}", *result.log.splitlines()[-LAST_LINES:], sep="\n")
-    for result in failed:
-        for test in dict.fromkeys(FAILED_TEST.findall(result.log)):
-            print(f"== {result.step.name}: {test.strip()}")
     print(f"\n{'step':22}{'seconds':>8}{'usual':>8}{'processor':>11}  result")
     for result in ordered:
         times = f"{result.seconds:8.0f}{result.step.seconds:8}{result.processor_seconds:11.0f}"
         print(f"{result.step.name:22}{times}  {result.fault or 'passed'}")
     processor = sum(result.processor_seconds for result in ordered)
     print(f"{'all':22}{time.monotonic() - began:8.0f}{'':8}{processor:11.0f}")
+    # The failures come last, since a reader may get only the end of this output.
+    for result in failed:
+        if result.log:
+            print(f"== the end of {result.step.name}", *result.log.splitlines()[-LAST_LINES:], sep="\n")
+    for result in failed:
+        for test in dict.fromkeys(FAILED_TEST.findall(result.log)):
+            print(f"== {result.step.name}: {test.strip()}")
     print(f"steps: {len(ordered) - len(failed)} passed, {len(failed)} failed")
     return not failed

@@ -88,13 +88,13 @@ fn rounds(acts: &[Act]) -> Vec<Act> {
 /// A soak on the replicated store, after which all nodes must have the same valid copy.
 fn soak_copies(fleet: &mut Fleet, acts: &[Act]) {
     let (mut wrong, seen) = soak(fleet, &rounds(acts), Kind::MIXED);
-    assert!(wrong.is_empty(), "{wrong:#?}\n{}", fleet.tails());
+    assert!(wrong.is_empty(), "{}\n{wrong:#?}", fleet.tails());
     wrong.extend(copies::verify(fleet));
     wrong.extend(copies::compare(
         fleet,
         seen.events.iter().map(|(id, _)| &**id),
     ));
-    assert!(wrong.is_empty(), "{wrong:#?}\n{}", fleet.tails());
+    assert!(wrong.is_empty(), "{}\n{wrong:#?}", fleet.tails());
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn upgrade(shape: Shape) {
     }
     let (wrong, tally) = checker::check(&fleet, &seen, &nemesis.disturbances);
     println!("{} runs, {tally}", seen.info.len());
-    assert!(wrong.is_empty(), "{wrong:#?}\n{}", fleet.tails());
+    assert!(wrong.is_empty(), "{}\n{wrong:#?}", fleet.tails());
 }
 
 /// Whether the API has the route by which workflows make their calls.
@@ -232,7 +232,7 @@ mod long {
         });
         let acts: [_; FEW_ACTS] = [Act::Kill, Act::LongPause, Act::LongOutage];
         let (wrong, _) = soak(&mut fleet, &rounds(&acts), Kind::MIXED);
-        assert!(wrong.is_empty(), "{wrong:#?}\n{}", fleet.tails());
+        assert!(wrong.is_empty(), "{}\n{wrong:#?}", fleet.tails());
     }
 
     #[test]
@@ -261,7 +261,7 @@ mod long {
             ..Shape::default()
         });
         let (wrong, _) = soak(&mut fleet, &rounds(&Act::POSTGRES), Kind::MIXED);
-        assert!(wrong.is_empty(), "{wrong:#?}\n{}", fleet.tails());
+        assert!(wrong.is_empty(), "{}\n{wrong:#?}", fleet.tails());
     }
 
     #[test]
@@ -276,7 +276,7 @@ mod long {
             ..Shape::default()
         });
         let (wrong, _) = soak(&mut fleet, &rounds(&Act::POSTGRES), Kind::MIXED);
-        assert!(wrong.is_empty(), "{wrong:#?}\n{}", fleet.tails());
+        assert!(wrong.is_empty(), "{}\n{wrong:#?}", fleet.tails());
     }
 
     #[test]
