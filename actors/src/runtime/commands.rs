@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crane_core::approvers::IdentifiedSender;
 use crane_core::model::FixedArguments;
 use crane_core::run::{
     Command, Control, Precondition, Rejected, RetryOptions, RunMessage, Signal, SignalTo,
@@ -183,7 +184,12 @@ impl Runtime {
 
     /// Checks the data of a signal, and adds what its run needs to know about the sender.
     async fn check_and_complete(&self, id: RunId, signal: &mut Signal) -> Result<(), ChangeError> {
-        let (aliases, is_owner) = signal.sender.take_marks();
+        let IdentifiedSender {
+            sender,
+            aliases,
+            is_owner,
+        } = IdentifiedSender::unpack(std::mem::take(&mut signal.sender));
+        signal.sender = sender;
         let (sent, tools) = (signal.clone(), self.services.tools.current());
         let check = move |run: &Run, fixed: &FixedArguments| {
             let findings = check_signal(run, &sent, fixed, &tools);

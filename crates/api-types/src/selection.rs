@@ -163,6 +163,20 @@ impl RunSelection {
         Ok(())
     }
 
+    /// The words that the filter `status` takes.
+    #[doc(hidden)]
+    pub fn status_words() -> impl Iterator<Item = &'static str> {
+        let words = RunStatus::ALL.map(RunStatus::as_str);
+        words.into_iter().chain([HELD])
+    }
+
+    /// The words that the filter `waiting_for` takes.
+    #[doc(hidden)]
+    pub fn wait_words() -> impl Iterator<Item = &'static str> {
+        let words = WaitKind::ALL.map(WaitKind::as_str);
+        words.into_iter().chain([OUTCOME])
+    }
+
     /// The filters of this scope and of the wider ones.
     pub fn filters(scope: FilterScope) -> impl Iterator<Item = &'static RunFilter> {
         Self::FILTERS.iter().filter(move |one| one.scope <= scope)

@@ -37,6 +37,18 @@ pub struct Sender {
     pub message: Option<Sent>,
 }
 
+/// A sender with all that its token says of it. The runtime needs that to check a decision; the run gets only `sender`.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct IdentifiedSender {
+    /// What the run needs to know.
+    pub sender: Sender,
+    /// The name and the subject that an issuer gives the sender, for [`People::include`].
+    pub aliases: Vec<Arc<str>>,
+    /// Whether the sender owns an embedded node, and so may decide any approval.
+    pub is_owner: bool,
+}
+
 impl Sender {
     /// Whether it is in no group.
     pub fn has_no_groups(&self) -> bool {

@@ -3,3 +3,5 @@
 //! Architecture Invariant: no other module knows a packed form. Logic sees only what these modules unpack.
 
 mod messages;
+pub(crate) mod search;
+mod sender;

@@ -3,3 +3,5 @@
 //! Architecture Invariant: an adapter converts and delegates. It decides nothing.
 
 mod commands;
+mod search;
+mod sender;

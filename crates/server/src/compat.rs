@@ -1,3 +1,4 @@
 //! Thin adapters between the released types and functions and the types that this crate works with.
 
 mod settings;
+mod token;

@@ -3,22 +3,21 @@
 //! A token has no salt and no slow hash around it: those are for passwords that people choose. The
 //! tokens that `crane config token` makes have 256 random bits, which nobody finds by trying.
 
-pub(crate) mod approver;
 pub(crate) mod hidden;
 pub(crate) mod issuer;
+pub(crate) mod principal;
+pub(crate) mod role;
 
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use crane_api_types::Role;
 use crane_core::ToolName;
-use crane_core::approvers::identity;
 use crane_core::tenant::Tenant;
 use subtle::{ConditionallySelectable, ConstantTimeEq};
 
-use approver::{Approver, Grant};
 use issuer::Issuer;
+use principal::Principal;
 
 /// What a stored hash starts with.
 const SCHEME: &str = "blake3:";
@@ -100,66 +99,19 @@ pub fn check(text: &str) -> Result<(), String> {
 }
 
 /// The sender of a request: the name of its token, and what the token allows.
+// This released struct cannot grow, so the node works with a `Principal`. `compat/token.rs` converts between the two.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller {
     /// The name of the token, in the form of `by` in events. Tokens of a list have none.
     pub name: Option<Arc<str>>,
     /// What the token allows.
-    pub role: Role,
+    pub role: crane_api_types::Role,
     /// The only tools that the caller may declare and work for; `None` for no limit.
     pub tools: Option<Arc<[ToolName]>>,
     /// What the workflows of a caller with `tools` may call besides these: tools, workflows and stored plans.
     pub calls: Option<Arc<[ToolName]>>,
     /// The groups for which the caller may decide approvals.
     pub groups: Option<Arc<[Arc<str>]>>,
-}
-
-impl Caller {
-    /// A caller without a name who may do everything.
-    pub fn admin() -> Self {
-        Self {
-            name: None,
-            role: Role::Admin,
-            tools: None,
-            calls: None,
-            groups: None,
-        }
-    }
-
-    /// What tells it from other callers, even after a person's name has changed. It has no slash.
-    pub(crate) fn identity(&self) -> &str {
-        self.name.as_deref().map_or("", identity)
-    }
-
-    /// Whether the token is valid for this tool, for a caller whose role allows to declare tools and to
-    /// work for them.
-    pub fn may_serve(&self, tool: &ToolName) -> bool {
-        let tools = self.tools.as_deref();
-        tools.is_none_or(|tools| tools.contains(tool))
-    }
-
-    /// Whether the caller's workflows may call the tool, workflow or stored plan of this name.
-    pub fn may_call(&self, name: &str) -> bool {
-        let mut allowed = self
-            .tools
-            .iter()
-            .chain(&self.calls)
-            .flat_map(|names| names.iter());
-        self.tools.is_none() || allowed.any(|allowed| allowed.as_str() == name)
-    }
-}
-
-/// The role that includes all given ones except perhaps `work`, and whether `work` is given beside it.
-fn widest(given: &[Role]) -> Option<(Role, bool)> {
-    let order = [
-        Role::Admin,
-        Role::Operate,
-        Role::Submit,
-        Role::Read,
-        Role::Work,
-    ];
-    let role = order.into_iter().find(|role| given.contains(role))?;
-    Some((role, role != Role::Work && given.contains(&Role::Work)))
 }
 
 /// Checks the tenant of a token.
@@ -171,22 +123,27 @@ pub(crate) fn tenant(name: &str) -> Result<Arc<str>, String> {
 /// The accepted tokens, each with its caller, and the issuers whose tokens are accepted too.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tokens {
-    known: Vec<Known>,
+    known: Vec<StaticToken>,
     issuers: Vec<Issuer>,
     /// The token of the testing kit that has started the node. It makes no token necessary.
     pub(crate) kit: Option<TokenHash>,
+}
+
+/// A token that the configuration or a program has given.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct StaticToken {
+    pub(crate) known: Known,
+    /// The caller that [`Tokens::admit`] lends out. The node itself never reads it.
+    pub(crate) released: Option<Caller>,
 }
 
 /// An accepted token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Known {
     pub(crate) hash: TokenHash,
-    pub(crate) caller: Caller,
-    /// Whether it has the role `work` beside that of `caller`. Of any two other roles, one includes the other.
-    pub(crate) also_works: bool,
+    pub(crate) caller: Principal,
     /// Set if it is valid for one tenant only.
     pub(crate) bound: Option<Bound>,
-    pub(crate) approver: Approver,
 }
 
 /// What limits a caller who acts for one tenant.
@@ -229,46 +186,28 @@ impl Tokens {
         Self { issuers, ..self }
     }
 
-    /// Accepts one more token.
-    pub fn add(&mut self, hash: TokenHash, caller: Caller) {
-        self.add_with(hash, caller, Grant::ByRole);
-    }
-
-    /// Accepts the token of an embedded node that knows no other caller. It may decide any approval.
-    pub fn add_owner(&mut self, hash: TokenHash, caller: Caller) {
-        self.add_with(hash, caller, Grant::Owner);
-    }
-
-    fn add_with(&mut self, hash: TokenHash, caller: Caller, grant: Grant) {
-        self.known.push(Known {
-            hash,
-            caller,
-            also_works: false,
-            bound: None,
-            approver: Approver::with(grant),
-        });
+    /// Accepts one more static token.
+    pub(crate) fn push(&mut self, known: Known) {
+        self.known.push(known.into());
     }
 
     pub(crate) fn of(known: Vec<Known>) -> Self {
         Self {
-            known,
+            known: known.into_iter().map(StaticToken::from).collect(),
             ..Self::default()
         }
     }
 
-    /// The caller with this static token; `None` if it is unknown. The time it takes does not depend on which
-    /// token it is, or how close it is to one. A token with `work` and another role has the other one here.
-    /// One with only the role `approve` counts as unknown, since every [`Role`] would allow it too much.
-    pub fn admit(&self, token: &[u8]) -> Option<&Caller> {
-        let known = self.find(token)?;
-        let has_role = known.approver.grant != Grant::Only || known.caller.role == Role::Work;
-        has_role.then_some(&known.caller)
+    /// What is known of this static token.
+    pub(crate) fn find(&self, token: &[u8]) -> Option<&Known> {
+        self.find_static(token).map(|found| &found.known)
     }
 
-    pub(crate) fn find(&self, token: &[u8]) -> Option<&Known> {
+    /// Looks for a static token, in a time that depends neither on which token it is, nor on how close it is to one.
+    pub(crate) fn find_static(&self, token: &[u8]) -> Option<&StaticToken> {
         let presented = TokenHash::of(token);
         let mut found = u64::MAX;
-        for (place, known) in (0_u64..).zip(&self.known) {
+        for (place, StaticToken { known, .. }) in (0_u64..).zip(&self.known) {
             let is_same = known.hash.0.as_bytes().ct_eq(presented.0.as_bytes());
             found.conditional_assign(&place, is_same);
         }
@@ -276,21 +215,15 @@ impl Tokens {
     }
 }
 
-impl FromIterator<(TokenHash, Caller)> for Tokens {
-    fn from_iter<I: IntoIterator<Item = (TokenHash, Caller)>>(tokens: I) -> Self {
-        let mut all = Self::default();
-        for (hash, caller) in tokens {
-            all.add(hash, caller);
-        }
-        all
-    }
-}
-
 /// Tokens of a list: each allows everything.
 impl FromIterator<TokenHash> for Tokens {
     fn from_iter<I: IntoIterator<Item = TokenHash>>(hashes: I) -> Self {
-        let hashes = hashes.into_iter();
-        hashes.map(|hash| (hash, Caller::admin())).collect()
+        let known = |hash| Known {
+            hash,
+            caller: Principal::admin(),
+            bound: None,
+        };
+        Self::of(hashes.into_iter().map(known).collect())
     }
 }
 
@@ -307,6 +240,8 @@ pub fn generate() -> Result<String, getrandom::Error> {
 
 #[cfg(test)]
 mod tests {
+    use crane_api_types::Role;
+
     use super::*;
 
     #[test]

@@ -4,28 +4,9 @@ use std::sync::Arc;
 
 use crane_actors::runtime::{ToolView, Tried};
 use crane_actors::tools::{self, EndpointView};
-use crane_actors::workers::declaration::Safeguards;
 use crane_actors::workers::workflow::Workflow;
 use crane_api_types::{Breaker, LastError, Origin, Tool, ToolTrial, Transition, WorkflowSettings};
 use crane_core::breaker::{self, Snapshot};
-
-/// A tool with the members that its released type lacks.
-#[derive(serde::Serialize)]
-pub(crate) struct WholeTool {
-    #[serde(flatten)]
-    pub(crate) tool: Tool,
-    #[serde(flatten)]
-    safeguards: Option<Safeguards>,
-}
-
-/// A tool as the API shows it.
-pub(crate) fn whole(view: &ToolView) -> WholeTool {
-    let declared = view.declared.as_ref();
-    WholeTool {
-        tool: tool(view),
-        safeguards: declared.map(|(record, _)| record.declaration.safeguards()),
-    }
-}
 
 /// A tool as users see it.
 pub fn tool(view: &ToolView) -> Tool {

@@ -5,14 +5,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Sender, identity};
+use super::identity;
 use crate::ids::RunId;
 use crate::limits::PERSON_CHARS;
 use crate::payload::PayloadHash;
-
-/// [`Sender`] is released and cannot grow, so these travel among its groups. No real group has a colon.
-const ALIAS: &str = "alias:";
-const OWNER: &str = "owner:";
 
 /// People who have asked for a run. It is stored as it stands here.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -135,26 +131,6 @@ impl People {
         let callers = self.submitters.iter().map(|by| caller_hash(by));
         let persons = self.persons().map(|name| person_hash(name));
         callers.chain(persons).chain(self.hidden.iter().cloned())
-    }
-}
-
-impl Sender {
-    /// Adds the sender's aliases for [`People::include`], and whether it owns an embedded node.
-    #[must_use]
-    pub fn with_marks(mut self, aliases: &[Arc<str>], is_owner: bool) -> Self {
-        let aliases = aliases.iter().map(|name| format!("{ALIAS}{name}").into());
-        self.groups
-            .extend(aliases.chain(is_owner.then(|| OWNER.into())));
-        self
-    }
-
-    /// Removes what [`Sender::with_marks`] has added, and returns it.
-    pub fn take_marks(&mut self) -> (Vec<Arc<str>>, bool) {
-        let is_owner = self.groups.iter().any(|group| &**group == OWNER);
-        let aliases = self.groups.iter().filter_map(|it| it.strip_prefix(ALIAS));
-        let aliases = aliases.map(Arc::from).collect();
-        self.groups.retain(|group| !group.contains(':'));
-        (aliases, is_owner)
     }
 }
 

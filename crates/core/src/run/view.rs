@@ -52,7 +52,7 @@ pub use notices::{Notice, OpenQuestions, notices};
 pub use origin::{http_origin, input_for_logs};
 pub use outline::outline_view;
 use replay::ReplayView;
-pub use search::{Lineage, Search};
+pub use search::{Criteria, Lineage, Search};
 pub use step::{
     LoopProgress, StepView, Waiting, any_step_view, run_waits_for, step_view, waiting_for,
     without_credentials,

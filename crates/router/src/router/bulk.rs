@@ -10,7 +10,7 @@ use crane_actors::submit::{self, Derived};
 use crane_core::bulk::{BulkAction, EffectAction};
 use crane_core::plan::Finding;
 use crane_core::run::OpenWaits;
-use crane_core::run::view::{Lineage, Search, ValueBudget};
+use crane_core::run::view::{Criteria, Lineage, Search, ValueBudget};
 use crane_core::{Json, RunCommand, RunId, RunStatus, Seq, limits};
 use crane_store::{Filter, pages};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -60,29 +60,28 @@ impl Router {
                 message,
             }])
         };
-        let is_plain = order.search == Search::default();
+        let search = &Criteria::from(&order.search);
+        let is_plain = *search == Criteria::default();
         let all = [Lineage::Any, Lineage::TopLevel].map(|lineage| Filter {
             lineage,
             ..Filter::default()
         });
         // Nearly every run is neither retrying nor paused, and has no unknown outcome, no warning and no failed undo.
-        let mut labels = order.search.labels.clone();
-        labels.retain(|(key, value)| key != Search::FAILED_UNDOS_LABEL || value == "true");
-        let is_wide = Search {
-            labels,
-            retrying: order.search.retrying.filter(|is_retrying| *is_retrying),
-            paused: order.search.paused.filter(|is_paused| *is_paused),
-            unknown_outcomes: order.search.unknown_outcomes.filter(|has_any| *has_any),
-            warnings: order.search.warnings.filter(|has_any| *has_any),
-            ..order.search.clone()
-        } == Search::default();
+        let is_wide = Criteria {
+            retrying: search.retrying.filter(|is_retrying| *is_retrying),
+            paused: search.paused.filter(|is_paused| *is_paused),
+            unknown_outcomes: search.unknown_outcomes.filter(|has_any| *has_any),
+            failed_undos: search.failed_undos.filter(|has_any| *has_any),
+            warnings: search.warnings.filter(|has_any| *has_any),
+            ..search.clone()
+        } == Criteria::default();
         if is_wide && all.contains(&order.filter) {
             return Err(refuse(
                 "is empty and would match all runs; give a status, a label or another condition"
                     .to_owned(),
             ));
         }
-        let filter = narrowed(order.filter.clone(), &order.search);
+        let filter = narrowed(order.filter.clone(), search);
         let limit = limits::BULK_RUNS;
         let check = |total: usize| match total > limit {
             true => Err(refuse(format!(
@@ -99,7 +98,7 @@ impl Router {
             }
             let runs = self.candidates(&filter, listed.runs).await?;
             let found = stream::iter(runs).map(|run| async move {
-                let matches = is_plain || self.surely_matches(&run, &order.search).await?;
+                let matches = is_plain || self.surely_matches(&run, search).await?;
                 let entry = ((run.id, run.outline.seq), run.outline.status);
                 Ok::<_, RouteError>(matches.then_some(entry))
             });

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crane_actors::submit::{self, Derived};
 use crane_core::evaluation::Order;
 use crane_core::plan::Finding;
-use crane_core::run::view::{Lineage, Search};
+use crane_core::run::view::{Criteria, Lineage, Search};
 use crane_core::{RunId, RunStatus, limits};
 use crane_store::{Filter, Page, pages};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -57,7 +57,10 @@ impl Router {
                 filter,
                 search,
                 last,
-            } => Box::pin(self.matching_cases(filter, search, *last, are_open)).await,
+            } => {
+                let search = Criteria::from(&**search);
+                Box::pin(self.matching_cases(filter, &search, *last, are_open)).await
+            }
         }
     }
 
@@ -106,7 +109,7 @@ impl Router {
     async fn matching_cases(
         &self,
         filter: &Filter,
-        search: &Search,
+        search: &Criteria,
         last: Option<usize>,
         are_open: bool,
     ) -> Result<Vec<RunId>, RouteError> {
@@ -148,7 +151,7 @@ impl Router {
             let runs = self.candidates(&filter, listed.runs).await?;
             let found = stream::iter(runs).map(|run| async move {
                 let matches =
-                    *search == Search::default() || self.surely_matches(&run, search).await?;
+                    *search == Criteria::default() || self.surely_matches(&run, search).await?;
                 let is_case = matches && self.runtime.is_case(run.id).await? == Some(true);
                 Ok::<_, RouteError>(is_case.then_some(run.id))
             });

@@ -13,7 +13,7 @@ use std::sync::LazyLock;
 use bytes::Bytes;
 use crane_core::event::WaitKind;
 use crane_core::run::RunKind;
-use crane_core::run::view::{Lineage, Search, ValueBudget};
+use crane_core::run::view::{Criteria, Lineage, Search, ValueBudget};
 use crane_core::{Run, RunId, RunStatus, limits, replay};
 use crane_store::{Filter, Page, pages};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -75,14 +75,15 @@ impl Router {
     /// # Errors
     /// As [`Router::load`].
     pub async fn matching(&self, id: RunId, search: &Search) -> Result<Option<Bytes>, RouteError> {
-        self.matching_summary(id, true, search).await
+        self.matching_summary(id, true, &Criteria::from(search))
+            .await
     }
 
     async fn matching_summary(
         &self,
         id: RunId,
         may_have_digest: bool,
-        search: &Search,
+        search: &Criteria,
     ) -> Result<Option<Bytes>, RouteError> {
         let summary = if may_have_digest && let Some(summary) = self.digested(id, search).await {
             Some(summary)
@@ -96,18 +97,18 @@ impl Router {
         }
     }
 
-    /// Whether the response to [`Inspection::Match`] also meets the conditions that [`Search::matches`] ignores.
+    /// Whether the response to [`Inspection::Match`] also meets the conditions that [`Criteria::matches`] ignores.
     async fn summary_matches(
         &self,
         id: RunId,
         text: &[u8],
-        search: &Search,
+        search: &Criteria,
     ) -> Result<bool, RouteError> {
         let summary = LazyLock::new(|| serde_json::from_slice::<Value>(text).unwrap_or_default());
         if text.is_empty() || !members_match(&summary, search) {
             return Ok(false);
         }
-        let Some(wanted) = search.failed_undos() else {
+        let Some(wanted) = search.failed_undos else {
             return Ok(true);
         };
         let needs_person = has_failed_undos(&summary) && !Box::pin(self.is_checked(id)).await?;
@@ -159,7 +160,7 @@ impl Router {
     pub(super) async fn surely_matches(
         &self,
         listed: &ListedRun,
-        search: &Search,
+        search: &Criteria,
     ) -> Result<bool, RouteError> {
         let id = listed.id;
         if listed.may_have_digest()
@@ -212,6 +213,7 @@ impl Router {
         if *search == Search::default() {
             return Ok((self.list_as_shown(filter, page).await?, None));
         }
+        let search = &Criteria::from(search);
         let needs_total = !filter.skips_total;
         // A search counts for itself.
         let filter = Filter {
@@ -256,7 +258,7 @@ impl Router {
     async fn scan(
         &self,
         filter: &Filter,
-        search: &Search,
+        search: &Criteria,
         page: Page,
     ) -> Result<(RunPage, Option<RunId>), RouteError> {
         let until = Instant::now() + limits::SEARCH_TIME;
@@ -297,13 +299,8 @@ impl Router {
     }
 }
 
-fn match_request(search: &Search) -> Request {
-    let mut search = search.clone();
-    // An older node would take it for a real label.
-    search
-        .labels
-        .retain(|(key, _)| key != Search::FAILED_UNDOS_LABEL);
-    Request::Inspect(Box::new(Inspection::Match(search)))
+fn match_request(search: &Criteria) -> Request {
+    Request::Inspect(Box::new(Inspection::Match(search.to_message())))
 }
 
 /// Treats a run that is removed or damaged as missing.
@@ -324,7 +321,7 @@ fn owner_decides(summary: &[u8], wanted: &[WaitKind]) -> bool {
 }
 
 /// Whether a summary has the members that a search asks for. Most searches ask for none, and it is not parsed for them.
-fn members_match(summary: &impl Deref<Target = Value>, search: &Search) -> bool {
+fn members_match(summary: &impl Deref<Target = Value>, search: &Criteria) -> bool {
     let is_wanted = |kind: WaitKind| search.waiting_for.contains(&kind);
     let previews = ["input", "result"]
         .into_iter()
@@ -360,10 +357,10 @@ fn has_failed_undos(summary: &Value) -> bool {
 }
 
 /// Limits a filter to the runs that the search can find, as far as stores have an index for that.
-pub(super) fn narrowed(mut filter: Filter, search: &Search) -> Filter {
+pub(super) fn narrowed(mut filter: Filter, search: &Criteria) -> Filter {
     filter.in_doubt |= search.unknown_outcomes == Some(true);
     if filter.statuses.is_empty() {
-        if search.failed_undos() == Some(true) {
+        if search.failed_undos == Some(true) {
             filter.statuses = vec![RunStatus::Failed, RunStatus::Cancelled];
         } else if search.paused == Some(true) {
             filter.statuses = vec![RunStatus::Waiting];

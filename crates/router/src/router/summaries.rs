@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use crane_core::RunId;
-use crane_core::run::view::{Digest, Search};
+use crane_core::run::view::{Criteria, Digest};
 
 use super::{Router, run_of};
 use crate::error::RouteError;
@@ -14,7 +14,7 @@ impl Router {
     /// # Errors
     /// As [`Router::load`].
     pub async fn summary(&self, id: RunId) -> Result<Option<Bytes>, RouteError> {
-        match self.digested(id, &Search::default()).await {
+        match self.digested(id, &Criteria::default()).await {
             None => self.summarize(id).await,
             summary => Ok(summary),
         }
@@ -37,11 +37,11 @@ impl Router {
     }
 
     /// The summary of a run if it matches, and otherwise no bytes; `None` if the run has no digest.
-    pub(super) async fn digested(&self, id: RunId, search: &Search) -> Option<Bytes> {
+    pub(super) async fn digested(&self, id: RunId, search: &Criteria) -> Option<Bytes> {
         // Digests in memory are read without a pause, and callers read thousands.
         tokio::task::consume_budget().await;
         let digest = self.runtime.digest(id).await?;
-        match digest.matches(search) {
+        match digest.meets(search) {
             true => Some(digest.summary(self.routing.owner(id).as_str())?.into()),
             false => Some(Bytes::new()),
         }

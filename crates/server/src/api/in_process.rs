@@ -28,12 +28,13 @@ use crate::config::Config;
 use crate::life::Life;
 use crate::node::Node;
 use crate::token::Caller;
+use crate::token::principal::Principal;
 
 /// The routes that commands need, for one caller.
 #[derive(Debug)]
 pub struct InProcess {
     routes: Router,
-    caller: Caller,
+    caller: Principal,
 }
 
 impl InProcess {
@@ -78,7 +79,10 @@ impl InProcess {
             .into_router()
             .fallback(fallback::not_found)
             .with_state(api);
-        Self { routes, caller }
+        Self {
+            routes,
+            caller: caller.into(),
+        }
     }
 
     fn handle(&self, mut request: Request<Body>) -> BoxFuture<'static, Response<BodyStream>> {

@@ -3,6 +3,7 @@
 pub(super) mod approvals;
 mod audit;
 pub(super) mod backups;
+mod bodies;
 pub(super) mod caps;
 mod chat;
 pub(super) mod cluster;

@@ -2,16 +2,15 @@
 
 use std::sync::Arc;
 
-use crane_api_types::Role;
 use serde_json::Value as Json;
 
 use super::names::{NAME_CHARS, is_name};
 use super::reader::Reader;
 use super::tokens;
 use super::value::Value;
-use crate::token::approver::APPROVE;
 use crate::token::hidden::Hidden;
 use crate::token::issuer::{ClaimNames, Client, Issuer, check_url};
+use crate::token::role::Role;
 
 pub(super) const SETTING: &str = "api.issuers";
 
@@ -63,7 +62,7 @@ fn issuer(reader: &mut Reader, name: String) -> Option<Issuer> {
         let setting = format!("{place}.claims.tenant_from_key");
         reader.complain(&setting, "has no effect, requires claims.tenant");
     }
-    let (roles, approvers) = roles(reader, &place);
+    let roles = roles(reader, &place);
     let given: Vec<Role> = roles.iter().map(|(_, role)| *role).collect();
     let starts = tokens::starts(reader, &place, "claims.tenant", &given);
     if tools.is_some() && !given.contains(&Role::Work) {
@@ -80,7 +79,6 @@ fn issuer(reader: &mut Reader, name: String) -> Option<Issuer> {
         client,
         claims,
         roles,
-        approvers,
         starts,
         tools: tools.map(Arc::from),
         calls: calls.map(Arc::from),
@@ -108,8 +106,8 @@ fn client(reader: &mut Reader, place: &str) -> Option<Client> {
     })
 }
 
-/// Each group with its role, and the groups with the role `approve`.
-fn roles(reader: &mut Reader, place: &str) -> (Vec<(String, Role)>, Vec<String>) {
+/// Each group with its role.
+fn roles(reader: &mut Reader, place: &str) -> Vec<(String, Role)> {
     let (table, mut roles) = (format!("{place}.roles"), Vec::new());
     let mut is_reported = false;
     let mut groups = |role: &str| {
@@ -129,13 +127,12 @@ fn roles(reader: &mut Reader, place: &str) -> (Vec<(String, Role)>, Vec<String>)
     for role in Role::ALL {
         roles.extend(groups(role.as_str()).into_iter().map(|group| (group, role)));
     }
-    let approvers = groups(APPROVE);
-    if roles.is_empty() && approvers.is_empty() && !is_reported {
+    if roles.is_empty() && !is_reported {
         let problem =
             "gives nobody a role; list groups for one, as in roles = { read = [\"staff\"] }";
         reader.complain(place, problem);
     }
-    (roles, approvers)
+    roles
 }
 
 fn filled(text: &str) -> Result<String, String> {

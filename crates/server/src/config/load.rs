@@ -13,7 +13,7 @@ use super::{Config, DEFAULT_FILE, Loaded, Purpose, Sources, host_name};
 use super::{certificates, cluster, models, proxy, relations, sections};
 use crate::telemetry::Format;
 use crate::token::TokenHash;
-use crate::token::approver::KIT_VARIABLE;
+use crate::token::principal::KIT_VARIABLE;
 
 impl Config {
     /// Reads the configuration of this process.

@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use crane_api_types::Role;
 use crane_core::ToolName;
 use crane_core::approvers::check_group;
 use serde_json::Value as Json;
@@ -12,8 +11,9 @@ use super::names::{NAME_CHARS, is_name};
 use super::origin::Origin;
 use super::reader::{Reader, Section};
 use super::value::Value;
-use crate::token::approver::{self, APPROVE, Approver};
-use crate::token::{self, Bound, Caller, Entry, Known, TokenHash, Tokens};
+use crate::token::principal::Principal;
+use crate::token::role::{Role, Roles};
+use crate::token::{self, Bound, Entry, Known, TokenHash, Tokens};
 
 pub(super) const SETTING: &str = "api.tokens";
 
@@ -53,13 +53,10 @@ fn table(reader: &mut Reader) -> Tokens {
         let (hash, names, [tools, calls]) = token(reader.section(&place));
         let is_given = |role: &Role| names.contains(&role.as_str());
         let given = Vec::from_iter(Role::ALL.into_iter().filter(is_given));
-        let approves = names.contains(&APPROVE);
-        let widest = approver::combine(&given, approves);
-        let (role, works) = (
-            widest.map(|((role, _), _)| role),
-            given.contains(&Role::Work),
-        );
-        let groups = groups(reader, &place, role, approves);
+        let token_roles = Roles::of(&given);
+        let role = token_roles.map(|roles| roles.widest);
+        let works = given.contains(&Role::Work);
+        let groups = groups(reader, &place, role, given.contains(&Role::Approve));
         let mut section = reader.section(&place);
         let tenant = section.optional("tenant", token::tenant, ToString::to_string);
         let starts = starts(reader, &place, "tenant", &given);
@@ -79,26 +76,24 @@ fn table(reader: &mut Reader) -> Tokens {
             reader.complain(&format!("{place}.tools"), problem);
         }
         check_calls(reader, &place);
-        let Some((hash, ((role, also_works), grant))) = hash.zip(widest) else {
+        let Some((hash, token_roles)) = hash.zip(token_roles) else {
             continue;
         };
         if tokens.iter().any(|known| known.hash == hash) {
             let problem = "is the hash of another token, too; create a token for each name";
             reader.complain(&format!("{place}.hash"), problem);
         }
-        let caller = Caller {
+        let caller = Principal {
             name: Some(name.into()),
-            role,
             tools: tools.map(Arc::from),
             calls: calls.map(Arc::from),
             groups,
+            ..Principal::new(token_roles)
         };
         tokens.push(Known {
             hash,
             caller,
-            also_works,
             bound: tenant.map(|tenant| Bound { tenant, starts }),
-            approver: Approver::with(grant),
         });
     }
     Tokens::of(tokens)
@@ -212,12 +207,12 @@ fn one_or_more_roles(value: &Value) -> Result<Vec<&'static str>, String> {
 }
 
 fn role(text: &str) -> Result<&'static str, String> {
-    let mut all = Role::ALL.map(Role::as_str).into_iter().chain([APPROVE]);
+    let mut all = Role::ALL.into_iter().map(Role::as_str);
     let role = all.find(|role| *role == text);
     role.ok_or_else(|| format!("invalid role {text:?}; use one of {}", roles()))
 }
 
 /// The names of all roles, for people.
 fn roles() -> String {
-    format!("{}, {APPROVE}", Role::ALL.map(Role::as_str).join(", "))
+    Role::ALL.map(Role::as_str).join(", ")
 }

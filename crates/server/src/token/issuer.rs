@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use crane_api_types::Role;
 use crane_core::ToolName;
 use url::{Host, Url};
 
 use super::hidden::Hidden;
+use super::role::Role;
 
 /// An entry of `api.issuers`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,11 +20,9 @@ pub(crate) struct Issuer {
     pub(crate) claims: ClaimNames,
     /// Each group with a role that it gives.
     pub(crate) roles: Vec<(String, Role)>,
-    /// The groups that get the role `approve`.
-    pub(crate) approvers: Vec<String>,
     /// What its bound callers may start.
     pub(crate) starts: Arc<[Arc<str>]>,
-    /// The limits of the role `work`, as in a [`Caller`].
+    /// The limits of the role `work`, as in a [`Principal`](super::principal::Principal).
     pub(crate) tools: Option<Arc<[ToolName]>>,
     pub(crate) calls: Option<Arc<[ToolName]>>,
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
-use super::search::{Search, Searched};
+use super::search::{Criteria, Searched};
 use super::summary::summary_view;
 use crate::ids::{RunId, Seq};
 use crate::limits;
@@ -55,9 +55,10 @@ impl Digest {
         Timestamp(self.ended)
     }
 
-    /// As [`Search::matches`] of the run.
-    pub fn matches(&self, search: &Search) -> bool {
-        search.admits(self.run, &self.searched)
+    /// Whether the run meets the conditions that the router does not check.
+    #[doc(hidden)]
+    pub fn meets(&self, criteria: &Criteria) -> bool {
+        criteria.admits(self.run, &self.searched)
     }
 
     /// The JSON text of [`summary_view`]; `None` if the digest is damaged.

@@ -15,7 +15,48 @@ use crate::run::Run;
 /// A shorter string would be the beginning of nearly all run ids.
 const ID_PREFIX_CHARS: usize = 6;
 
+/// The conditions of a search. A run must meet all of them, so the default matches every run.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Criteria {
+    // The run or its digest decides these conditions.
+    /// A part of the prompt, goal, plan name, error, a label or the origin of an unfinished `http` call, in any case;
+    /// or the beginning of the id.
+    pub text: Option<String>,
+    /// A tool that the plan names or an agent has called.
+    pub tool: Option<String>,
+    /// Whether a step is being retried.
+    pub retrying: Option<bool>,
+    /// Labels, all of which the run has.
+    pub labels: Vec<(String, String)>,
+    /// The names of statuses, of which the run has one.
+    pub statuses: Vec<String>,
+    /// The parent of the run.
+    pub lineage: Lineage,
+    /// Whether the run is paused.
+    pub paused: Option<bool>,
+    /// If set, the run asks a person about the outcome of a call.
+    pub asks_outcome: bool,
+
+    // The router checks these conditions in the run's summary, which an older node writes too.
+    /// Kinds of waits, of which the summary shows one. Only the owner of a run knows why its calls wait now.
+    pub waiting_for: Vec<WaitKind>,
+    /// Whether the run has calls with an unknown outcome.
+    pub unknown_outcomes: Option<bool>,
+    /// Whether an undo has failed or is kept back.
+    pub failed_undos: Option<bool>,
+    /// A part of the preview of the run's input or result, in any case.
+    pub content: Option<String>,
+    /// The name of the run's plan.
+    pub plan: Option<String>,
+    /// The code version of the run.
+    pub code_version: Option<String>,
+    /// Whether the run has warnings.
+    pub warnings: Option<bool>,
+}
+
 /// What runs must have, all of it; the default matches every run.
+// This released struct cannot grow. Only signatures and messages have it: logic converts it to `Criteria`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Search {
     /// A part of the prompt, goal, plan name, error, a label or the origin of an unfinished `http` call, in any case;
@@ -81,24 +122,8 @@ impl Lineage {
     }
 }
 
-impl Search {
-    /// The key among [`Self::labels`] that stands for a question about the outcome of a call. No label can have it.
-    pub const OUTCOME_LABEL: &str = "=outcome";
-
-    /// The key among [`Self::labels`] whose value, `true` or `false`, says whether an undo has failed or is kept back.
-    /// [`Search::matches`] ignores it: the router checks the summary, which an older node writes too.
-    pub const FAILED_UNDOS_LABEL: &str = "=failed_undos";
-
-    /// The value of [`Self::FAILED_UNDOS_LABEL`].
-    pub fn failed_undos(&self) -> Option<bool> {
-        let found = self
-            .labels
-            .iter()
-            .find(|(key, _)| key == Self::FAILED_UNDOS_LABEL);
-        found.map(|(_, value)| value == "true")
-    }
-
-    /// Whether the run matches.
+impl Criteria {
+    /// Whether the run meets the conditions that the router does not check.
     pub fn matches(&self, run: &Run) -> bool {
         self.admits(run.id, &Searched::of(run))
     }
@@ -107,11 +132,8 @@ impl Search {
         (self.statuses.is_empty() || self.statuses.contains(&run.status))
             && self.lineage.admits(run.parent)
             && !(run.found_by.as_ref()).is_some_and(|found_by| self.hides(found_by))
-            && self.labels.iter().all(|(key, value)| match key.as_str() {
-                Self::FAILED_UNDOS_LABEL => true,
-                Self::OUTCOME_LABEL => run.asks_outcome,
-                _ => run.labels.get(key) == Some(value),
-            })
+            && (self.labels.iter()).all(|(key, value)| run.labels.get(key) == Some(value))
+            && (!self.asks_outcome || run.asks_outcome)
             && self.retrying.is_none_or(|wanted| wanted == run.is_retrying)
             && self.paused.is_none_or(|wanted| wanted == run.is_paused)
             && (self.tool.as_ref()).is_none_or(|tool| run.tools.contains(tool))

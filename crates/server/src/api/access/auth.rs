@@ -5,7 +5,7 @@
 use axum::body::Body;
 use axum::extract::MatchedPath;
 use axum::http::{Extensions, HeaderMap, Request, header};
-use crane_api_types::{BASE, ErrorType, Role};
+use crane_api_types::{BASE, ErrorType};
 use serde_json::json;
 
 use super::doors::Doors;
@@ -13,15 +13,15 @@ use super::issuers::{Expiry, Issuers};
 use super::roles::{self, Need};
 use crate::api::http::error::ApiError;
 use crate::config::ApiConfig;
-use crate::token::approver::{APPROVE, Approver, Grant};
-use crate::token::{self, Bound, Caller, Known, TokenHash, Tokens};
+use crate::token::principal::{Grant, Principal};
+use crate::token::role::Role;
+use crate::token::{self, Bound, Known, TokenHash, Tokens};
 
 /// Marks a request that the node sends to itself for a caller whose token it has checked.
 #[derive(Clone, Debug)]
 pub(in crate::api) struct OnBehalfOf(
-    pub(in crate::api) Caller,
+    pub(in crate::api) Principal,
     pub(in crate::api) Option<Bound>,
-    pub(in crate::api) Approver,
 );
 
 /// Refuses foreign pages and, where there are tokens, requests without one that allows them.
@@ -41,8 +41,7 @@ pub(in crate::api) enum Checked {
 
 /// A caller who has the role that its request needs.
 pub(in crate::api) struct Admitted {
-    caller: Caller,
-    approver: Approver,
+    caller: Principal,
     /// If it is set, the request still has to pass the gate.
     pub(in crate::api) bound: Option<Bound>,
     expiry: Option<Expiry>,
@@ -90,23 +89,26 @@ impl Access {
         issuers: Option<&Issuers>,
     ) -> Result<Checked, ApiError> {
         self.doors.check(request)?;
-        let admin = |grant| Admitted::new(Caller::admin(), None, Approver::with(grant));
         if let Some(kit) = self.tokens.kit
             && token_of(request.headers()).map(TokenHash::of) == Ok(kit)
             && Route::of(request).is_of_inbox
         {
-            return Ok(Checked::Admitted(admin(Grant::Kit)));
+            let caller = Principal {
+                grant: Some(Grant::Kit),
+                ..Principal::admin()
+            };
+            return Ok(Checked::Admitted(Admitted::new(caller, None)));
         }
         if self.tokens.is_empty() {
-            return Ok(Checked::Admitted(admin(Grant::ByRole)));
+            return Ok(Checked::Admitted(Admitted::new(Principal::admin(), None)));
         }
         let route = Route::of(request);
         if matches!(route.need, Need::Nothing | Need::Pass) {
             return Ok(Checked::Anonymous);
         }
-        if let Some(OnBehalfOf(caller, bound, approver)) = request.extensions().get() {
-            let caller = permit(caller, false, approver.grant, route)?;
-            let admitted = Admitted::new(caller, bound.clone(), approver.clone());
+        if let Some(OnBehalfOf(caller, bound)) = request.extensions().get() {
+            let caller = permit(caller, false, route)?;
+            let admitted = Admitted::new(caller, bound.clone());
             return Ok(Checked::Admitted(admitted));
         }
         let refuse = |reason: &str| ApiError::new(ErrorType::Unauthorized, reason);
@@ -146,11 +148,10 @@ impl Unverified {
 }
 
 impl Admitted {
-    fn new(caller: Caller, bound: Option<Bound>, approver: Approver) -> Self {
+    fn new(caller: Principal, bound: Option<Bound>) -> Self {
         let expiry = None;
         Self {
             caller,
-            approver,
             bound,
             expiry,
         }
@@ -163,8 +164,7 @@ impl Admitted {
             return Err(ApiError::new(ErrorType::Forbidden, detail));
         }
         Ok(Self {
-            caller: permit(&known.caller, known.also_works, known.approver.grant, route)?,
-            approver: known.approver.clone(),
+            caller: permit(&known.caller, known.caller.roles.also_works, route)?,
             bound: known.bound.clone(),
             expiry,
         })
@@ -173,9 +173,6 @@ impl Admitted {
     /// Tells the handler of a request who has sent it, and returns when the token expires.
     pub(in crate::api) fn enter(self, extensions: &mut Extensions) -> Option<Expiry> {
         extensions.insert(self.caller);
-        if self.approver != Approver::default() {
-            extensions.insert(self.approver);
-        }
         if let Some(bound) = self.bound {
             extensions.insert(bound);
         }
@@ -187,17 +184,12 @@ impl Admitted {
 }
 
 /// The caller in the role in which it meets a need.
-fn permit(
-    caller: &Caller,
-    also_works: bool,
-    grant: Grant,
-    route: Route,
-) -> Result<Caller, ApiError> {
+fn permit(caller: &Principal, also_works: bool, route: Route) -> Result<Principal, ApiError> {
     let Route { need, is_of_inbox } = route;
-    if matches!(grant, Grant::Also | Grant::Only) && is_of_inbox {
+    if caller.roles.approves && is_of_inbox {
         return Ok(caller.clone());
     }
-    if grant == Grant::Only && caller.role != Role::Work {
+    if caller.role == Role::Approve {
         let needed = match need {
             Need::Role(role) | Need::RoleOrWork(role) => role.as_str(),
             Need::Nothing | Need::Pass | Need::Token | Need::Approver => Role::Read.as_str(),
@@ -205,13 +197,13 @@ fn permit(
         let detail = format!(
             "this request needs the role {needed}; the role approve only lists and decides the approvals of its groups"
         );
-        let details = json!({ "needed": needed, "role": APPROVE });
+        let details = json!({ "needed": needed, "role": Role::Approve });
         return Err(ApiError::new(ErrorType::Forbidden, detail).with(details));
     }
     // A token with two roles acts in the one that the request needs.
     if also_works && roles::needs_work(need, caller.role) {
         let role = Role::Work;
-        return Ok(Caller {
+        return Ok(Principal {
             role,
             ..caller.clone()
         });

@@ -23,7 +23,7 @@ use crate::api::http::answer;
 use crate::api::http::error::ApiError;
 use crate::api::state::Api;
 use crate::token::Bound;
-use crate::token::approver::{Approver, Grant};
+use crate::token::principal::Principal;
 pub(in crate::api) use scope::Scope;
 
 /// A request that the gate has let pass.
@@ -53,7 +53,8 @@ pub(in crate::api) async fn gate(
     let scope = Scope::new(api, bound)?;
     let route = request.extensions.get::<MatchedPath>();
     let reach = roles::reach(&request.method, route.map_or("", MatchedPath::as_str));
-    let grant = request.extensions.get::<Approver>().map(|it| it.grant);
+    let caller = request.extensions.get::<Principal>();
+    let only_approves = caller.is_some_and(|caller| caller.roles.only_approves());
     match reach {
         Reach::Closed => {
             return Err(scope.refuse(
@@ -61,7 +62,7 @@ pub(in crate::api) async fn gate(
             ));
         }
         // The inbox checks the tenant itself. A refusal of its own here would tell which runs the tenant has.
-        Reach::OwnRun | Reach::OwnValue if grant == Some(Grant::Only) => {}
+        Reach::OwnRun | Reach::OwnValue if only_approves => {}
         Reach::OwnRun | Reach::OwnValue => {
             let named = RawPathParams::from_request_parts(request, api).await.ok();
             let first = named.as_ref().and_then(|named| named.iter().next());

@@ -4,19 +4,17 @@ use std::sync::Arc;
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
-use crane_core::approvers::Sender;
+use crane_core::approvers::{IdentifiedSender, Sender};
 
 use super::bound::Scope;
 use crate::api::http::error::ApiError;
 use crate::api::state::Api;
-use crate::token::Caller;
-use crate::token::approver::{Approver, Grant};
+use crate::token::principal::Principal;
 
 /// All that is known of such a caller.
 #[derive(Clone, Debug)]
 pub(in crate::api) struct Decider {
-    pub(in crate::api) caller: Caller,
-    pub(in crate::api) approver: Approver,
+    pub(in crate::api) caller: Principal,
     pub(in crate::api) scope: Option<Scope>,
 }
 
@@ -24,10 +22,9 @@ impl FromRequestParts<Api> for Decider {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, ApiError> {
-        let caller = parts.extensions.get::<Caller>().cloned();
+        let caller = parts.extensions.get::<Principal>().cloned();
         Ok(Self {
             caller: caller.ok_or_else(|| ApiError::internal("the request has no caller"))?,
-            approver: parts.extensions.get().cloned().unwrap_or_default(),
             scope: Scope::of(parts, api)?,
         })
     }
@@ -36,7 +33,7 @@ impl FromRequestParts<Api> for Decider {
 impl Decider {
     /// Whether it may learn nothing of runs but the approvals of its groups.
     pub(in crate::api) fn only_approves(&self) -> bool {
-        self.approver.grant == Grant::Only
+        self.caller.roles.only_approves()
     }
 
     pub(in crate::api) fn groups(&self) -> &[Arc<str>] {
@@ -49,6 +46,11 @@ impl Decider {
             groups: self.groups().to_vec(),
             ..Sender::default()
         };
-        sender.with_marks(self.approver.aliases(), self.approver.grant == Grant::Owner)
+        let identified = IdentifiedSender {
+            sender,
+            aliases: self.caller.aliases().to_vec(),
+            is_owner: self.caller.is_owner(),
+        };
+        identified.pack()
     }
 }

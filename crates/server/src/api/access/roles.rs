@@ -15,12 +15,13 @@
 //! The role `approve` stands apart. It opens the requests in [`INBOX`], and no others.
 
 use axum::http::Method;
-use crane_api_types::{BASE, ErrorType, Role};
+use crane_api_types::{BASE, ErrorType};
 use serde_json::json;
 
 use crate::api::http::error::ApiError;
 use crate::api::routes::runs::commands;
-use crate::token::Caller;
+use crate::token::principal::Principal;
+use crate::token::role::Role;
 use Reach::{Closed, Open, OwnRun, OwnValue, Scoped, ScopedRuns};
 
 /// What a request needs where there are tokens.
@@ -269,13 +270,13 @@ fn parts(pattern: &str) -> impl Iterator<Item = Option<&str>> {
 ///
 /// # Errors
 /// `forbidden`, with both roles.
-pub(in crate::api) fn permit(caller: &Caller, needed: Role) -> Result<(), ApiError> {
+pub(in crate::api) fn permit(caller: &Principal, needed: Role) -> Result<(), ApiError> {
     permit_token(caller, false, needed)
 }
 
 /// The same where it is known whether the token `also_works`, which the error then says.
 pub(in crate::api) fn permit_token(
-    caller: &Caller,
+    caller: &Principal,
     also_works: bool,
     needed: Role,
 ) -> Result<(), ApiError> {
@@ -304,7 +305,7 @@ pub(in crate::api) fn needs_work(need: Need, role: Role) -> bool {
 
 fn includes(role: Role, needed: Role) -> bool {
     match role {
-        Role::Read | Role::Work => needed == role,
+        Role::Read | Role::Work | Role::Approve => needed == role,
         Role::Submit => matches!(needed, Role::Read | Role::Submit),
         Role::Operate => matches!(needed, Role::Read | Role::Submit | Role::Operate),
         Role::Admin => true,
@@ -318,11 +319,27 @@ mod tests {
     #[test]
     fn includes_smaller_roles_and_keeps_workers_apart() {
         let included = |role| Role::ALL.map(|needed| includes(role, needed));
-        assert_eq!(included(Role::Read), [true, false, false, false, false]);
-        assert_eq!(included(Role::Submit), [true, true, false, false, false]);
-        assert_eq!(included(Role::Operate), [true, true, true, false, false]);
-        assert_eq!(included(Role::Work), [false, false, false, true, false]);
-        assert_eq!(included(Role::Admin), [true; 5]);
+        assert_eq!(
+            included(Role::Read),
+            [true, false, false, false, false, false]
+        );
+        assert_eq!(
+            included(Role::Submit),
+            [true, true, false, false, false, false]
+        );
+        assert_eq!(
+            included(Role::Operate),
+            [true, true, true, false, false, false]
+        );
+        assert_eq!(
+            included(Role::Work),
+            [false, false, false, true, false, false]
+        );
+        assert_eq!(included(Role::Admin), [true; 6]);
+        assert_eq!(
+            included(Role::Approve),
+            [false, false, false, false, false, true]
+        );
     }
 
     #[test]

@@ -16,6 +16,8 @@ use crane_core::{Run, RunId, StepIndex, limits};
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 
+use super::bodies;
+use super::bodies::waits::Exclusion;
 use super::plans::failed;
 use crate::api::access::decider::Decider;
 use crate::api::http::answer::{self, Named};
@@ -23,7 +25,6 @@ use crate::api::http::error::ApiError;
 use crate::api::http::query;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::state::Api;
-use crate::token::approver::Grant;
 
 /// The members of a wait that the role `approve` sees. One that is added to waits is thus hidden from it.
 const FOR_APPROVERS: [&str; 10] = [
@@ -198,10 +199,15 @@ pub(super) async fn name_excluded(
             None => api.node.runtime().people(id).await.ok().flatten(),
         };
         if let Some(people) = by_run.entry(id).or_insert(people) {
-            let (by, approver) = (decider.caller.name.as_deref(), &decider.approver);
-            let is_excluded = by.is_none_or(|by| people.include(by, approver.aliases()));
-            wait["excluded"] = people.names().take(limits::SHOWN_PEOPLE).collect();
-            wait["excludes_you"] = (is_excluded && approver.grant != Grant::Owner).into();
+            let caller = &decider.caller;
+            let by = caller.name.as_deref();
+            let is_excluded = by.is_none_or(|by| people.include(by, caller.aliases()));
+            let names = people.names().take(limits::SHOWN_PEOPLE);
+            let exclusion = Exclusion {
+                excluded: names.map(str::to_owned).collect(),
+                excludes_you: is_excluded && !caller.is_owner(),
+            };
+            bodies::add(&mut wait, &exclusion).map_err(ApiError::internal)?;
             *text = to_raw_value(&wait).map_err(ApiError::internal)?;
         }
     }

@@ -16,7 +16,7 @@ use crate::api::http::error::ApiError;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::http::{answer, nodes, query};
 use crate::api::state::Api;
-use crate::token::Caller;
+use crate::token::principal::Principal;
 
 pub(super) fn routes() -> Routes {
     Routes::default().under_base(handlers!(get_audit))
@@ -37,7 +37,7 @@ impl FromRequestParts<Api> for Auditor {
             log: api.node.runtime().activity().audit.clone(),
             by: parts
                 .extensions
-                .get::<Caller>()
+                .get::<Principal>()
                 .and_then(|caller| caller.name.clone()),
         })
     }

@@ -13,7 +13,7 @@ use crate::api::http::answer::Named;
 use crate::api::http::error::ApiError;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::state::Api;
-use crate::token::Caller;
+use crate::token::principal::Principal;
 
 pub(in crate::api) fn routes() -> Routes {
     Routes::default()
@@ -38,7 +38,7 @@ pub(in crate::api) fn routes() -> Routes {
 )]
 async fn post_erase_run(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     Named(id): Named,
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
@@ -66,7 +66,7 @@ async fn post_erase_run(
 )]
 async fn post_erase_tenant(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     TenantName(name): TenantName,
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {

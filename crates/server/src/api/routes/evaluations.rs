@@ -23,7 +23,7 @@ use crate::api::http::error::{ApiError, shorten};
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::http::{body, key, query};
 use crate::api::state::Api;
-use crate::token::Caller;
+use crate::token::principal::Principal;
 
 pub(in crate::api) fn routes() -> Routes {
     Routes::default()
@@ -69,7 +69,7 @@ enum RunOrEvaluationPreview {
 async fn post_evaluation(
     auditor: Auditor,
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     request: Request,
 ) -> Result<Response, ApiError> {
     api.admit()?;
@@ -164,7 +164,7 @@ fn selected(asked: &EvaluationRequest) -> Result<CaseSelection, ApiError> {
             let (filter, search) = read_filter(asked.filter.as_ref().unwrap_or(&json!({})))?;
             Ok(CaseSelection::Matching {
                 filter: Box::new(filter),
-                search: Box::new(search),
+                search: Box::new(search.to_search()),
                 last: asked.last,
             })
         }

@@ -10,7 +10,7 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use axum::response::Response;
 use crane_actors::files::{FileError, NewFile};
 use crane_actors::workers::messages::parts_of;
-use crane_api_types::{BASE, ErrorType, FileValue, Role};
+use crane_api_types::{BASE, ErrorType, FileValue};
 use crane_core::file::{FileId, files_in};
 use crane_core::tenant::Tenant;
 use crane_core::{RunId, ToolName, limits};
@@ -26,7 +26,8 @@ use crate::api::http::error::{ApiError, shorten};
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::http::{answer, query};
 use crate::api::state::Api;
-use crate::token::Caller;
+use crate::token::principal::Principal;
+use crate::token::role::Role;
 
 pub(in crate::api) fn routes() -> Routes {
     Routes::default()
@@ -61,7 +62,7 @@ pub(in crate::api) fn is_upload(request: &Request) -> bool {
 async fn post_file(
     State(api): State<Api>,
     scope: Option<Scope>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     request: Request,
 ) -> Result<Response, ApiError> {
     let (parts, mut body) = request.into_parts();
@@ -217,7 +218,7 @@ async fn owner(api: &Api, named: Option<String>, run: Option<RunId>) -> Result<T
 }
 
 /// The run of a task for whose tool the caller's token is valid.
-async fn run_of(api: &Api, caller: &Caller, task: &str) -> Result<RunId, ApiError> {
+async fn run_of(api: &Api, caller: &Principal, task: &str) -> Result<RunId, ApiError> {
     let run = api.node.runtime().task_service().run_of(task).await;
     let Some((run, (_, tool))) = run.map_err(RouteError::from)?.zip(parts_of(task)) else {
         let detail = "unknown task; pass it on as the worker has received it";
@@ -233,7 +234,12 @@ async fn run_of(api: &Api, caller: &Caller, task: &str) -> Result<RunId, ApiErro
 }
 
 /// Checks that a worker may read a file for a task. The refusal does not show whether the file exists.
-async fn permit_task(api: &Api, caller: &Caller, task: &str, file: FileId) -> Result<(), ApiError> {
+async fn permit_task(
+    api: &Api,
+    caller: &Principal,
+    task: &str,
+    file: FileId,
+) -> Result<(), ApiError> {
     let run = run_of(api, caller, task).await?;
     if api.node.runtime().files().is_named_by(file, run).await? {
         return Ok(());

@@ -29,7 +29,7 @@ use crate::api::state::Api;
 use crate::cluster::Cluster;
 use crate::life::Phase;
 use crate::output::{counted, seconds};
-use crate::token::Caller;
+use crate::token::principal::Principal;
 use crate::tool_view::milliseconds;
 
 pub(super) fn routes() -> Routes {
@@ -109,7 +109,7 @@ fn probed(answer: ProbeResult) -> Check {
         (status = SERVICE_UNAVAILABLE, description = "Unhealthy", body = Health),
     ),
 )]
-async fn get_health(State(api): State<Api>, caller: Option<Extension<Caller>>) -> Response {
+async fn get_health(State(api): State<Api>, caller: Option<Extension<Principal>>) -> Response {
     let runtime = api.node.runtime();
     let Probed { shards, journal } = runtime.probe().await;
     let tools = tool_trouble(runtime, caller.is_some());

@@ -4,14 +4,13 @@ use axum::extract::State;
 use axum::{Extension, Json};
 use crane_api_types::Identity;
 use crane_core::ToolName;
-use serde_json::{Value, json};
 
+use super::bodies::identity;
 use crate::api::access::decider::Decider;
 use crate::api::access::issuers::Expiry;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::state::Api;
 use crate::token::Bound;
-use crate::token::approver::Grant;
 
 pub(in crate::api) fn routes() -> Routes {
     Routes::default().under_base(handlers!(get_me))
@@ -27,19 +26,17 @@ pub(in crate::api) fn routes() -> Routes {
 )]
 async fn get_me(
     State(api): State<Api>,
-    Decider {
-        caller, approver, ..
-    }: Decider,
+    Decider { caller, .. }: Decider,
     bound: Option<Extension<Bound>>,
     expiry: Option<Extension<Expiry>>,
-) -> Json<Value> {
+) -> Json<identity::Identity> {
     let tools = caller.tools.as_deref();
     let names = |tools: &[ToolName]| tools.iter().map(ToolName::to_string).collect::<Vec<_>>();
     let groups = caller.groups.iter().flat_map(|groups| groups.iter());
     let starts = |bound: &Bound| bound.starts.iter().map(ToString::to_string).collect();
-    let identity = Identity {
+    let released = Identity {
         name: caller.name.as_deref().map(str::to_owned),
-        role: caller.role,
+        role: caller.role.for_clients(),
         tools: tools.map(names),
         calls: caller.calls.as_deref().map(names),
         groups: groups.map(ToString::to_string).collect(),
@@ -49,15 +46,12 @@ async fn get_me(
         expires_at: expiry.map(|Extension(Expiry(at))| at),
         token_required: !api.config.tokens.is_empty(),
     };
-    let mut identity = json!(identity);
-    let flags: &[&str] = match approver.grant {
-        Grant::ByRole | Grant::Kit => &[],
-        Grant::Also => &["approves"],
-        Grant::Only => &["approves", "only_approves"],
-        Grant::Owner => &["decides_all"],
-    };
-    for flag in flags {
-        identity[flag] = true.into();
-    }
-    Json(identity)
+    Json(identity::Identity {
+        released,
+        approve_role: identity::ApproveRole {
+            approves: caller.roles.approves,
+            only_approves: caller.roles.only_approves(),
+        },
+        decides_all: caller.is_owner(),
+    })
 }

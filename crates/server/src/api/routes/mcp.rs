@@ -22,8 +22,8 @@ use crate::api::http::body;
 use crate::api::http::error::ApiError;
 use crate::api::state::Api;
 use crate::life::{Life, Phase};
-use crate::token::approver::Approver;
-use crate::token::{Bound, Caller};
+use crate::token::Bound;
+use crate::token::principal::Principal;
 
 /// Where the server is.
 pub(in crate::api) const ROUTE: &str = "/mcp";
@@ -31,7 +31,7 @@ pub(in crate::api) const ROUTE: &str = "/mcp";
 /// The handler; `routes` is the rest of the API.
 pub(in crate::api) fn handler(api: Api, routes: Router) -> MethodRouter<Api> {
     post(
-        move |Extension(caller): Extension<Caller>, request: Request| async move {
+        move |Extension(caller): Extension<Principal>, request: Request| async move {
             let (head, body) = request.into_parts();
             let body = body::collect(&head.headers, body, api.limits.request_bytes).await?;
             let mut body = Vec::from(body);
@@ -40,7 +40,6 @@ pub(in crate::api) fn handler(api: Api, routes: Router) -> MethodRouter<Api> {
                 routes,
                 caller,
                 bound: head.extensions.get::<Bound>().cloned(),
-                approver: head.extensions.get().cloned().unwrap_or_default(),
                 life: api.life.clone(),
                 trace: crate::api::http::trace::caller_span(&head.headers),
             });
@@ -51,9 +50,8 @@ pub(in crate::api) fn handler(api: Api, routes: Router) -> MethodRouter<Api> {
 
 struct LocalApi {
     routes: Router,
-    caller: Caller,
+    caller: Principal,
     bound: Option<Bound>,
-    approver: Approver,
     life: Life,
     trace: Option<TraceContext>,
 }
@@ -79,11 +77,7 @@ impl CraneApi for LocalApi {
                 .method(call.method)
                 .uri(format!("{BASE}{}", call.path))
                 .header(CONTENT_TYPE, body::JSON)
-                .extension(OnBehalfOf(
-                    self.caller.clone(),
-                    bound,
-                    self.approver.clone(),
-                ));
+                .extension(OnBehalfOf(self.caller.clone(), bound));
             if let Some(trace) = self.trace {
                 request = request.header("traceparent", trace.to_string());
             }

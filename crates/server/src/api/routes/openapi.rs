@@ -2,16 +2,13 @@
 //!
 //! ```text
 //!   annotations of the handlers ──> OpenApi ──> complete ──> JSON text, made for the first request
-//!                                                  ^── what all routes have in common, and shapes
-//!                                                      that no derive can express (shapes.rs)
+//!                                                  ^── the server's own bodies (bodies.rs), what all routes have in
+//!                                                      common, and shapes that no derive can express (shapes.rs)
 //! ```
 //!
 //! Every error is added here and not at the handlers, so that no route can forget one: which may
 //! occur follows from what the route takes.
 
-mod effects;
-mod overview;
-mod people;
 mod shapes;
 
 use axum::extract::State;
@@ -22,12 +19,13 @@ use serde_json::{Value, json};
 use utoipa::OpenApi as _;
 use utoipa::openapi::OpenApi;
 
-use super::models;
+use super::{bodies, models};
 use crate::api::access::roles::{self, Need};
 use crate::api::http::answer;
 use crate::api::http::error::ApiError;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::state::Api;
+use crate::token::role::Role;
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -45,13 +43,13 @@ pub(super) fn routes() -> Routes {
     ),
     components(schemas(
         crane_api_types::ApiError,
+        crane_api_types::CallCounts,
         crane_api_types::CallDoubt,
         crane_api_types::OutcomeQuestion,
         crane_api_types::PossibleEffect,
         crane_api_types::FollowMessage,
         crane_api_types::LateResult,
         crane_api_types::Run,
-        crane_api_types::RunOverview,
         crane_api_types::RunRewind,
         crane_api_types::RunSteps,
         crane_api_types::RunSummary,
@@ -116,14 +114,12 @@ async fn get_plan_schema(State(api): State<Api>) -> Result<Response, ApiError> {
 fn text(api: &Api) -> Result<Bytes, serde_json::Error> {
     let secured = !api.config.tokens.is_empty();
     let mut document = serde_json::to_value(annotated())?;
+    bodies::describe(&mut document["components"]["schemas"]);
     shapes::replace(
         &mut document["components"]["schemas"],
         &api.limits,
         api.node.runtime().prompt_chars(),
     );
-    effects::add(&mut document["components"]["schemas"]);
-    overview::add(&mut document["components"]["schemas"]);
-    people::add(&mut document["components"]["schemas"]);
     document["components"]["responses"] = errors();
     shapes::open_objects(&mut document);
     if let Value::Object(paths) = &mut document["paths"] {
@@ -238,7 +234,7 @@ fn roles_of(need: Need) -> Option<Vec<&'static str>> {
     match need {
         Need::Nothing | Need::Pass => None,
         Need::Token => Some(Vec::new()),
-        Need::Approver => Some(vec![crane_api_types::Role::Operate.as_str()]),
+        Need::Approver => Some(vec![Role::Operate.as_str()]),
         Need::Role(role) | Need::RoleOrWork(role) => Some(vec![role.as_str()]),
     }
 }

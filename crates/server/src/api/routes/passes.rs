@@ -18,7 +18,7 @@ use crate::api::http::error::ApiError;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::http::{answer, body};
 use crate::api::state::Api;
-use crate::token::Caller;
+use crate::token::principal::Principal;
 
 pub(super) fn routes() -> Routes {
     Routes::default().under_base(handlers!(post_pass))
@@ -39,7 +39,7 @@ pub(super) fn routes() -> Routes {
 async fn post_pass(
     State(api): State<Api>,
     scope: Option<Scope>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     request: Request,
 ) -> Result<Response, ApiError> {
     let asked: Map<_, _> = body::read_options(request, api.limits.request_bytes).await?;

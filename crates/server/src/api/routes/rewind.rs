@@ -18,7 +18,7 @@ use crate::api::http::error::ApiError;
 use crate::api::http::query;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::state::Api;
-use crate::token::Caller;
+use crate::token::principal::Principal;
 
 /// The action of both kinds of clearing in the audit log.
 const CLEAR: &str = "clear-rewind";
@@ -127,7 +127,7 @@ async fn post_clear(
 async fn post_clear_run(
     auditor: Auditor,
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     Named(id): Named,
 ) -> Result<Response, ApiError> {
     api.admit()?;

@@ -19,7 +19,7 @@ use crate::api::http::routing::{Routes, handlers};
 use crate::api::http::{answer, key, trace};
 use crate::api::state::Api;
 use crate::plan_view;
-use crate::token::Caller;
+use crate::token::principal::Principal;
 
 pub(in crate::api) fn routes() -> Routes {
     Routes::default()
@@ -86,7 +86,7 @@ async fn get_schedules(
 async fn post_plan_run(
     State(api): State<Api>,
     scope: Option<Scope>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     Named(name): Named,
     request: Request,
 ) -> Result<Response, ApiError> {

@@ -17,7 +17,7 @@ use crate::api::http::error::{ApiError, shorten};
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::http::{answer, body};
 use crate::api::state::Api;
-use crate::token::Caller;
+use crate::token::principal::Principal;
 
 pub(in crate::api) fn routes() -> Routes {
     Routes::default()
@@ -164,7 +164,7 @@ async fn post_rotate(
 )]
 async fn post_test(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     Named(name): Named,
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {

@@ -27,7 +27,7 @@ use crate::api::http::error::{ApiError, shorten};
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::http::{answer, body, key, query, trace};
 use crate::api::state::Api;
-use crate::token::Caller;
+use crate::token::principal::Principal;
 
 pub(in crate::api) fn routes() -> Routes {
     Routes::default()
@@ -199,7 +199,7 @@ async fn get_turns(
 )]
 async fn post_stop(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     NamedThread(thread): NamedThread,
     request: Request,
 ) -> Result<Response, ApiError> {
@@ -237,7 +237,7 @@ async fn put_state(
     auditor: Auditor,
     State(api): State<Api>,
     scope: Option<Scope>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     NamedThread(thread): NamedThread,
     request: Request,
 ) -> Result<Response, ApiError> {
@@ -311,7 +311,7 @@ async fn read_state(request: Request) -> Result<Json, ApiError> {
 )]
 async fn post_erase(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     NamedThread(thread): NamedThread,
     request: Request,
 ) -> Result<Response, ApiError> {

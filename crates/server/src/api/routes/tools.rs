@@ -6,12 +6,13 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::Response;
 use crane_actors::runtime::ToolView;
-use crane_api_types::{Breaker, BreakerOrder, Role, Tool, ToolTrial};
+use crane_api_types::{Breaker, BreakerOrder, Tool, ToolTrial};
 use crane_core::breaker::Mode;
 use crane_core::plan::Finding;
 use serde_json::Value;
 
 use super::audit::Auditor;
+use super::bodies;
 use crate::api::access::roles;
 use crate::api::http::error::ApiError;
 use crate::api::http::routing::{Routes, handlers};
@@ -19,7 +20,8 @@ use crate::api::http::{answer, body, query};
 use crate::api::state::Api;
 use crate::life::Phase;
 use crate::plan_file::Grammar;
-use crate::token::Caller;
+use crate::token::principal::Principal;
+use crate::token::role::Role;
 use crate::tool_view;
 
 pub(in crate::api) fn routes() -> Routes {
@@ -50,7 +52,7 @@ pub(super) fn find(api: &Api, name: &str) -> Result<ToolView, ApiError> {
 }
 
 /// The role `work` reads only the tools that it may declare.
-fn permit_reading(caller: &Caller, tool: &ToolView) -> Result<(), ApiError> {
+fn permit_reading(caller: &Principal, tool: &ToolView) -> Result<(), ApiError> {
     match tool.declared.is_some() && caller.may_serve(&tool.spec.name) {
         true => Ok(()),
         false => roles::permit(caller, Role::Read),
@@ -66,11 +68,11 @@ fn permit_reading(caller: &Caller, tool: &ToolView) -> Result<(), ApiError> {
 )]
 async fn get_tools(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
 ) -> Result<Response, ApiError> {
     let mut tools = api.node.runtime().tools();
     tools.retain(|tool| permit_reading(&caller, tool).is_ok());
-    let tools: Vec<_> = tools.iter().map(tool_view::whole).collect();
+    let tools: Vec<_> = tools.iter().map(bodies::tools::Tool::of).collect();
     answer::json(StatusCode::OK, &tools)
 }
 
@@ -82,12 +84,12 @@ async fn get_tools(
 )]
 async fn get_tool(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     Named(name): Named,
 ) -> Result<Response, ApiError> {
     let tool = find(&api, &name)?;
     permit_reading(&caller, &tool)?;
-    answer::json(StatusCode::OK, &tool_view::whole(&tool))
+    answer::json(StatusCode::OK, &bodies::tools::Tool::of(&tool))
 }
 
 /// Calls a tool once, outside any run. The body is its input.

@@ -18,16 +18,15 @@ use axum::response::Response;
 use crane_actors::workers::assignment::{AssignedTask, CallTerms};
 use crane_actors::workers::messages::{Dismissal, GivenThread, StopReason, TaskEnd, parts_of};
 use crane_api_types::{
-    ErrorType, Role, Task, TaskNotice, TaskThread, WorkRequest, WorkResponse, WorkerSession,
-    WorkflowTask,
+    ErrorType, Task, TaskNotice, TaskThread, WorkRequest, WorkResponse, WorkerSession, WorkflowTask,
 };
 use crane_core::tool::LOOK_UPS;
 use crane_core::{Json, ToolName, limits};
 use crane_router::WorkReply;
-use serde::Serialize;
 use serde_json::json;
 
 use super::audit::Auditor;
+use super::bodies::work::{SentResponse, SentTask};
 use super::tools::Named;
 use crate::api::http::body::BodyLimit;
 use crate::api::http::error::{ApiError, shorten};
@@ -36,7 +35,8 @@ use crate::api::http::{answer, body};
 use crate::api::state::Api;
 use crate::life::Phase;
 use crate::server::ClientWatch;
-use crate::token::Caller;
+use crate::token::principal::Principal;
+use crate::token::role::Role;
 
 pub(in crate::api) fn routes() -> Routes {
     declare::routes()
@@ -67,7 +67,7 @@ pub(in crate::api) fn routes() -> Routes {
 )]
 async fn post_work(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     mut request: Request,
 ) -> Result<Response, ApiError> {
     let client = request.extensions_mut().remove::<ClientWatch>();
@@ -100,7 +100,7 @@ async fn post_work(
 )]
 async fn get_input(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     Named(task): Named,
 ) -> Result<Response, ApiError> {
     permit_task(&caller, &task)?;
@@ -121,7 +121,7 @@ async fn get_input(
 )]
 async fn put_output(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     Named(task): Named,
     request: Request,
 ) -> Result<Response, ApiError> {
@@ -201,7 +201,7 @@ async fn get_workers(State(api): State<Api>) -> Result<Response, ApiError> {
 async fn delete_worker(
     auditor: Auditor,
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     Named(session): Named,
 ) -> Result<StatusCode, ApiError> {
     if session.len() > limits::WORKER_NAME_BYTES {
@@ -221,7 +221,7 @@ async fn delete_worker(
 }
 
 /// Checks that the caller's token is valid for a tool.
-fn permit_tool(caller: &Caller, tool: &ToolName) -> Result<(), ApiError> {
+fn permit_tool(caller: &Principal, tool: &ToolName) -> Result<(), ApiError> {
     let looked_up = tool.as_str().strip_prefix(LOOK_UPS).map(ToolName::new);
     let tool = looked_up.as_ref().unwrap_or(tool);
     if caller.may_serve(tool) {
@@ -235,31 +235,11 @@ fn permit_tool(caller: &Caller, tool: &ToolName) -> Result<(), ApiError> {
 }
 
 /// The same for the tool of a task.
-fn permit_task(caller: &Caller, task: &str) -> Result<(), ApiError> {
+fn permit_task(caller: &Principal, task: &str) -> Result<(), ApiError> {
     let parts = caller.tools.as_ref().and_then(|_| parts_of(task));
     parts.map_or(Ok(()), |(_, tool)| {
         permit_tool(caller, &ToolName::new(tool))
     })
-}
-
-/// A [`WorkResponse`] whose tasks have the member `call`, which their released type cannot get.
-#[derive(Serialize)]
-struct SentResponse {
-    tasks: Vec<SentTask>,
-    stop: Vec<TaskNotice>,
-    refused: Vec<TaskNotice>,
-    heartbeat_ms: u64,
-    nodes: Vec<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    news: Vec<Arc<str>>,
-}
-
-#[derive(Serialize)]
-struct SentTask {
-    #[serde(flatten)]
-    task: Task,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    call: Option<Json>,
 }
 
 fn respond(api: &Api, worked: WorkReply) -> Result<Response, ApiError> {

@@ -1,9 +1,8 @@
 //! Identity providers, and tokens that are bound to a tenant.
 
-use crane_api_types::Role;
-
 use super::*;
 use crate::token::TokenHash;
+use crate::token::role::Role;
 
 const ISSUER: &str =
     "[api.issuers.a]\nurl = \"https://login.example.com/\"\naudience = \"crane\"\n";

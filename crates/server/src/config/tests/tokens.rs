@@ -52,11 +52,13 @@ fn a_token_may_have_several_roles() {
     ] {
         let tokens = read(&with(roles), &[], &[]).unwrap().config.api.tokens;
         let known = tokens.find(b"two").unwrap();
-        assert_eq!((known.caller.role, known.also_works), (widest, also_works));
+        assert_eq!(known.caller.role, widest.into());
+        assert_eq!(known.caller.roles.also_works, also_works);
     }
     let variable = [("CRANE__API__TOKENS__CI__ROLE", "work,submit")];
     let loaded = read(&table(), &variable, &[]).unwrap();
-    assert!(loaded.config.api.tokens.find(b"one").unwrap().also_works);
+    let known = loaded.config.api.tokens.find(b"one").unwrap();
+    assert!(known.caller.roles.also_works);
     assert!(loaded.text().contains(r#"role = ["work", "submit"]"#));
     for (roles, problem) in [
         ("[]", "names no role"),

@@ -5,7 +5,7 @@ use axum::http::request::Parts;
 use crane_api_types::ErrorType;
 use crane_core::RunId;
 use crane_core::run::RunKind;
-use crane_core::run::view::{Lineage, Search};
+use crane_core::run::view::{Criteria, Lineage};
 use crane_router::{ErrorKind, RouteError};
 use crane_store::Filter;
 use serde_json::json;
@@ -108,7 +108,7 @@ impl Scope {
     pub(in crate::api) async fn narrow(
         &self,
         filter: &mut Filter,
-        search: &mut Search,
+        search: &mut Criteria,
     ) -> Result<(), ApiError> {
         // In the store these labels would find Crane's own runs too. A search only picks among those that are listed.
         let (searched, stored): (Vec<_>, Vec<_>) =

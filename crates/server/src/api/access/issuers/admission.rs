@@ -3,16 +3,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crane_api_types::{ErrorType, Role};
+use crane_api_types::ErrorType;
 use crane_core::approvers::{check_group, identified_name};
 use serde_json::Value;
 
 use super::claims::{Claims, members};
 use super::refuse;
 use crate::api::http::error::ApiError;
-use crate::token::approver::{self, Approver, Grant};
 use crate::token::issuer::Issuer;
-use crate::token::{self, Bound, Caller, Known, TokenHash};
+use crate::token::principal::Principal;
+use crate::token::role::{Role, Roles};
+use crate::token::{self, Bound, Known, TokenHash};
 
 /// The caller that the entries of one provider make of a valid token.
 ///
@@ -54,16 +55,12 @@ pub(super) fn admit(
     let mut reasons = Vec::new();
     for entry in fitting {
         match (entry.roles(claims), entry.bound(claims)) {
-            (Ok((roles, grant)), Ok(bound)) => {
-                let names = claims.text(&entry.claims.name).into_iter().chain([subject]);
-                let aliases = Some(names.map(|name| name.trim().into()).collect());
+            (Ok(roles), Ok(bound)) => {
                 let caller = entry.caller(claims, subject, roles);
                 return Ok(Known {
                     hash,
                     caller,
-                    also_works: roles.1,
                     bound,
-                    approver: Approver { grant, aliases },
                 });
             }
             (Ok(_), Err(reason)) => return Err(ApiError::new(ErrorType::Forbidden, reason)),
@@ -90,8 +87,8 @@ impl Issuer {
         }
     }
 
-    /// The widest role of a token, whether it also works and whether it approves; or why it has no role.
-    fn roles(&self, claims: &Claims) -> Result<((Role, bool), Grant), String> {
+    /// The roles of a token, or why it has none.
+    fn roles(&self, claims: &Claims) -> Result<Roles, String> {
         let (name, claim) = (&self.name, &self.claims.groups);
         let problem = if claims.is_unverified(claim) {
             "is an address that the provider has not verified".to_owned()
@@ -104,11 +101,7 @@ impl Issuer {
             let own = self.roles.iter();
             let own = own.filter(|(group, _)| groups.contains(&folded(group)));
             let own: Vec<Role> = own.map(|(_, role)| *role).collect();
-            let approves = self
-                .approvers
-                .iter()
-                .any(|group| groups.contains(&folded(group)));
-            match (approver::combine(&own, approves), claims.get(claim)) {
+            match (Roles::of(&own), claims.get(claim)) {
                 (Some(roles), _) => return Ok(roles),
                 (None, Some(given)) => format!(
                     "has none of the groups that are listed there; it is {:.300}",
@@ -163,22 +156,25 @@ impl Issuer {
         }))
     }
 
-    fn caller(&self, claims: &Claims, subject: &str, (role, also_works): (Role, bool)) -> Caller {
+    fn caller(&self, claims: &Claims, subject: &str, roles: Roles) -> Principal {
         // Customers may be able to name groups of their own, which must not pass for those of the staff.
         let counts = |name: &&str| {
-            let listed = self.roles.iter().map(|(group, _)| group);
-            self.claims.tenant.is_none() || listed.chain(&self.approvers).any(|group| group == name)
+            let mut listed = self.roles.iter().map(|(group, _)| group);
+            self.claims.tenant.is_none() || listed.any(|group| group == name)
         };
         let groups = self.groups(claims).into_iter().filter(counts);
         let groups: Vec<Arc<str>> = groups.filter_map(|name| check_group(name).ok()).collect();
-        let is_limited = role == Role::Work || (also_works && role != Role::Admin);
+        let is_limited =
+            roles.widest == Role::Work || (roles.also_works && roles.widest != Role::Admin);
         let shown = claims.text(&self.claims.name).unwrap_or(subject);
-        Caller {
+        let aliases = claims.text(&self.claims.name).into_iter().chain([subject]);
+        Principal {
             name: Some(identified_name(shown, number(&self.url, subject))),
-            role,
+            aliases: Some(aliases.map(|name| name.trim().into()).collect()),
             tools: self.tools.clone().filter(|_| is_limited),
             calls: self.calls.clone().filter(|_| is_limited),
             groups: (!groups.is_empty()).then(|| groups.into()),
+            ..Principal::new(roles)
         }
     }
 }

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use crane_api_types::Role;
 use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::{Value, json};
@@ -16,6 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use super::*;
 use crate::token::issuer::ClaimNames;
+use crate::token::role::Role;
 
 const URL: &str = "https://login.example.com";
 /// The time of day at the start, in seconds.
@@ -83,7 +83,6 @@ fn entry() -> Issuer {
             tenant_from_key: false,
         },
         roles: vec![("staff".to_owned(), Role::Read)],
-        approvers: Vec::new(),
         starts: Arc::default(),
         tools: None,
         calls: None,

@@ -1,21 +1,22 @@
 //! Shapes that are written by hand: a derive cannot express them.
 
-use crane_core::event::WaitKind;
-use crane_core::{Limits, RunStatus, StepStatus, limits, plan};
+use crane_api_types::RunSelection;
+use crane_core::run::OpenWaits;
+use crane_core::{Limits, StepStatus, limits, plan};
 use serde_json::{Value, json};
+
+use crate::api::routes::bodies;
+use crate::api::routes::bodies::requests::NamedPerson;
 
 /// Replaces the placeholders among the schemas of a document.
 pub(super) fn replace(schemas: &mut Value, limits: &Limits, prompt_chars: usize) {
     add_plan(schemas, limits);
     add_approvals(schemas);
-    add_outage(schemas);
     add_new_run(schemas, prompt_chars);
-    schemas["StatusFilter"] = one_of_or_empty(RunStatus::ALL.map(RunStatus::as_str));
-    schemas["WaitFilter"] = one_of_or_empty(WaitKind::ANSWERABLE.map(WaitKind::as_str));
-    schemas["WaitingForFilter"] = one_of_or_empty(WaitKind::ALL.map(WaitKind::as_str));
+    schemas["StatusFilter"] = one_of_or_empty(RunSelection::status_words());
+    schemas["WaitFilter"] = one_of_or_empty(OpenWaits::KINDS.map(OpenWaits::name));
+    schemas["WaitingForFilter"] = one_of_or_empty(RunSelection::wait_words());
     schemas["StepStatusFilter"] = one_of_or_empty(StepStatus::ALL.map(StepStatus::as_str));
-    schemas["BulkRequest"]["properties"]["action"]["enum"] =
-        json!(crane_core::bulk::BulkAction::ALL);
     schemas["ListedRun"] = json!({
         "description": "A RunSummary with `view=summary`, else a Run.",
         "oneOf": [
@@ -31,21 +32,7 @@ pub(super) fn replace(schemas: &mut Value, limits: &Limits, prompt_chars: usize)
             { "$ref": "#/components/schemas/RunSummary" },
         ],
     });
-    // The Rust types of these schemas are released, and cannot grow.
-    for name in ["Run", "RunSteps"] {
-        schemas[name]["properties"]["late_results"] = json!({
-            "description": "What at-most-once calls have reported after the end of their attempts, if anything.",
-            "type": "array",
-            "items": { "$ref": "#/components/schemas/LateResult" },
-        });
-    }
-    schemas["Task"]["properties"]["call"] = json!({
-        "description": "The `reference` by which services know the call, and its `approval` if it has one.",
-        "type": "object",
-    });
-    for name in ["BreakerOrder", "RetryOptions"] {
-        schemas[name]["additionalProperties"] = json!(false);
-    }
+    schemas["RetryOptions"]["additionalProperties"] = json!(false);
     schemas["ApiError"]["properties"]["details"] = json!({
         "description": "More for programs, depending on the type; `errors` lists all findings of a validation_error.",
         "type": "object",
@@ -62,23 +49,14 @@ pub(super) fn replace(schemas: &mut Value, limits: &Limits, prompt_chars: usize)
     });
 }
 
-/// The safeguards of tools, and what an approver sees of a call. The Rust types around them cannot grow.
+/// The rule by which calls are approved, and what an approver sees of a call. Both are types of `crane_core`, which
+/// derives no schemas.
 fn add_approvals(schemas: &mut Value) {
-    let mut approve = crane_core::tool::ApprovalRule::schema();
-    approve["type"] = json!(["object", "boolean", "null"]);
-    approve["description"] = json!(
-        "Which calls a person must approve, whoever makes them. Without it the tool keeps what it has; `false` removes that."
-    );
-    let declared = &mut schemas["ToolDeclaration"]["properties"];
-    declared["approve"] = approve;
-    declared["reconcile"] = json!({
-        "description": "How a call in doubt is settled: `look_up` or `ask`. It is kept and removed like `approve`.",
-        "type": ["string", "boolean", "null"],
-    });
-    let shown = &mut schemas["Tool"]["properties"];
-    shown["approve"] =
-        json!({ "description": "Which calls a person must approve, as it was declared." });
-    shown["reconcile"] = json!({ "description": "How a call in doubt is settled: `look_up` or `ask`.", "type": "string" });
+    let approve = &mut schemas["ToolDeclaration"]["properties"]["approve"];
+    let mut rule = crane_core::tool::ApprovalRule::schema();
+    rule["type"] = json!(["object", "boolean", "null"]);
+    rule["description"] = approve["description"].take();
+    *approve = rule;
     schemas["CallToApprove"] = json!({
         "description": "A call that waits for its approval.",
         "type": "object",
@@ -96,23 +74,6 @@ fn add_approvals(schemas: &mut Value) {
             "files": { "description": "The files of the question and of the arguments.", "type": "array", "items": { "type": "object" } },
             "editable": { "description": "Whether the approval may have another `input`.", "type": "boolean" },
         },
-    });
-    for name in ["OpenWait", "Waiting"] {
-        schemas[name]["properties"]["call"] =
-            json!({ "$ref": "#/components/schemas/CallToApprove" });
-    }
-}
-
-/// The `outage` of a workflow. It is shown beside the other settings, since released clients refuse it among them.
-fn add_outage(schemas: &mut Value) {
-    schemas["WorkflowSettings"]["properties"]["outage"] = json!({
-        "description": "How long a run waits for a provider of models that is down, at least 1s; by default it does not wait. A `Tool` shows it beside `workflow`.",
-        "type": ["string", "null"],
-        "examples": ["15m"],
-    });
-    schemas["Tool"]["properties"]["outage"] = json!({
-        "description": "How long a run of this workflow waits for a provider of models that is down.",
-        "type": "string",
     });
 }
 
@@ -179,6 +140,9 @@ fn add_new_run(schemas: &mut Value, prompt_chars: usize) {
     schemas["PlanRun"] = message("A run of a plan.", "plan", plan);
     schemas["StoredPlanRun"] = message("A run of a stored plan.", "plan_name", plan_name);
     schemas["WorkflowRun"] = workflow_run();
+    for name in ["PromptRun", "PlanRun", "StoredPlanRun", "WorkflowRun"] {
+        bodies::extend_schema::<NamedPerson>(&mut schemas[name]);
+    }
     schemas["NewRun"] = json!({
         "description": "A request to run something: exactly one of prompt, plan, plan_name and workflow.",
         "oneOf": [
@@ -266,7 +230,7 @@ fn labels() -> Value {
     })
 }
 
-fn one_of_or_empty<const N: usize>(names: [&str; N]) -> Value {
+fn one_of_or_empty(names: impl IntoIterator<Item = &'static str>) -> Value {
     let mut words = vec![""];
     words.extend(names);
     json!({ "type": "string", "enum": words })

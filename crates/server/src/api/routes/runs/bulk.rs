@@ -8,20 +8,21 @@ use crane_api_types::{BulkPreview, BulkRequest, FilterScope, Run, RunSelection};
 use crane_core::bulk::{BulkAction, EffectAction};
 use crane_core::plan::Finding;
 use crane_core::run::OpenWaits;
-use crane_core::run::view::Search;
+use crane_core::run::view::Criteria;
 use crane_core::{RunId, Seq, limits};
 use crane_router::{BulkOrder, RouteError, Router};
 use crane_store::Filter;
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
 
-use super::guard::{self, WithEffects};
+use super::guard;
 use super::selection;
 use super::submit::{respond, wait};
 use crate::api::http::error::{ApiError, shorten};
 use crate::api::http::{answer, body, key, query};
+use crate::api::routes::bodies::previews;
 use crate::api::state::Api;
-use crate::token::Caller;
+use crate::token::principal::Principal;
 
 /// A run; with `preview` the runs that match.
 #[derive(serde::Serialize, ToSchema)]
@@ -60,7 +61,7 @@ enum RunOrBulkPreview {
 )]
 pub(super) async fn post_bulk(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     request: Request,
 ) -> Result<Response, ApiError> {
     api.admit()?;
@@ -106,7 +107,7 @@ async fn bulk_preview(
     router: &Router,
     order: &BulkOrder,
     runs: &[(RunId, Seq)],
-) -> WithEffects<BulkPreview> {
+) -> previews::BulkPreview {
     let (waiting_for, unread) = Box::pin(router.count_waits(order, runs)).await;
     let ids = Vec::from_iter(runs.iter().map(|(id, _)| *id));
     let examples = ids[..ids.len().min(limits::BULK_EXAMPLES)].to_vec();
@@ -115,8 +116,8 @@ async fn bulk_preview(
         false => (Vec::new(), 0),
     };
     let if_any = |count: usize| (count > 0).then_some(count);
-    WithEffects {
-        preview: BulkPreview {
+    previews::BulkPreview {
+        released: BulkPreview {
             count: runs.len(),
             examples,
             waiting_for,
@@ -167,7 +168,7 @@ fn read_order(
     let order = BulkOrder {
         action: asked.action,
         filter,
-        search,
+        search: search.to_search(),
         written: asked.filter,
         key: None,
         by: None,
@@ -176,7 +177,7 @@ fn read_order(
 }
 
 /// Reads a filter as `GET /runs` reads its query, so that both select the same runs.
-pub(in crate::api) fn read_filter(filter: &Value) -> Result<(Filter, Search), ApiError> {
+pub(in crate::api) fn read_filter(filter: &Value) -> Result<(Filter, Criteria), ApiError> {
     let pairs = match filter {
         Value::String(text) => query::pairs(text)?
             .into_iter()

@@ -13,7 +13,7 @@ use crate::api::http::answer::{self, Named};
 use crate::api::http::body;
 use crate::api::http::error::ApiError;
 use crate::api::state::Api;
-use crate::token::Caller;
+use crate::token::principal::Principal;
 
 /// Marks the unknown outcomes of an ended run as checked, so that `unknown_outcomes=true` no longer lists it.
 ///
@@ -32,7 +32,7 @@ use crate::token::Caller;
 pub(super) async fn post_mark_checked(
     State(api): State<Api>,
     scope: Option<Scope>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     Named(id): Named,
     request: Request,
 ) -> Result<Response, ApiError> {

@@ -26,7 +26,7 @@ use crate::api::http::error::ApiError;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::routes::models;
 use crate::api::state::Api;
-use crate::token::Caller;
+use crate::token::principal::Principal;
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -52,7 +52,7 @@ pub(in crate::api) fn patterns(method: &Method) -> impl Iterator<Item = &'static
 
 /// Who sends a command. No command is applied without one, so none can skip the rule for bound callers.
 struct Sender {
-    caller: Caller,
+    caller: Principal,
     scope: Option<Scope>,
 }
 
@@ -60,7 +60,7 @@ impl FromRequestParts<Api> for Sender {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, ApiError> {
-        let caller = parts.extensions.get::<Caller>().cloned();
+        let caller = parts.extensions.get::<Principal>().cloned();
         Ok(Self {
             caller: caller.ok_or_else(|| ApiError::internal("the request has no caller"))?,
             scope: Scope::of(parts, api)?,

@@ -67,11 +67,7 @@ pub(super) async fn get_feed(
     let statuses = filter.statuses.iter().map(|status| status.as_str().into());
     search.statuses = statuses.collect();
     search.labels.extend(filter.labels);
-    if filter.waits.contains(&OpenWaits::OUTCOME) {
-        search
-            .labels
-            .push((Search::OUTCOME_LABEL.to_owned(), String::new()));
-    }
+    search.asks_outcome = filter.waits.contains(&OpenWaits::OUTCOME);
     (search.lineage, search.plan) = (filter.lineage, filter.plan);
     search.code_version = filter.code_version;
     let last = headers.get(LAST_EVENT_ID);
@@ -88,7 +84,7 @@ pub(super) async fn get_feed(
     };
     let feed = Feed {
         api,
-        search,
+        search: search.to_search(),
         scores: filter.scores,
         scope,
         cursor,

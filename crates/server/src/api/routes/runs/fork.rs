@@ -12,14 +12,14 @@ use crane_core::replay::Options;
 use crane_router::RouteError;
 use utoipa::ToSchema;
 
-use super::guard::WithEffects;
 use super::people::Askers;
 use super::submit::{respond, wait};
 use crate::api::http::answer::{self, Named};
 use crate::api::http::error::ApiError;
 use crate::api::http::{key, query, trace};
+use crate::api::routes::bodies::previews;
 use crate::api::state::Api;
-use crate::token::Caller;
+use crate::token::principal::Principal;
 
 /// A run; with `preview` what it would keep and call.
 #[derive(serde::Serialize, ToSchema)]
@@ -59,7 +59,7 @@ enum RunOrForkPreview {
 )]
 pub(super) async fn post_fork(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     Named(id): Named,
     request: Request,
 ) -> Result<Response, ApiError> {
@@ -84,10 +84,9 @@ pub(super) async fn post_fork(
         .map_err(RouteError::from)?;
     if is_preview {
         let preview = runtime.preview(&request).await.map_err(RouteError::from)?;
-        let shown = WithEffects {
+        let shown = previews::ForkPreview {
             possible_effects: Box::pin(api.node.router().forked_effects(id, &preview)).await?,
-            runs_with_possible_effects: None,
-            preview: ForkPreview::from(preview),
+            released: ForkPreview::from(preview),
         };
         return answer::json(StatusCode::OK, &shown);
     }

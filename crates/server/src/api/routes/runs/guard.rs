@@ -1,25 +1,14 @@
-//! `refuse_unknown_outcomes` in requests and `possible_effects` in previews, beside types that cannot grow.
+//! Reading a request that may have `refuse_unknown_outcomes`.
 
 use crane_core::plan::Finding;
-use crane_router::PossibleEffect;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 use crate::api::http::error::ApiError;
+use crate::api::routes::bodies;
+use crate::api::routes::bodies::requests::Guard;
 
 pub(super) const GUARD: &str = "refuse_unknown_outcomes";
-
-/// A preview with the calls that may have had an effect, and would be made again.
-#[derive(Serialize)]
-pub(super) struct WithEffects<T> {
-    #[serde(flatten)]
-    pub(super) preview: T,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(super) possible_effects: Vec<PossibleEffect>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) runs_with_possible_effects: Option<usize>,
-}
 
 /// The request with these members, and whether it asks for the guard.
 pub(super) fn read<T: DeserializeOwned>(
@@ -31,11 +20,9 @@ pub(super) fn read<T: DeserializeOwned>(
             message,
         }])
     };
-    let is_guarded = match members.shift_remove(GUARD) {
-        None | Some(Value::Null) => false,
-        Some(Value::Bool(is_guarded)) => is_guarded,
-        Some(_) => return Err(invalid(GUARD, "must be true or false".to_owned())),
-    };
+    let guard: Guard = bodies::take(&mut members)
+        .map_err(|_| invalid(GUARD, "must be true or false".to_owned()))?;
+    let is_guarded = guard.refuse_unknown_outcomes.unwrap_or(false);
     let request = serde_json::from_value(members.into());
     Ok((
         request.map_err(|error| invalid("", error.to_string()))?,

@@ -8,7 +8,7 @@ use axum::http::HeaderValue;
 use axum::response::Response;
 use bytes::Bytes;
 use crane_core::run::RunKind;
-use crane_core::run::view::{Lineage, Search, ValueBudget};
+use crane_core::run::view::{Criteria, Lineage, ValueBudget};
 use crane_core::{RunId, limits};
 use crane_router::render;
 use crane_router::{ErrorKind, ListedRun};
@@ -68,7 +68,7 @@ pub(super) async fn get_runs(
         asked.page.before = Some(router.position(run).await?);
     }
     let (listing, next) = router
-        .search(asked.filter, &asked.search, asked.page)
+        .search(asked.filter, &asked.search.to_search(), asked.page)
         .await?;
     let ids = listing.runs.iter().map(|run| run.id).collect();
     let page = Shown {
@@ -163,7 +163,7 @@ impl Shown {
 #[derive(Debug)]
 struct Asked {
     filter: Filter,
-    search: Search,
+    search: Criteria,
     page: Page,
     /// The run behind which the page begins.
     before: Option<RunId>,

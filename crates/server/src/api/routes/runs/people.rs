@@ -15,6 +15,8 @@ use serde_json::{Map, Value};
 use crate::api::access::bound::Scope;
 use crate::api::http::body;
 use crate::api::http::error::ApiError;
+use crate::api::routes::bodies;
+use crate::api::routes::bodies::requests::NamedPerson;
 use crate::api::state::Api;
 
 const ON_BEHALF_OF: &str = "on_behalf_of";
@@ -54,7 +56,11 @@ impl Askers {
 
     /// Takes `on_behalf_of` out of a body.
     pub(super) fn take(&mut self, fields: &mut Map<String, Value>) -> Result<(), Finding> {
-        if let Some(given) = fields.shift_remove(ON_BEHALF_OF).filter(|it| !it.is_null()) {
+        let named: NamedPerson = bodies::take(fields).map_err(|error| Finding {
+            path: ON_BEHALF_OF.to_owned(),
+            message: error.to_string(),
+        })?;
+        if let Some(given) = named.on_behalf_of {
             self.on_behalf_of = Some(person(ON_BEHALF_OF, given.as_str().unwrap_or_default())?);
         }
         Ok(())

@@ -23,7 +23,7 @@ use crate::api::http::answer::{self, NamedInRun};
 use crate::api::http::body;
 use crate::api::http::error::{ApiError, shorten};
 use crate::api::state::Api;
-use crate::token::Caller;
+use crate::token::principal::Principal;
 
 /// Keeps a number with a run, such as a user's thumbs-up.
 ///
@@ -42,7 +42,7 @@ use crate::token::Caller;
 )]
 pub(super) async fn put_score(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     NamedInRun(id, name): NamedInRun,
     request: Request,
 ) -> Result<Response, ApiError> {

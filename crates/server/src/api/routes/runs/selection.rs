@@ -2,7 +2,7 @@
 
 use crane_api_types::{FilterKind, FilterScope, RunFilter, RunSelection};
 use crane_core::run::OpenWaits;
-use crane_core::run::view::{Lineage, Search};
+use crane_core::run::view::{Criteria, Lineage};
 use crane_store::Filter;
 use utoipa::IntoParams;
 use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
@@ -68,12 +68,12 @@ fn parameter(filter: &RunFilter) -> Parameter {
 }
 
 /// The filters of a query.
-pub(in crate::api) fn read(query: &str) -> Result<(Filter, Search), ApiError> {
+pub(in crate::api) fn read(query: &str) -> Result<(Filter, Criteria), ApiError> {
     of_pairs(query::pairs(query)?)
 }
 
 /// The filters among these parameters: those that the store checks, and those for which runs have to be read.
-pub(super) fn of_pairs(mut pairs: Vec<(String, String)>) -> Result<(Filter, Search), ApiError> {
+pub(super) fn of_pairs(mut pairs: Vec<(String, String)>) -> Result<(Filter, Criteria), ApiError> {
     let mut asked = RunSelection::default();
     pairs.sort_by_key(|(name, value)| name == "status" && value == "held");
     for (name, value) in pairs {
@@ -104,9 +104,8 @@ pub(super) fn of_pairs(mut pairs: Vec<(String, String)>) -> Result<(Filter, Sear
         scores: asked.score,
         ..Filter::default()
     };
-    let undos = |wanted: bool| (Search::FAILED_UNDOS_LABEL.to_owned(), wanted.to_string());
-    let search = Search {
-        labels: Vec::from_iter(asked.failed_undos.map(undos)),
+    let search = Criteria {
+        failed_undos: asked.failed_undos,
         text: given(asked.text),
         content: given(asked.content),
         tool: given(asked.tool),
@@ -115,7 +114,7 @@ pub(super) fn of_pairs(mut pairs: Vec<(String, String)>) -> Result<(Filter, Sear
         unknown_outcomes: asked.unknown_outcomes,
         warnings: asked.warnings,
         waiting_for: asked.waiting_for,
-        ..Search::default()
+        ..Criteria::default()
     };
     Ok((filter, search))
 }

@@ -9,7 +9,7 @@
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
-use crane_api_types::{DecisionComment, ErrorType, Role, RunSummary};
+use crane_api_types::{DecisionComment, ErrorType, RunSummary};
 use crane_core::approvers::check_group;
 use crane_core::plan::Finding;
 use crane_core::run::{Signal, SignalKind, SignalTo};
@@ -26,8 +26,8 @@ use crate::api::http::error::ApiError;
 use crate::api::http::{body, key, query};
 use crate::api::routes::approvals::inbox;
 use crate::api::state::Api;
-use crate::token::Caller;
-use crate::token::approver::Grant;
+use crate::token::principal::{Grant, Principal};
+use crate::token::role::Role;
 
 /// Sends a signal to a run, with any JSON as its data.
 ///
@@ -225,7 +225,7 @@ fn stand_in(decider: &mut Decider, given: &mut Value) -> Result<(), ApiError> {
             .filter(|it| !it.is_null())
     };
     let [by, groups] = ["by", "groups"].map(take);
-    if decider.approver.grant != Grant::Kit {
+    if decider.caller.grant != Some(Grant::Kit) {
         let detail = "only the testing kit can decide for somebody else; leave by and groups out, and use that person's token";
         return by
             .or(groups)
@@ -267,7 +267,7 @@ fn decision(given: Value) -> Result<DecisionComment, ApiError> {
 }
 
 /// The waits that a caller may end.
-fn kind(caller: &Caller) -> SignalKind {
+fn kind(caller: &Principal) -> SignalKind {
     match roles::permit(caller, Role::Operate) {
         Ok(()) => SignalKind::Any,
         Err(_) => SignalKind::Data,
@@ -294,7 +294,7 @@ async fn data(api: &Api, request: Request) -> Result<Json, ApiError> {
 
 async fn send(
     api: &Api,
-    caller: &Caller,
+    caller: &Principal,
     run: RunId,
     signal: Signal,
     status: StatusCode,

@@ -27,7 +27,7 @@ use crate::api::routes::models;
 use crate::api::state::Api;
 use crate::plan_file::Grammar;
 use crate::plan_view;
-use crate::token::Caller;
+use crate::token::principal::Principal;
 
 /// Shortest `?wait=`.
 const SHORTEST_WAIT: Duration = Duration::from_millis(1);
@@ -71,7 +71,7 @@ const SHORTEST_WAIT: Duration = Duration::from_millis(1);
 pub(super) async fn post_run(
     State(api): State<Api>,
     scope: Option<Scope>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     request: Request,
 ) -> Result<Response, ApiError> {
     let (parts, body) = request.into_parts();

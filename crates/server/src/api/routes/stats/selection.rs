@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crane_api_types::{Figures, GroupFigures, MeanScore, Selection, Stats};
 use crane_core::money::Usd;
-use crane_core::run::view::Search;
+use crane_core::run::view::Criteria;
 use crane_store::Filter;
 use crane_store::figures::{Grouping, Query, Series, Tally};
 
@@ -20,7 +20,7 @@ const PLAIN: [&str; 3] = ["window", "step", "node"];
 /// Which runs a query selects, and how it groups them.
 pub(super) struct Selected {
     filter: Filter,
-    search: Search,
+    search: Criteria,
     by: Option<Grouping>,
 }
 
@@ -76,7 +76,8 @@ impl Selected {
                 points: u32::try_from(stats.points.len()).unwrap_or_default(),
             },
         };
-        let (figures, partial) = api.node.router().figures(query, &self.search).await?;
+        let search = self.search.to_search();
+        let (figures, partial) = api.node.router().figures(query, &search).await?;
         for (shown, point) in stats.points.iter_mut().zip(figures.points) {
             shown.accepted = point.accepted;
             shown.completed = point.completed;

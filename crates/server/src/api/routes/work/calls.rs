@@ -24,7 +24,7 @@ use crate::api::http::{answer, body};
 use crate::api::routes::plans::failed;
 use crate::api::state::Api;
 use crate::plan_file::Grammar;
-use crate::token::Caller;
+use crate::token::principal::Principal;
 
 /// An [`EntriesRequest`], read straight into the types of the run machine.
 #[derive(Deserialize)]
@@ -54,7 +54,7 @@ pub(super) fn routes() -> Routes {
 )]
 async fn post_calls(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     request: Request,
 ) -> Result<Response, ApiError> {
     let (parts, sent) = request.into_parts();
@@ -107,7 +107,7 @@ fn parse(bytes: &[u8]) -> Result<Sent, ApiError> {
 }
 
 /// Refuses a request for what no run could record. All else that is wrong with a call fails only that call.
-fn check(caller: &Caller, session: &str, entries: &[Entry]) -> Result<(), ApiError> {
+fn check(caller: &Principal, session: &str, entries: &[Entry]) -> Result<(), ApiError> {
     let mut check = FieldCheck::default();
     check.name("session", Some(session));
     check.within("entries", Some(entries.len()), 0..=limits::REQUEST_ENTRIES);
@@ -195,7 +195,7 @@ fn is_sha256(text: &str) -> bool {
 }
 
 /// Why the caller's token may not make a call.
-fn refusal(caller: &Caller, call: &Call) -> Option<Arc<str>> {
+fn refusal(caller: &Principal, call: &Call) -> Option<Arc<str>> {
     caller.tools.as_ref()?;
     let callees = call.callees().into_iter();
     let mut names = callees.map(|(Callee::Tool(name) | Callee::Plan(name))| name);

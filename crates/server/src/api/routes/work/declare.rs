@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use crane_actors::workers::declaration::{Declaration, Safeguards};
 use crane_actors::workers::workflow::Workflow;
-use crane_api_types::{BreakerSettings, ErrorType, Role, Tool, ToolDeclaration, WorkflowSettings};
+use crane_api_types::{BreakerSettings, ErrorType, Tool, ToolDeclaration, WorkflowSettings};
 use crane_core::breaker::BreakerPolicy;
 use crane_core::plan::Finding;
 use crane_core::warning::WarningKind;
@@ -21,10 +21,12 @@ use crate::api::http::error::{ApiError, shorten};
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::http::{answer, body, query};
 use crate::api::routes::audit::Auditor;
+use crate::api::routes::bodies;
+use crate::api::routes::bodies::tools::{DeclaredOutage, DeclaredSafeguards};
 use crate::api::routes::tools::{Named, find};
 use crate::api::state::Api;
-use crate::token::Caller;
-use crate::tool_view;
+use crate::token::principal::Principal;
+use crate::token::role::Role;
 
 const MILLISECOND: Duration = Duration::from_millis(1);
 /// A function is not replayed sooner than this after a failure, so a shorter time would wait for nothing.
@@ -50,7 +52,7 @@ pub(super) fn routes() -> Routes {
 async fn put_tool(
     auditor: Auditor,
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     Named(name): Named,
     request: Request,
 ) -> Result<Response, ApiError> {
@@ -100,7 +102,7 @@ async fn put_tool(
 }
 
 /// Workflows with the same name of their thread read and write one state, so the token must be valid for that name.
-fn permit_thread(caller: &Caller, declaration: &Declaration) -> Result<(), ApiError> {
+fn permit_thread(caller: &Principal, declaration: &Declaration) -> Result<(), ApiError> {
     let workflow = declaration.workflow.as_ref();
     match workflow.and_then(|workflow| workflow.thread.as_ref()?["name"].as_str()) {
         Some(name) if !caller.may_serve(&ToolName::new(name)) => {
@@ -117,9 +119,9 @@ fn permit_thread(caller: &Caller, declaration: &Declaration) -> Result<(), ApiEr
 
 /// The tool, with the hash of the schema that the request has declared.
 fn respond(api: &Api, name: &ToolName, hash: Option<&str>) -> Result<Response, ApiError> {
-    let mut tool = tool_view::whole(&find(api, name.as_str())?);
+    let mut tool = bodies::tools::Tool::of(&find(api, name.as_str())?);
     // Another worker may have declared the tool since.
-    tool.tool.schema = hash.map(str::to_owned);
+    tool.released.schema = hash.map(str::to_owned);
     answer::json(StatusCode::OK, &tool)
 }
 
@@ -155,20 +157,25 @@ async fn delete_tool(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// As [`read`], with the members that the released type of a declaration lacks.
+/// As [`read`], with the safeguards and the `outage` of the declaration.
 fn read_with_safeguards(
     name: &str,
     mut sent: Map<String, Value>,
 ) -> Result<(Declaration, Value), ApiError> {
+    let invalid = |error: serde_json::Error| {
+        ApiError::invalid(&[Finding {
+            path: String::new(),
+            message: error.to_string(),
+        }])
+    };
+    let declared: DeclaredSafeguards = bodies::take(&mut sent).map_err(invalid)?;
     let mut safeguards = Safeguards::default();
-    [safeguards.approve, safeguards.reconcile] =
-        ["approve", "reconcile"].map(|member| sent.shift_remove(member).filter(|it| !it.is_null()));
+    safeguards.approve = declared.approve;
+    safeguards.reconcile = declared.reconcile;
     let settings = sent.get_mut("workflow").and_then(Value::as_object_mut);
-    let outage = settings.and_then(|settings| settings.shift_remove("outage"));
-    let sent: ToolDeclaration = serde_json::from_value(sent.into()).map_err(|error| {
-        let (path, message) = (String::new(), error.to_string());
-        ApiError::invalid(&[Finding { path, message }])
-    })?;
+    let outage = settings.map(bodies::take::<DeclaredOutage>).transpose();
+    let outage = outage.map_err(invalid)?.and_then(|part| part.outage);
+    let sent: ToolDeclaration = serde_json::from_value(sent.into()).map_err(invalid)?;
     let mut check = FieldCheck::default();
     safeguards.outage = outage.and_then(|sent| read_outage(sent, &mut check));
     if let Some(option) = safeguards

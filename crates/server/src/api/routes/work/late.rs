@@ -20,7 +20,7 @@ use crate::api::http::error::ApiError;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::routes::tools::Named;
 use crate::api::state::Api;
-use crate::token::Caller;
+use crate::token::principal::Principal;
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -36,7 +36,7 @@ pub(super) fn routes() -> Routes {
 )]
 async fn post_timeout(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     Named(task): Named,
 ) -> Result<StatusCode, ApiError> {
     permit_task(&caller, &task)?;
@@ -62,7 +62,7 @@ async fn post_timeout(
 )]
 async fn post_late(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     Named(task): Named,
     request: Request,
 ) -> Result<Response, ApiError> {

@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use super::{permit_task, permit_tool};
 use crate::api::http::error::ApiError;
 use crate::api::state::Api;
-use crate::token::Caller;
+use crate::token::principal::Principal;
 
 /// Collects what is wrong with the fields of a request.
 #[derive(Debug, Default)]
@@ -102,7 +102,7 @@ pub(super) fn parse_object<T: DeserializeOwned>(text: &str) -> Result<T, ApiErro
 /// The request without its results, and these.
 pub(super) fn read(
     api: &Api,
-    caller: &Caller,
+    caller: &Principal,
     sent: WorkRequest,
     code: CodeHeaders,
 ) -> Result<(WorkerUpdate, Vec<(TaskToken, TaskEnd)>), ApiError> {
@@ -167,7 +167,11 @@ pub(super) fn read(
 }
 
 /// Checks the tools and tasks that a request names.
-fn permit(caller: &Caller, update: &WorkerUpdate, check: &mut FieldCheck) -> Result<(), ApiError> {
+fn permit(
+    caller: &Principal,
+    update: &WorkerUpdate,
+    check: &mut FieldCheck,
+) -> Result<(), ApiError> {
     for tool in update.tools.iter().flatten() {
         permit_tool(caller, &tool.name)?;
         check.name("tools", Some(tool.name.as_str()));
@@ -219,7 +223,7 @@ fn code_version(sent: &HeaderValue, check: &mut FieldCheck) -> Option<Arc<str>> 
 }
 
 /// With the identity of the caller, so that another one cannot act for the session.
-pub(super) fn session_id(caller: &Caller, session: &str) -> SessionId {
+pub(super) fn session_id(caller: &Principal, session: &str) -> SessionId {
     format!("{}/{session}", caller.identity()).into()
 }
 

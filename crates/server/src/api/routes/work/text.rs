@@ -15,7 +15,7 @@ use crate::api::http::body;
 use crate::api::http::error::ApiError;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::state::Api;
-use crate::token::Caller;
+use crate::token::principal::Principal;
 
 pub(super) fn routes() -> Routes {
     Routes::default().under_base(handlers!(post_text))
@@ -31,7 +31,7 @@ pub(super) fn routes() -> Routes {
 )]
 async fn post_text(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     request: Request,
 ) -> Result<StatusCode, ApiError> {
     let sent = body::read_text(request, api.limits.request_bytes).await?;

@@ -14,7 +14,7 @@ use crate::api::http::error::ApiError;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::routes::tools::Named;
 use crate::api::state::Api;
-use crate::token::Caller;
+use crate::token::principal::Principal;
 
 pub(super) fn routes() -> Routes {
     Routes::default().under_base(handlers!(post_validated))
@@ -32,7 +32,7 @@ pub(super) fn routes() -> Routes {
 )]
 async fn post_validated(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Extension(caller): Extension<Principal>,
     Named(task): Named,
     request: Request,
 ) -> Result<Response, ApiError> {

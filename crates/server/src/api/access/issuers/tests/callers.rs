@@ -53,11 +53,9 @@ async fn groups_give_roles_and_only_workers_are_limited_to_tools() {
         (json!(["robots", "root"]), (Role::Admin, true, false)),
     ] {
         let token = signer.token(&json!({ "groups": groups }));
-        let Known {
-            caller, also_works, ..
-        } = bench.verify(&token).await.unwrap();
+        let caller = bench.verify(&token).await.unwrap().caller;
         assert_eq!(
-            (caller.role, also_works, caller.tools.is_some()),
+            (caller.role, caller.roles.also_works, caller.tools.is_some()),
             expected,
             "{groups}"
         );

@@ -1,0 +1,63 @@
+//! An [`IdentifiedSender`] in the form of a [`Sender`], which a signal has on its way to the owner of its run.
+//!
+//! Behind the real groups stand `alias:NAME` for each alias, and `owner:` for the owner of an embedded node. No real
+//! group has a colon, so a node that does not know these finds no approvers for them.
+
+use std::sync::Arc;
+
+use crate::approvers::{IdentifiedSender, Sender};
+
+const ALIAS: &str = "alias:";
+const OWNER: &str = "owner:";
+
+impl IdentifiedSender {
+    /// The form for a signal.
+    pub fn pack(self) -> Sender {
+        let mut sender = self.sender;
+        for name in &self.aliases {
+            sender.groups.push(format!("{ALIAS}{name}").into());
+        }
+        if self.is_owner {
+            sender.groups.push(OWNER.into());
+        }
+        sender
+    }
+
+    /// Reads the sender of a signal.
+    pub fn unpack(mut sender: Sender) -> Self {
+        let is_owner = sender.groups.iter().any(|group| &**group == OWNER);
+        let aliases = sender.groups.iter().filter_map(|it| it.strip_prefix(ALIAS));
+        let aliases = aliases.map(Arc::from).collect();
+        sender.groups.retain(|group| !group.contains(':'));
+        Self {
+            sender,
+            aliases,
+            is_owner,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn aliases_and_ownership_are_sent_as_groups() {
+        let identified = IdentifiedSender {
+            sender: Sender {
+                groups: vec!["finance".into()],
+                ..Sender::default()
+            },
+            aliases: vec!["ada@example.com".into(), "urn:7".into()],
+            is_owner: true,
+        };
+        let packed = identified.clone().pack();
+        assert_eq!(
+            json!(packed),
+            json!({ "groups": ["finance", "alias:ada@example.com", "alias:urn:7", "owner:"] })
+        );
+        assert_eq!(IdentifiedSender::unpack(packed), identified);
+    }
+}

@@ -1,0 +1,171 @@
+//! The views of runs and steps. `crane_core::run::view` writes their JSON without a copy of any payload, so these types
+//! only describe it.
+
+#![allow(dead_code, reason = "read by the derive alone")]
+
+use crane_api_types::{CallDoubt, LateResult, RunOverview, RunRewind};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+/// A run.
+#[derive(Serialize, ToSchema)]
+pub(super) struct Run {
+    #[serde(flatten)]
+    #[schema(inline)]
+    released: crane_api_types::Run,
+    #[serde(flatten)]
+    #[schema(inline)]
+    late: LateResults,
+    #[serde(flatten)]
+    #[schema(inline)]
+    doubts: Doubts,
+    #[serde(flatten)]
+    #[schema(inline)]
+    effects: PossibleEffects,
+    #[serde(flatten)]
+    #[schema(inline)]
+    rewind: Rewind,
+    #[serde(flatten)]
+    #[schema(inline)]
+    overview: RunOverview,
+    #[serde(flatten)]
+    #[schema(inline)]
+    person: Person,
+}
+
+/// A run with all its steps, without inputs and outputs.
+#[derive(Serialize, ToSchema)]
+pub(super) struct RunSteps {
+    #[serde(flatten)]
+    #[schema(inline)]
+    released: crane_api_types::RunSteps,
+    #[serde(flatten)]
+    #[schema(inline)]
+    late: LateResults,
+    #[serde(flatten)]
+    #[schema(inline)]
+    doubts: Doubts,
+    #[serde(flatten)]
+    #[schema(inline)]
+    effects: PossibleEffects,
+    #[serde(flatten)]
+    #[schema(inline)]
+    rewind: Rewind,
+    #[serde(flatten)]
+    #[schema(inline)]
+    overview: RunOverview,
+}
+
+/// A run without plans, inputs and outputs.
+#[derive(Serialize, ToSchema)]
+pub(super) struct RunSummary {
+    #[serde(flatten)]
+    #[schema(inline)]
+    released: crane_api_types::RunSummary,
+    #[serde(flatten)]
+    #[schema(inline)]
+    doubts: Doubts,
+    #[serde(flatten)]
+    #[schema(inline)]
+    rewind: Rewind,
+    #[serde(flatten)]
+    #[schema(inline)]
+    overview: RunOverview,
+    #[serde(flatten)]
+    #[schema(inline)]
+    person: Person,
+}
+
+/// A step of a run.
+#[derive(Serialize, ToSchema)]
+pub(super) struct ExecutedStep {
+    #[serde(flatten)]
+    #[schema(inline)]
+    released: crane_api_types::ExecutedStep,
+    #[serde(flatten)]
+    #[schema(inline)]
+    doubt: StepDoubt,
+}
+
+/// A step of a run without its input and output.
+#[derive(Serialize, ToSchema)]
+pub(super) struct StepOutline {
+    #[serde(flatten)]
+    #[schema(inline)]
+    released: crane_api_types::StepOutline,
+    #[serde(flatten)]
+    #[schema(inline)]
+    doubt: StepDoubt,
+    /// Whether the run's `calls` count this step.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    own: bool,
+}
+
+/// The rules and attempts of a step.
+#[derive(Serialize, ToSchema)]
+pub(super) struct StepHistory {
+    #[serde(flatten)]
+    #[schema(inline)]
+    released: crane_api_types::StepHistory,
+    /// What identifies the call to the outside.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = String)]
+    reference: Option<String>,
+}
+
+/// The part of a run with the results that came too late.
+#[derive(Serialize, ToSchema)]
+struct LateResults {
+    /// What at-most-once calls have reported after the end of their attempts, if anything.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    late_results: Vec<LateResult>,
+}
+
+/// The part of a run with its calls in doubt.
+#[derive(Serialize, ToSchema)]
+struct Doubts {
+    /// The calls with `reconcile` whose outcome is being looked up, or is asked of a person.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    calls_in_doubt: Vec<String>,
+    /// Whether the run has ended during a doubt, so that its undos wait for `POST /runs/{id}/undo`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    undos_kept_back: bool,
+}
+
+/// The part of a run with the failed calls that may have had an effect.
+#[derive(Serialize, ToSchema)]
+struct PossibleEffects {
+    /// The at-most-once calls that have failed with an error which does not rule out their effect.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    possible_effects: Vec<String>,
+}
+
+/// The part of a run whose store was rewound.
+#[derive(Serialize, ToSchema)]
+struct Rewind {
+    /// Set if the run may have come further than the store has recorded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = RunRewind)]
+    rewound: Option<RunRewind>,
+}
+
+/// The part of a run that was started for a person.
+#[derive(Serialize, ToSchema)]
+struct Person {
+    /// The person for whom an application acts. An approval with `not_submitter` excludes a caller with this name or subject.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    on_behalf_of: Option<String>,
+}
+
+/// The part of a step whose call is or was in doubt.
+#[derive(Serialize, ToSchema)]
+struct StepDoubt {
+    /// Set while the call is in doubt.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = CallDoubt)]
+    in_doubt: Option<CallDoubt>,
+    /// How its last doubt has ended: reconciled, late, no_effect, failed, assumed or repeated.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = String)]
+    settled: Option<String>,
+}
