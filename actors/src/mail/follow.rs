@@ -14,7 +14,7 @@ mod text;
 
 use std::sync::Arc;
 
-use crane_core::delta::StepDelta;
+use crane_core::delta::{Channel, LivePiece, StepDelta};
 use crane_core::{Record, Run, RunId, Seq};
 
 use crate::support::error::{LoadError, ReadError};
@@ -101,8 +101,10 @@ impl Follower {
             match self.tail.next().await? {
                 TailItem::Events(piece) => self.piece = Some((piece, 0)),
                 TailItem::Text(deltas) => {
-                    let texts = deltas.into_iter().filter(|it| it.reasoning_of().is_none());
-                    texts.for_each(&mut on_text);
+                    let pieces = deltas.into_iter().map(LivePiece::from_released);
+                    for piece in pieces.filter(|piece| piece.channel == Channel::Text) {
+                        on_text(piece.delta);
+                    }
                 }
                 // The next look finds the gap and reads the store.
                 TailItem::Lagged => {}

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crane_core::breaker::CallOutcome;
 use crane_core::event::Labels;
 use crane_core::limits;
-use crane_core::model::{Completion, ModelCall, ModelFailure, TokenUsage};
+use crane_core::model::{Completion, Grounded, Grounds, ModelCall, ModelFailure, TokenUsage};
 use crane_core::tenant::Priority;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::trace::TraceContext;
@@ -19,7 +19,7 @@ use crate::admission::Request;
 use crate::admission::caps::Lender;
 use crate::models::files;
 use crate::models::services::Services;
-use crate::ports::model::OnText;
+use crate::ports::model::{Model, ModelContext, OnText};
 use crate::ports::secrets::Credentials;
 use crate::ports::tool::Origin;
 use crate::support::term::ShardTerm;
@@ -53,6 +53,8 @@ pub(crate) struct Calling<'a> {
 #[derive(Debug)]
 pub(crate) struct ModelCalled {
     pub(crate) result: Result<Completion, ModelFailure>,
+    /// The grounds of the answer, if the caller has asked for its reasoning.
+    pub(crate) grounds: Option<Grounds>,
     /// Time of the request; zero when it was not sent.
     pub(crate) took: Duration,
     /// Set if the caller is to try again later, since it may still wait.
@@ -74,6 +76,7 @@ pub(crate) async fn call(
             error: refused.error,
             is_billed: false,
         }),
+        grounds: None,
         took: Duration::ZERO,
         put_off: refused.put_off,
     })
@@ -113,7 +116,8 @@ async fn admit_and_send(
         let call = loaded.as_ref().map_or(call, |loaded| &loaded.call);
         reservation.spend();
         let lessons = entry.model.lessons();
-        let result = send(services, &entry, call, &how, &credentials, on_text).await;
+        let Sent { result, grounds } =
+            send(services, &entry, call, &how, &credentials, on_text).await;
         let last = report(permit, call, &result, false);
         reservation.settle(Some(&result)).await;
         took += last;
@@ -123,6 +127,7 @@ async fn admit_and_send(
         if !is_refused || entry.model.lessons() == lessons || resends == limits::MODEL_RESENDS {
             return Ok(ModelCalled {
                 result,
+                grounds,
                 took,
                 put_off: None,
             });
@@ -208,6 +213,12 @@ pub(super) async fn admit_and_reserve(
     }
 }
 
+/// What has come back for one request.
+struct Sent {
+    result: Result<Completion, ModelFailure>,
+    grounds: Option<Grounds>,
+}
+
 /// Sends the request, counts it, and hides secrets in all that comes back.
 async fn send(
     services: &Services,
@@ -216,7 +227,7 @@ async fn send(
     how: &Calling<'_>,
     credentials: &Credentials,
     on_text: OnText<'_>,
-) -> Result<Completion, ModelFailure> {
+) -> Sent {
     let secrets = &services.secrets;
     let context = credentials.context(how.trace, services.clock.now());
     let counted = entry.metrics.begin();
@@ -238,13 +249,8 @@ async fn send(
         .timeout
         .unwrap_or(Duration::MAX)
         .min(entry.model.timeout());
-    let (model, request) = (&entry.model, &call.request);
-    let mut on_reasoning = (how.reasoning).map(|writer| move |piece: &str| writer.push(piece));
-    let answer = match &mut on_reasoning {
-        Some(tell) => model.complete_with_grounds(request, context, &mut on_piece, tell),
-        None => model.complete(request, context, &mut on_piece),
-    };
-    let mut result = tokio::time::timeout(timeout, answer)
+    let answer = ask(&*entry.model, call, context, &mut on_piece, how.reasoning);
+    let answered = tokio::time::timeout(timeout, answer)
         .await
         .unwrap_or_else(|_| {
             services
@@ -257,6 +263,11 @@ async fn send(
                 is_billed: true,
             })
         });
+    let mut grounds = None;
+    let mut result = answered.map(|grounded| {
+        grounds = grounded.grounds;
+        grounded.answer
+    });
     match &mut result {
         Ok(completion) => {
             first_token();
@@ -264,6 +275,7 @@ async fn send(
                 on_text(filter.rest());
             }
             secrets.mask_reply(&mut completion.reply);
+            secrets.mask_grounds(&mut grounds);
             secrets.mask_receipt(&mut completion.receipt);
         }
         Err(failure) => {
@@ -271,7 +283,24 @@ async fn send(
         }
     }
     counted.end(&result, entry.price.as_ref());
-    result
+    Sent { result, grounds }
+}
+
+/// Asks for the answer. With a writer for the reasoning, it also streams that, and asks for the grounds.
+async fn ask(
+    model: &dyn Model,
+    call: &ModelCall,
+    context: ModelContext<'_>,
+    on_text: OnText<'_>,
+    reasoning: Option<&ReasoningWriter>,
+) -> Result<Grounded<Completion>, ModelFailure> {
+    let Some(writer) = reasoning else {
+        let answer = model.complete(&call.request, context, on_text).await;
+        return answer.map(Grounded::from_released_completion);
+    };
+    let mut on_reasoning = |piece: &str| writer.push(piece);
+    let answer = model.complete_for_chat(&call.request, context, on_text, &mut on_reasoning);
+    answer.await
 }
 
 /// The error with the name of its model, short enough for an event and for the row of a breaker.

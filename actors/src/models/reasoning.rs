@@ -2,20 +2,19 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use crane_core::delta::{reasoning_address, reasoning_index};
+use crane_core::delta::Channel;
 
 use crate::ports::texts::TextWriter;
 use crate::ports::tool::{Followers, Origin};
 
-/// Streams the reasoning of one attempt as a second text. Drop it before the attempt ends.
+/// Streams the reasoning of one attempt. Drop it before the attempt ends.
 #[derive(Debug)]
 pub(crate) struct ReasoningWriter(Mutex<TextWriter>);
 
 impl ReasoningWriter {
-    pub(crate) fn new(followers: &Followers, mut origin: Origin) -> Box<Self> {
-        origin.index = reasoning_index(origin.index);
-        origin.step = reasoning_address(&origin.step);
-        Box::new(Self(Mutex::new(followers.text(&origin))))
+    pub(crate) fn new(followers: &Followers, origin: &Origin) -> Box<Self> {
+        let writer = followers.writer(origin, Channel::Reasoning);
+        Box::new(Self(Mutex::new(writer)))
     }
 
     /// As [`TextWriter::push`].

@@ -2,9 +2,6 @@
 
 use std::borrow::Cow;
 
-use crane_core::model::Models;
-use crane_core::tool::ToolCatalog;
-
 use crate::models::services::Services;
 use crate::ports::model::ModelSettings;
 use crate::ports::tool::Origin;
@@ -19,8 +16,7 @@ pub(super) fn settings<'a>(
     origin: Option<&Origin>,
 ) -> Cow<'a, ModelSettings> {
     let mut settings = Cow::Borrowed(&entry.settings);
-    let tools = services.tools.current();
-    if tools.models().specs.contains_key(Models::STAND_IN) {
+    if services.tools.current().has_stand_in() {
         let facts = [
             ("x-crane-model", asked.map(str::to_owned)),
             ("x-crane-run", origin.map(|origin| origin.run.to_string())),

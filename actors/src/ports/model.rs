@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_core::model::{Completion, ModelFailure, ModelRequest, ModelSpec, PriceTier};
+use crane_core::model::{Completion, Grounded, ModelFailure, ModelRequest, ModelSpec, PriceTier};
 use crane_core::money::Usd;
 use crane_core::tool::ToolError;
 use crane_core::trace::TraceContext;
@@ -74,8 +74,8 @@ pub trait Model: fmt::Debug + Send + Sync + 'static {
         on_text: OnText<'a>,
     ) -> BoxFuture<'a, Result<Completion, ModelFailure>>;
 
-    /// The same for a chat. The reasoning before the text goes to `on_reasoning` as it arrives, and the reply
-    /// [carries](crane_core::model::Reply::carry) its grounds. The default has none.
+    /// Sends exactly one request for a chat. The reasoning before the text goes to `on_reasoning` as it arrives, and
+    /// the reply [carries](crane_core::model::Reply::carry) its grounds. The default has none.
     fn complete_with_grounds<'a>(
         &'a self,
         request: &'a ModelRequest,
@@ -84,6 +84,19 @@ pub trait Model: fmt::Debug + Send + Sync + 'static {
         _on_reasoning: OnText<'a>,
     ) -> BoxFuture<'a, Result<Completion, ModelFailure>> {
         self.complete(request, context, on_text)
+    }
+
+    /// As [`Model::complete_with_grounds`], with the grounds beside the answer. The runtime calls this one.
+    #[doc(hidden)]
+    fn complete_for_chat<'a>(
+        &'a self,
+        request: &'a ModelRequest,
+        context: ModelContext<'a>,
+        on_text: OnText<'a>,
+        on_reasoning: OnText<'a>,
+    ) -> BoxFuture<'a, Result<Grounded<Completion>, ModelFailure>> {
+        let answer = self.complete_with_grounds(request, context, on_text, on_reasoning);
+        Box::pin(async { answer.await.map(Grounded::from_released_completion) })
     }
 
     /// Sends a request of the model proxy, with the limit of each answer lowered to `max_output`. It returns at the

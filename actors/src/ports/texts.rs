@@ -13,6 +13,7 @@ use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use crane_core::delta::Channel;
 use crane_core::{Address, Attempt, RunId, Seq, StepIndex, limits};
 
 use crate::ports::secrets::filter::TextFilter;
@@ -21,13 +22,40 @@ use crate::support::hub::{Hub, Subscription};
 /// A run, a step, and the last event of the run when the attempt began.
 pub(crate) type TextId = (RunId, StepIndex, Seq);
 
+/// The place of a text in the table. The order of the fields keeps the texts of a run together, and sorts those of one
+/// step and channel by their age.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct TextKey {
+    run: RunId,
+    step: StepIndex,
+    channel: Channel,
+    /// The last event of the run when the attempt began.
+    began: Seq,
+}
+
+impl TextKey {
+    fn new((run, step, began): TextId, channel: Channel) -> Self {
+        Self {
+            run,
+            step,
+            channel,
+            began,
+        }
+    }
+
+    /// The lowest key that a text of this run can have.
+    fn first_of(run: RunId) -> Self {
+        Self::new((run, StepIndex(0), Seq(0)), Channel::Text)
+    }
+}
+
 /// Bytes that a text takes beside its characters, about.
 const OVERHEAD: usize = 512;
 
-/// The text of an attempt.
+/// The text or the reasoning of an attempt.
 #[derive(Debug)]
 pub(crate) struct AttemptText {
-    pub(crate) id: TextId,
+    key: TextKey,
     pub(crate) step: Address,
     pub(crate) attempt: Attempt,
     /// The number of its first piece, if a worker streams it: the next owner of a run has only the later pieces.
@@ -70,7 +98,7 @@ pub(crate) struct Texts {
 
 #[derive(Default)]
 struct TextTable {
-    all: BTreeMap<TextId, Arc<AttemptText>>,
+    all: BTreeMap<TextKey, Arc<AttemptText>>,
     /// Oldest first.
     ended: VecDeque<Arc<AttemptText>>,
     ended_bytes: usize,
@@ -85,17 +113,18 @@ impl Texts {
         })
     }
 
-    /// Begins the text of an attempt.
+    /// Begins the text or the reasoning of an attempt.
     pub(crate) fn writer(
         self: &Arc<Self>,
         id: TextId,
+        channel: Channel,
         step: Address,
         attempt: Attempt,
     ) -> TextWriter {
-        self.writer_from(id, step, attempt, 0)
+        self.open(TextKey::new(id, channel), step, attempt, 0)
     }
 
-    /// The same for a text that begins with the piece of this number.
+    /// Begins a text that a worker streams, with the piece of this number.
     pub(crate) fn writer_from(
         self: &Arc<Self>,
         id: TextId,
@@ -103,9 +132,19 @@ impl Texts {
         attempt: Attempt,
         first: u64,
     ) -> TextWriter {
+        self.open(TextKey::new(id, Channel::Text), step, attempt, first)
+    }
+
+    fn open(
+        self: &Arc<Self>,
+        key: TextKey,
+        step: Address,
+        attempt: Attempt,
+        first: u64,
+    ) -> TextWriter {
         let text = Arc::new(AttemptText {
             first,
-            id,
+            key,
             step,
             attempt,
             text: Mutex::default(),
@@ -113,7 +152,7 @@ impl Texts {
             has_ended: AtomicBool::new(false),
             is_stopped: AtomicBool::new(false),
         });
-        lock(&self.table).all.insert(id, text.clone());
+        lock(&self.table).all.insert(key, text.clone());
         TextWriter(Some(OpenText {
             texts: self.clone(),
             text,
@@ -122,17 +161,19 @@ impl Texts {
         }))
     }
 
-    /// The last text of a step that began at one of these events.
+    /// The last text on this channel of a step that began at one of these events.
     pub(crate) fn find(
         &self,
         run: RunId,
         step: StepIndex,
+        channel: Channel,
         began: RangeInclusive<Seq>,
     ) -> Option<Arc<AttemptText>> {
-        let ids = (run, step, *began.start())..=(run, step, *began.end());
+        let oldest = TextKey::new((run, step, *began.start()), channel);
+        let newest = TextKey::new((run, step, *began.end()), channel);
         lock(&self.table)
             .all
-            .range(ids)
+            .range(oldest..=newest)
             .next_back()
             .map(|(_, text)| text.clone())
     }
@@ -140,19 +181,20 @@ impl Texts {
     /// Whether any step of a run has a text.
     pub(crate) fn has_any(&self, run: RunId) -> bool {
         let table = lock(&self.table);
-        let first = table.all.range((run, StepIndex(0), Seq(0))..).next();
-        first.is_some_and(|(id, _)| id.0 == run)
+        let first = table.all.range(TextKey::first_of(run)..).next();
+        first.is_some_and(|(key, _)| key.run == run)
     }
 
     /// Forgets the ended texts of attempts that began after the `last` event of a run. They are of an earlier run with
     /// its id, or of events that the store has lost.
     pub(crate) fn forget_after(&self, run: RunId, last: Seq) {
         let mut table = lock(&self.table);
-        let all = table.all.range((run, StepIndex(0), Seq(0))..);
-        let own = all.take_while(|(id, _)| id.0 == run);
-        let stale = own.filter(|(id, text)| id.2 > last && text.has_ended.load(Ordering::Relaxed));
-        for id in Vec::from_iter(stale.map(|(id, _)| *id)) {
-            table.all.remove(&id);
+        let all = table.all.range(TextKey::first_of(run)..);
+        let own = all.take_while(|(key, _)| key.run == run);
+        let stale =
+            own.filter(|(key, text)| key.began > last && text.has_ended.load(Ordering::Relaxed));
+        for key in Vec::from_iter(stale.map(|(key, _)| *key)) {
+            table.all.remove(&key);
         }
     }
 
@@ -168,7 +210,7 @@ impl Texts {
             && text.withheld.swap(0, Ordering::Relaxed) > 0;
         drop(guard);
         if grows {
-            self.changes.send(text.id.0, || ());
+            self.changes.send(text.key.run, || ());
         }
     }
 
@@ -184,10 +226,10 @@ impl Texts {
             // A run that was loaded again may have begun another attempt at the same event.
             if table
                 .all
-                .get(&oldest.id)
+                .get(&oldest.key)
                 .is_some_and(|text| Arc::ptr_eq(text, &oldest))
             {
-                table.all.remove(&oldest.id);
+                table.all.remove(&oldest.key);
             }
         }
     }
@@ -243,7 +285,7 @@ impl OpenText {
         drop(text);
         self.is_full = fits < piece.len();
         if self.texts.changes.is_watched() {
-            self.texts.changes.send(self.text.id.0, || ());
+            self.texts.changes.send(self.text.key.run, || ());
         }
     }
 }
@@ -278,11 +320,12 @@ mod tests {
         let writer = |step| {
             texts.writer(
                 (run, StepIndex(step), Seq(1)),
+                Channel::Text,
                 Address::new("a"),
                 Attempt(1),
             )
         };
-        let find = |step| texts.find(run, StepIndex(step), Seq(1)..=Seq(1));
+        let find = |step| texts.find(run, StepIndex(step), Channel::Text, Seq(1)..=Seq(1));
         let _running = writer(0);
         for step in 1..=40 {
             let mut writer = writer(step);

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use crane_core::delta::Channel;
 use crane_core::tool::{ToolError, ToolSpec};
 use crane_core::trace::TraceContext;
 use crane_core::{Address, Attempt, Json, Round, RunId, Seq, StepIndex, Timestamp, limits};
@@ -177,7 +178,9 @@ impl Followers {
     pub(crate) fn complete_text(&self, run: RunId, step: StepIndex) {
         if let Some((audience, start)) = &self.0
             && audience.has_texts.load(Ordering::Relaxed)
-            && let Some(text) = audience.texts.find(run, step, *start..=*start)
+            && let Some(text) = audience
+                .texts
+                .find(run, step, Channel::Text, *start..=*start)
         {
             audience.texts.complete(&text);
         }
@@ -185,12 +188,18 @@ impl Followers {
 
     /// Begins the text of an attempt, which has one at most.
     pub(crate) fn text(&self, origin: &Origin) -> TextWriter {
+        self.writer(origin, Channel::Text)
+    }
+
+    /// Begins what an attempt streams on this channel.
+    pub(crate) fn writer(&self, origin: &Origin, channel: Channel) -> TextWriter {
         let Some((audience, start)) = &self.0 else {
             return TextWriter::default();
         };
         audience.has_texts.store(true, Ordering::Relaxed);
         audience.texts.writer(
             (origin.run, origin.index, *start),
+            channel,
             origin.step.clone(),
             origin.attempt,
         )

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use crane_core::Json;
-use crane_core::model::{Completion, Conversation, Message, ModelFailure, Reply};
+use crane_core::model::{Completion, Conversation, Grounded, Message, ModelFailure, Reply};
 use crane_core::proxy::{Exchange, RequestDigest, StoredAnswer};
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
@@ -57,6 +57,13 @@ pub trait Wires: fmt::Debug + Send + Sync + 'static {
     /// The same reply, which [carries](Reply::carry) its reasoning and its sources. The default has none.
     fn reply_with_grounds(&self, route: &str, answer: &StoredAnswer) -> Option<Reply> {
         self.reply(route, answer)
+    }
+
+    /// As [`Wires::reply_with_grounds`], with the grounds beside the reply. The runtime calls this one.
+    #[doc(hidden)]
+    fn reply_for_chat(&self, route: &str, answer: &StoredAnswer) -> Option<Grounded<Reply>> {
+        let reply = self.reply_with_grounds(route, answer)?;
+        Some(Grounded::from_released_reply(reply))
     }
 }
 

@@ -15,8 +15,8 @@ impl RunState {
         }
         for queued in self.queue.iter_mut().take(count) {
             if let Command::StopTurn { streamed, .. } = &mut queued.input {
-                *streamed = run.streamed(|step, attempt| {
-                    let text = texts.find(run.id, step, Seq(0)..=run.seq);
+                *streamed = run.streamed(|step, channel, attempt| {
+                    let text = texts.find(run.id, step, channel, Seq(0)..=run.seq);
                     text.filter(|text| text.attempt == attempt)?.stop()
                 });
             }

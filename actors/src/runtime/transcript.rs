@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crane_core::Run;
-use crane_core::delta::StepDelta;
+use crane_core::delta::{LivePiece, StepDelta};
 use crane_core::model::Reply;
 use crane_core::proxy::StoredAnswer;
 use crane_core::run::view::chat::{Answer, Message, Sight, TurnMessages, UserMessage};
@@ -55,6 +55,12 @@ impl Transcript {
         self.view.add_text(run, piece);
     }
 
+    /// Takes a piece of live text or of reasoning, as [`Transcript::add_text`] does.
+    #[doc(hidden)]
+    pub fn add_piece(&mut self, run: &Run, piece: &LivePiece) {
+        self.view.add_piece(run, piece);
+    }
+
     /// The user's message if a pass has sent it, and then the answers with the messages between them.
     pub fn messages(&self) -> &[Message] {
         self.view.messages()
@@ -73,8 +79,9 @@ pub fn of_kept(turn: &SentTurn) -> Vec<Message> {
 
 /// The answer in a provider's response, with the text that its followers have got.
 fn proxied_reply(runtime: &Runtime, route: &str, answer: &StoredAnswer) -> Option<Reply> {
-    let mut reply = runtime.wires()?.reply_with_grounds(route, answer)?;
+    let mut reply = runtime.wires()?.reply_for_chat(route, answer)?;
     // The record hides a secret within each block, and the live text also one that spans two.
-    runtime.services.secrets.mask_reply(&mut reply);
-    Some(reply)
+    runtime.services.secrets.mask_reply(&mut reply.answer);
+    runtime.services.secrets.mask_grounds(&mut reply.grounds);
+    Some(reply.into_released_reply())
 }

@@ -152,8 +152,7 @@ impl Work {
         recorder: Option<WaitRecorder<'_>>,
     ) -> Report {
         let (origin, no_labels) = (self.origin(), Labels::new());
-        let reasoning =
-            (self.is_turn).then(|| ReasoningWriter::new(&self.followers, self.origin()));
+        let reasoning = (self.is_turn).then(|| ReasoningWriter::new(&self.followers, &origin));
         let how = Calling {
             reasoning: reasoning.as_deref(),
             origin: Some(&origin),
@@ -189,14 +188,11 @@ impl Work {
             None => {
                 let mut called = models::call(services, term, call, how, on_text).await;
                 // A node of an earlier release could not load a run that records grounds.
-                if let Ok(completion) = &mut called.result
-                    && completion.reply.grounds().is_some()
-                    && !supports_additions(services).await
-                {
-                    completion.reply.drop_grounds();
+                if called.grounds.is_some() && !supports_additions(services).await {
+                    called.grounds = None;
                 }
                 let outcome = match (called.result, called.put_off) {
-                    (Ok(completion), _) => Outcome::Answered(Arc::new(completion)),
+                    (Ok(completion), _) => Outcome::answered(completion, called.grounds),
                     (Err(failure), Some(put_off)) => put_off.outcome(failure.error),
                     (Err(failure), None) => Outcome::Unanswered(failure),
                 };

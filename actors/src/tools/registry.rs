@@ -54,6 +54,8 @@ pub struct ToolSet {
     tools: BTreeMap<String, Arc<ToolEntry>>,
     models: Models,
     model_entries: BTreeMap<Arc<str>, Arc<ModelEntry>>,
+    /// The model of a testing kit, which answers for all names without an entry.
+    stand_in: Option<Arc<ModelEntry>>,
     /// By their names without `.*`.
     groups: BTreeMap<String, ToolGroup>,
     /// The safeguards of declared tools. A deleted tool keeps them, since steps that need it still start.
@@ -102,7 +104,7 @@ impl ToolSet {
     /// # Errors
     /// As [`ToolSet::new`].
     pub fn with_models(mut self, options: &ModelOptions) -> Result<Self, Error> {
-        let is_scripted = options.models.contains_key(Models::STAND_IN);
+        let is_scripted = options.stand_in().is_some();
         for (name, (settings, model)) in &options.models {
             let gate = ModelGate {
                 name: name.clone(),
@@ -126,14 +128,21 @@ impl ToolSet {
                 .specs
                 .insert(name.clone(), settings.spec.clone());
         }
+        if let Some(name) = options.stand_in() {
+            self.stand_in = self.model_entries.get(name).cloned();
+        }
         self.models.default.clone_from(&options.default);
         Ok(self)
     }
 
     /// The model of this name, or else the stand-in of a testing kit.
     fn model(&self, name: &str) -> Option<&Arc<ModelEntry>> {
-        let stand_in = || self.model_entries.get(Models::STAND_IN);
-        self.model_entries.get(name).or_else(stand_in)
+        self.model_entries.get(name).or(self.stand_in.as_ref())
+    }
+
+    /// Whether a testing kit answers for the models.
+    pub(crate) fn has_stand_in(&self) -> bool {
+        self.stand_in.is_some()
     }
 
     /// All that has a gate and an actor: groups, other tools, and models.

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crane_core::model::entry_of;
-use crane_core::proxy::{self, ProxiedCall, ProxyAnswer, ProxyInput, RequestDigest, StoredAnswer};
+use crane_core::proxy::{
+    self, ProxiedCall, ProxyAnswer, ProxyInput, ReplayedAnswer, RequestDigest, StoredAnswer,
+};
 use crane_core::run::Command;
 use crane_core::tool::ToolCatalog;
 use crane_core::{Json, RunId, limits};
@@ -203,10 +205,11 @@ impl TaskService {
                 "the output of the recorded call is not a response of a provider; fork the run from that step",
             )
         };
-        let answer = StoredAnswer::read(&whole).ok_or_else(unreadable)?;
-        if answer.is_broken_off(&whole) && request.parsed.is_stream() {
+        let replayed = ReplayedAnswer::from_released(&whole).ok_or_else(unreadable)?;
+        if replayed.is_broken_off && request.parsed.is_stream() {
             return Ok(LiveResponse::broken_stream());
         }
+        let answer = replayed.response;
         let mut headers = vec![("content-type".to_owned(), answer.content_type.clone())];
         if !StoredAnswer::is_recorded(answer.status) {
             // The client has slept between its tries when the error was new, and need not do so in each replay.

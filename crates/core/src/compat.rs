@@ -3,5 +3,9 @@
 //! Architecture Invariant: an adapter converts and delegates. It decides nothing.
 
 mod commands;
+mod grounds;
+pub(crate) mod reasoning;
+mod replayed_answer;
 mod search;
 mod sender;
+mod stand_in;

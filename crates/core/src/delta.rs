@@ -2,19 +2,45 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::{Address, Attempt, StepIndex};
+pub use crate::compat::reasoning::{reasoning_address, reasoning_index};
+use crate::ids::{Address, Attempt};
 
-/// No address of a step begins like this.
-const REASONING_OF: &str = "reasoning of ";
-
-/// Inside a node, the reasoning of a step is a second text under this index, which no step has.
-pub fn reasoning_index(step: StepIndex) -> StepIndex {
-    StepIndex(!step.0)
+/// Which of the two live texts of an attempt is meant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[doc(hidden)]
+pub enum Channel {
+    /// The answer of a model, or the text that a tool streams.
+    Text,
+    /// The reasoning of a model before the first word of its answer. Only turns of threads stream it.
+    Reasoning,
 }
 
-/// The address in the pieces of that text.
-pub fn reasoning_address(step: &Address) -> Address {
-    Address::new(format!("{REASONING_OF}{step}"))
+impl Channel {
+    /// Both channels, the text first.
+    pub const ALL: [Self; 2] = [Self::Text, Self::Reasoning];
+
+    /// The name of its pieces in an event stream.
+    pub fn event_name(self) -> &'static str {
+        match self {
+            Self::Text => StepDelta::NAME,
+            Self::Reasoning => StepDelta::REASONING,
+        }
+    }
+
+    /// The channel whose pieces have this name in an event stream.
+    pub fn of_event(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|it| it.event_name() == name)
+    }
+}
+
+/// A piece of either live text of an attempt.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct LivePiece {
+    /// The text to which it belongs.
+    pub channel: Channel,
+    /// The piece, and its place in that text.
+    pub delta: StepDelta,
 }
 
 /// A piece of the text of an attempt.
@@ -34,7 +60,7 @@ impl StepDelta {
     /// Its name in an event stream.
     pub const NAME: &str = "step_delta";
 
-    /// That of a piece of reasoning.
+    /// The name of a piece of reasoning in an event stream.
     pub const REASONING: &str = "step_reasoning";
 
     /// The types of the events after which an attempt has no more text. It continues after `step_waiting`.
@@ -46,9 +72,4 @@ impl StepDelta {
         "step_cancelled",
         "step_repeats",
     ];
-
-    /// The address of its step, if it is a piece of reasoning.
-    pub fn reasoning_of(&self) -> Option<&str> {
-        self.step.as_str().strip_prefix(REASONING_OF)
-    }
 }

@@ -31,6 +31,8 @@ pub use conversation::{Conversation, History};
 #[doc(hidden)]
 pub use conversation::{SMALL_TOKEN_BYTES, arguments, for_wire, stub};
 pub use fixed::FixedArguments;
+#[doc(hidden)]
+pub use grounds::Grounded;
 pub use grounds::{Grounds, Source};
 pub use specs::tool_specs;
 pub use task::EarlierStep;
@@ -78,13 +80,9 @@ pub struct Models {
 }
 
 impl Models {
-    /// The name of the entry that answers for all names without one. Only the node of a testing kit has it.
-    pub const STAND_IN: &str = "*";
-
-    /// The model that a step gets for this name.
+    /// The model that a step gets for this name: its own entry, or else the stand-in of a testing kit.
     pub(crate) fn spec(&self, name: &str) -> Option<&ModelSpec> {
-        let stand_in = || self.specs.get(Self::STAND_IN);
-        self.specs.get(name).or_else(stand_in)
+        self.specs.get(name).or_else(|| self.stand_in())
     }
 }
 

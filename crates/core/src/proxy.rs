@@ -24,6 +24,8 @@ use crate::model::{Completion, ModelFailure};
 pub(crate) use digest::joined;
 pub use digest::{Piece, RequestDigest, ToolResult, WrittenTime, fingerprint};
 pub use prompts::{Head, Prompts};
+#[doc(hidden)]
+pub use stored::ReplayedAnswer;
 pub use stored::{Exchange, StoredAnswer};
 
 /// The member `proxy` of an entry: this run of the function will send requests to models.

@@ -9,8 +9,9 @@ use std::time::Duration;
 use crane_actors::models::{Advice, Model, ModelContext, ModelLocation, OnText};
 use crane_actors::proxy::{ParsedRequest, ProxyResponse};
 use crane_core::limits;
-use crane_core::model::{Completion, ModelFailure, ModelRequest, PriceTier};
+use crane_core::model::{Completion, Grounded, ModelFailure, ModelRequest, PriceTier};
 use crane_core::tool::{ErrorKind, ToolError};
+use futures_util::TryFutureExt;
 use futures_util::future::BoxFuture;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Client, RequestBuilder, Response};
@@ -379,7 +380,8 @@ impl Model for HttpModel {
         context: ModelContext<'a>,
         on_text: OnText<'a>,
     ) -> BoxFuture<'a, Result<Completion, ModelFailure>> {
-        Box::pin(self.ask(request, context, on_text, None))
+        let asked = self.ask(request, context, on_text, None);
+        Box::pin(asked.map_ok(|grounded| grounded.answer))
     }
 
     fn complete_with_grounds<'a>(
@@ -389,6 +391,17 @@ impl Model for HttpModel {
         on_text: OnText<'a>,
         on_reasoning: OnText<'a>,
     ) -> BoxFuture<'a, Result<Completion, ModelFailure>> {
+        let asked = self.complete_for_chat(request, context, on_text, on_reasoning);
+        Box::pin(asked.map_ok(Grounded::into_released_completion))
+    }
+
+    fn complete_for_chat<'a>(
+        &'a self,
+        request: &'a ModelRequest,
+        context: ModelContext<'a>,
+        on_text: OnText<'a>,
+        on_reasoning: OnText<'a>,
+    ) -> BoxFuture<'a, Result<Grounded<Completion>, ModelFailure>> {
         Box::pin(self.ask(request, context, on_text, Some(on_reasoning)))
     }
 }
@@ -400,7 +413,7 @@ impl HttpModel {
         context: ModelContext<'a>,
         on_text: OnText<'a>,
         on_reasoning: Option<OnText<'a>>,
-    ) -> Result<Completion, ModelFailure> {
+    ) -> Result<Grounded<Completion>, ModelFailure> {
         let form = self.learned().form(request);
         let sent = self.request(request, &form, context)?.send();
         let mut response = self.receive(sent, Awaited::Stream).await?;

@@ -3,7 +3,7 @@
 
 use crane_actors::models::OnText;
 use crane_core::limits;
-use crane_core::model::{Completion, ModelFailure};
+use crane_core::model::{Completion, Grounded, ModelFailure};
 use serde_json::Value;
 
 use crate::failure::{self, broken, check_size};
@@ -88,7 +88,7 @@ impl<'a> Decoder<'a> {
     }
 
     /// The answer, if all of it has arrived.
-    pub(crate) fn finish(mut self) -> Result<Completion, ModelFailure> {
+    pub(crate) fn finish(mut self) -> Result<Grounded<Completion>, ModelFailure> {
         let (was_whole, is_stream) = (self.draft.stop.is_some(), self.has_events);
         let rest = self.frames.rest().unwrap_or_default();
         let last = self.read_frame(&rest);
@@ -99,7 +99,7 @@ impl<'a> Decoder<'a> {
             true => broken("the stream ended before the answer was complete"),
             false => broken("the response contains no answer; check its wire and url"),
         })?;
-        let mut reply = join(
+        let reply = join(
             (self.provider.wire.format().parts)(&self.draft),
             self.provider.source(),
         );
@@ -110,16 +110,15 @@ impl<'a> Decoder<'a> {
         {
             (self.on_text)(rest);
         }
-        if let Some((grounds, _)) = self.grounds {
-            grounds.add_to(&mut reply);
-        }
+        let grounds = self.grounds.and_then(|(reader, _)| reader.finish(&reply));
         // Servers that do not count report zeros, and a budget must not take such a call for free.
         let usage = self.draft.usage.filter(|usage| usage.total() > 0);
-        Ok(Completion {
+        let answer = Completion {
             reply,
             stop,
             usage,
             receipt: self.draft.receipt,
-        })
+        };
+        Ok(Grounded { answer, grounds })
     }
 }

@@ -27,7 +27,7 @@ mod spelling;
 mod times;
 
 use crane_actors::proxy::{Continued, ParsedRequest, ProxyRequest, Wires};
-use crane_core::model::{Conversation, Reply};
+use crane_core::model::{Conversation, Grounded, Reply};
 use crane_core::proxy::{Exchange, StoredAnswer};
 use serde_json::Value;
 
@@ -67,11 +67,15 @@ impl Wires for ProviderWires {
     }
 
     fn reply(&self, route: &str, answer: &StoredAnswer) -> Option<Reply> {
-        conversation::reply(&Route::of(route.split('?').next()?)?, answer, false)
+        conversation::reply(&Route::of(route.split('?').next()?)?, answer)
     }
 
     fn reply_with_grounds(&self, route: &str, answer: &StoredAnswer) -> Option<Reply> {
-        conversation::reply(&Route::of(route.split('?').next()?)?, answer, true)
+        Some(self.reply_for_chat(route, answer)?.into_released_reply())
+    }
+
+    fn reply_for_chat(&self, route: &str, answer: &StoredAnswer) -> Option<Grounded<Reply>> {
+        conversation::grounded_reply(&Route::of(route.split('?').next()?)?, answer)
     }
 }
 

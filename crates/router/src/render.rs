@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use crane_actors::follow::Piece;
-use crane_core::delta::StepDelta;
+use crane_core::delta::{LivePiece, StepDelta};
 use crane_core::event::WaitKind;
 use crane_core::ids::PartIndex;
 use crane_core::run::OpenWaits;
@@ -166,11 +166,9 @@ fn write(run: RunId, piece: &Piece, records: &[Record]) -> Result<Bytes, serde_j
 /// Text of running steps as frames of an event stream. Like all that is not stored, they have no id.
 pub(crate) fn deltas(deltas: &[StepDelta]) -> Bytes {
     let frame = |delta: &StepDelta| {
-        let (mut name, mut data) = (StepDelta::NAME, json!(delta));
-        if let Some(step) = delta.reasoning_of() {
-            name = StepDelta::REASONING;
-            data["step"] = step.into();
-        }
+        let piece = LivePiece::from_released(delta.clone());
+        let name = piece.channel.event_name();
+        let data = json!(piece.delta);
         format!("event: {name}\ndata: {data}\n\n")
     };
     deltas.iter().map(frame).collect::<String>().into()

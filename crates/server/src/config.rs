@@ -59,6 +59,7 @@ use secrets::Variables;
 
 pub use crate::token::hidden::Hidden;
 pub use models::ModelsConfig;
+pub(crate) use models::{ConfiguredModel, ConfiguredModels};
 pub use origin::{Finding, Origin, Refused};
 pub use planner::PlannerConfig;
 pub use reader::Setting;

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use crane_core::delta::StepDelta;
+use crane_core::delta::{LivePiece, StepDelta};
 use crane_core::run::graph::Graph;
 use crane_core::run::view::{Rounds, ValueBudget};
 use crane_core::{Json, Plan, Record, RunId, Seq, Timestamp, limits};
@@ -29,6 +29,12 @@ pub enum TailItem {
     Lagged,
     /// The current round of the run has ended, and it has every event.
     Ended,
+}
+
+impl TailItem {
+    fn text(pieces: Vec<LivePiece>) -> Self {
+        Self::Text(pieces.into_iter().map(LivePiece::into_released).collect())
+    }
 }
 
 /// Events that follow on each other, with what is needed to show them.
@@ -219,7 +225,7 @@ impl Tail {
             if let Some(next) = self.ready.first()
                 && let Some(delta) = self.text.before(&self.services.texts, next, self.seen)
             {
-                return Ok(TailItem::Text(vec![delta]));
+                return Ok(TailItem::text(vec![delta]));
             }
             if let Some(piece) = self.next_stored().await? {
                 return Ok(TailItem::Events(piece));
@@ -232,7 +238,7 @@ impl Tail {
                 biased;
                 received = self.subscription.recv() => received,
                 () = over(self.term.as_deref()) => return Err(ReadError::NotOwner(self.run.shard())),
-                text = self.text.next(&self.services.texts, self.seen) => return Ok(TailItem::Text(text)),
+                text = self.text.next(&self.services.texts, self.seen) => return Ok(TailItem::text(text)),
             };
             match received {
                 Ok(batch) => {

@@ -2,20 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use crane_core::delta::{StepDelta, reasoning_index};
+use crane_core::delta::{Channel, LivePiece, StepDelta};
 use crane_core::{Event, Record, RunId, Seq, StepIndex, limits};
 use serde::{Deserialize, Serialize};
 
 use crate::ports::texts::Texts;
 use crate::support::hub::Subscription;
 
-/// How much a reader has of the text of each running attempt, by the number of its `step_started`. Other nodes send it
-/// with each poll, so that a lost response leaves no gap. Reasoning is counted under the complement of that number.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TextCursor(BTreeMap<u64, TextOffset>);
+/// How much a reader has of the text and the reasoning of each running attempt, by the number of its `step_started`.
+/// Other nodes send it with each poll, so that a lost response leaves no gap.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TextCursor(pub(crate) BTreeMap<(Seq, Channel), TextOffset>);
 
+/// How much a reader has of one text.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct TextOffset {
+pub(crate) struct TextOffset {
     bytes: usize,
     chars: usize,
     /// The first piece of the text that `bytes` counts in.
@@ -68,8 +69,9 @@ impl TextReader {
             _ => ended_step(record).and_then(|step| self.running.remove(&step)),
         };
         if let Some(started) = ended {
-            self.cursor.0.remove(&started.0);
-            self.cursor.0.remove(&!started.0);
+            for channel in Channel::ALL {
+                self.cursor.0.remove(&(started, channel));
+            }
         }
     }
 
@@ -80,77 +82,78 @@ impl TextReader {
         }
         records.iter().position(|record| {
             let step = ended_step(record).filter(|_| record.seq > self.since);
-            step.is_some_and(|step| texts.find(self.run, step, Seq(0)..=record.seq).is_some())
+            let text_of = |step| texts.find(self.run, step, Channel::Text, Seq(0)..=record.seq);
+            step.and_then(text_of).is_some()
         })
     }
 
     /// The rest of the text of the attempt that the reader's `next` event ends.
-    pub(super) fn before(&mut self, texts: &Texts, next: &Record, seen: Seq) -> Option<StepDelta> {
+    pub(super) fn before(&mut self, texts: &Texts, next: &Record, seen: Seq) -> Option<LivePiece> {
         self.first_end(texts, std::slice::from_ref(next))?;
         let step = ended_step(next)?;
-        let reasoning = self.take(texts, step, true, seen);
-        reasoning.or_else(|| self.take(texts, step, false, seen))
+        let reasoning = self.take(texts, step, Channel::Reasoning, seen);
+        reasoning.or_else(|| self.take(texts, step, Channel::Text, seen))
     }
 
     /// Waits for text of the attempts that run after event `seen`. Dropping the future loses nothing.
-    pub(super) async fn next(&mut self, texts: &Texts, seen: Seq) -> Vec<StepDelta> {
+    pub(super) async fn next(&mut self, texts: &Texts, seen: Seq) -> Vec<LivePiece> {
         while let Some(changes) = &mut self.changes {
             changes.skip();
-            let deltas = self.take_all(texts, seen);
+            let pieces = self.take_all(texts, seen);
             match &mut self.changes {
                 // To have missed changes means the same as one change.
-                Some(changes) if deltas.is_empty() => _ = changes.recv().await,
-                _ => return deltas,
+                Some(changes) if pieces.is_empty() => _ = changes.recv().await,
+                _ => return pieces,
             }
         }
         std::future::pending().await
     }
 
-    fn take_all(&mut self, texts: &Texts, seen: Seq) -> Vec<StepDelta> {
-        let (mut deltas, mut bytes) = (Vec::new(), 0);
+    fn take_all(&mut self, texts: &Texts, seen: Seq) -> Vec<LivePiece> {
+        let mut pieces = Vec::new();
+        let mut bytes = 0;
         if !texts.has_any(self.run) {
-            return deltas;
+            return pieces;
         }
         for step in self.running.keys().copied().collect::<Vec<_>>() {
             if bytes >= limits::STREAM_PIECE_BYTES {
                 break;
             }
             // The text is taken first and sent last, so that a reader with some of it has all the reasoning before it.
-            let text = self.take(texts, step, false, seen);
-            for delta in self.take(texts, step, true, seen).into_iter().chain(text) {
-                bytes += delta.text.len();
-                deltas.push(delta);
+            let text = self.take(texts, step, Channel::Text, seen);
+            let reasoning = self.take(texts, step, Channel::Reasoning, seen);
+            for piece in reasoning.into_iter().chain(text) {
+                bytes += piece.delta.text.len();
+                pieces.push(piece);
             }
         }
-        deltas
+        pieces
     }
 
     fn take(
         &mut self,
         texts: &Texts,
         step: StepIndex,
-        is_reasoning: bool,
+        channel: Channel,
         seen: Seq,
-    ) -> Option<StepDelta> {
+    ) -> Option<LivePiece> {
         let started = *self.running.get(&step)?;
-        let (step, key) = match is_reasoning {
-            true => (reasoning_index(step), !started.0),
-            false => (step, started.0),
-        };
-        let source = texts.find(self.run, step, started..=seen)?;
-        let offset = self.cursor.0.entry(key).or_default();
+        let source = texts.find(self.run, step, channel, started..=seen)?;
+        let offset = self.cursor.0.entry((started, channel)).or_default();
         if std::mem::replace(&mut offset.first, source.first) != source.first {
             offset.bytes = 0;
         }
-        let (text, from) = (source.after(offset.bytes)?, offset.chars);
+        let text = source.after(offset.bytes)?;
+        let from = offset.chars;
         offset.bytes += text.len();
         offset.chars += text.chars().count();
-        Some(StepDelta {
+        let delta = StepDelta {
             step: source.step.clone(),
             attempt: source.attempt,
             from,
             text,
-        })
+        };
+        Some(LivePiece { channel, delta })
     }
 }
 

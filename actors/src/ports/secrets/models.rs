@@ -4,10 +4,10 @@ use std::mem::take;
 use std::sync::{Arc, RwLock};
 
 use crane_core::Timestamp;
-use crane_core::model::{Receipt, Reply};
+use crane_core::model::{Grounds, Receipt, Reply};
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::trace::TraceContext;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{Secrets, Source};
 use crate::ports::model::{ModelContext, ModelSettings};
@@ -104,6 +104,13 @@ impl Secrets {
             for name in ["text", "summary", "thinking"] {
                 self.mask_across(strings_named(&mut opaque.parts, name));
             }
+        }
+    }
+
+    /// Hides every secret and link in the reasoning and the sources of an answer.
+    pub(crate) fn mask_grounds(&self, grounds: &mut Option<Grounds>) {
+        if let Some(plain) = grounds.take() {
+            *grounds = serde_json::from_value(self.mask_value(json!(plain))).ok();
         }
     }
 

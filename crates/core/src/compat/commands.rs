@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde_json::json;
 
 use crate::command::RunCommand;
+use crate::delta::{Channel, reasoning_index};
 use crate::event::Addition;
 use crate::ids::{Address, Attempt, StepIndex};
 use crate::json::Json;
@@ -205,13 +206,19 @@ impl Run {
         self.renewed_call(order).map(Input::VersionsServed)
     }
 
-    /// Gives a stop the texts and the reasoning of the running attempts, as far as there is room.
+    /// Gives a stop the texts and the reasoning of the running attempts, as far as there is room. `text_of` is asked
+    /// for reasoning with the [`reasoning_index`] of a step.
     pub fn add_streamed(
         &self,
         stop: &mut Signal,
         text_of: impl Fn(StepIndex, Attempt) -> Option<String>,
     ) {
-        let streamed = self.streamed(text_of).into_iter();
+        let streamed = self
+            .streamed(|step, channel, attempt| match channel {
+                Channel::Text => text_of(step, attempt),
+                Channel::Reasoning => text_of(reasoning_index(step), attempt),
+            })
+            .into_iter();
         let texts: StreamedInSignal = streamed
             .map(|text| (text.step, text.attempt, text.addition))
             .collect();

@@ -6,9 +6,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::json::Json;
 
-/// The member that marks the replayed error of a response that broke off.
-const BROKEN_OFF: &str = "broken_off";
-
 /// The response of a provider. Its JSON is the output of the call's step.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredAnswer {
@@ -34,23 +31,20 @@ impl StoredAnswer {
         serde_json::to_string(self).map_or_else(|_| Json::null(), Json::from_string)
     }
 
-    /// As a replay gets it in place of a response that began, and then broke off.
-    pub(crate) fn to_broken_off(&self) -> Json {
-        let mut answer = serde_json::json!(self);
-        answer[BROKEN_OFF] = true.into();
-        Json::from_value(&answer)
-    }
-
-    /// Whether this answer, which was read from `stored`, stands for a response that broke off.
-    #[doc(hidden)]
-    pub fn is_broken_off(&self, stored: &Json) -> bool {
-        !Self::is_recorded(self.status) && stored.to_value()[BROKEN_OFF] == true
-    }
-
     /// The answer with this JSON; `None` for a reference, and for an output that a person has assumed.
     pub fn read(stored: &Json) -> Option<Self> {
         serde_json::from_str(stored.as_str()).ok()
     }
+}
+
+/// A recorded response, as the proxy gets it for a request that is sent again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct ReplayedAnswer {
+    /// The provider's answer, or the error that the caller got in its place.
+    pub response: StoredAnswer,
+    /// Whether it is the error for a response that began, and then broke off.
+    pub is_broken_off: bool,
 }
 
 /// A proxied call, put together from what it and earlier calls have stored.
@@ -60,7 +54,7 @@ pub struct Exchange {
     pub route: Arc<str>,
     /// The text of the request's head.
     pub head: Json,
-    /// Those of its messages.
+    /// The text of each of its messages.
     pub messages: Vec<Json>,
     /// Its answer, if one is recorded.
     pub answer: Option<StoredAnswer>,

@@ -49,7 +49,7 @@ impl HttpModel {
         let (request, body) = (&parsed.request, &parsed.json);
         let route = Route::required(&request.path).and_then(|route| {
             let wire = self.provider.wire;
-            let is_served = route.wire.family() == wire.family();
+            let is_served = route.api.wire().family() == wire.family();
             let problem = || format!("the wire {} does not serve this route", wire.as_str());
             is_served.then_some(route).ok_or_else(problem)
         });
@@ -69,7 +69,7 @@ impl HttpModel {
             let form = self.learned().general_form();
             let post = self.post(route.url(&self.provider, &request.query), &passed, context)?;
             let (added, refusals) = (form.changed(&edits.added), self.stale.refusals());
-            let write = || self.write(route.wire, parsed, &edits, &added);
+            let write = || self.write(route.api.wire(), parsed, &edits, &added);
             let response = self.receive(post.body(write()).send(), awaited).await?;
             if response.status().is_success() {
                 let mut answer = Answer::new(&route);
@@ -96,8 +96,8 @@ impl HttpModel {
             let is_known = || {
                 self.stale.refusals() != refusals && StaleReasoning::is_cause_of(&Words::of(&said))
             };
-            if !self.learn_stale(route.wire, &said, sent) && !is_known() {
-                match form.lesson_about(route.wire, &edits.added, &said) {
+            if !self.learn_stale(route.api.wire(), &said, sent) && !is_known() {
+                match form.lesson_about(route.api.wire(), &edits.added, &said) {
                     Some(lesson) => self.learn(lesson),
                     None => return Ok(Box::new(refusal)),
                 }
@@ -199,9 +199,8 @@ impl ProxyResponse for Success<'_> {
         self.answer.grounds.get_or_insert_default().news()
     }
 
-    fn finish(mut self: Box<Self>) -> Result<Completion, ModelFailure> {
-        // The stored response has them.
-        self.answer.grounds = None;
+    fn finish(self: Box<Self>) -> Result<Completion, ModelFailure> {
+        // The grounds are left out, since a chat reads them from the stored response.
         self.answer.finish()
     }
 }

@@ -4,7 +4,7 @@
 //! provider has brought to an end is one, whatever the reason.
 
 use crane_actors::proxy::{Fragment, Piece};
-use crane_core::model::{Completion, ModelFailure, StopReason, TokenUsage};
+use crane_core::model::{Completion, Grounded, ModelFailure, StopReason, TokenUsage};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -25,7 +25,7 @@ pub(crate) struct Answer {
     kind: Kind,
     /// Whether only Crane has asked for the usage.
     pub(crate) hides_usage: bool,
-    /// Set if the reply is to carry its grounds.
+    /// Set if the reasoning and the sources are wanted.
     pub(crate) grounds: Option<GroundsReader>,
     frames: Frames,
     draft: Draft,
@@ -233,6 +233,14 @@ impl Answer {
         })
     }
 
+    /// What the body has meant, with the grounds that were read.
+    pub(crate) fn finish_with_grounds(mut self) -> Result<Grounded<Completion>, ModelFailure> {
+        let reader = self.grounds.take();
+        let answer = self.finish()?;
+        let grounds = reader.and_then(|reader| reader.finish(&answer.reply));
+        Ok(Grounded { answer, grounds })
+    }
+
     /// What the body has meant.
     pub(crate) fn finish(self) -> Result<Completion, ModelFailure> {
         if let Some(failure) = self.incomplete().or(self.failure) {
@@ -241,9 +249,6 @@ impl Answer {
         let parts = self.api.parts(&self.draft);
         let mut reply = join(parts, String::new());
         reply.opaque = None;
-        if let Some(grounds) = self.grounds {
-            grounds.add_to(&mut reply);
-        }
         let ids = (self.draft.items.values()).filter_map(|item| call_id(self.api, item));
         for (call, id) in reply.calls.iter_mut().zip(ids) {
             id.clone_into(&mut call.id);

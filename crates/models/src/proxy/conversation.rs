@@ -1,6 +1,8 @@
 //! A stored call as the conversation that users see.
 
-use crane_core::model::{CallResult, ContentPart, Conversation, Message, Reply, ToolCall};
+use crane_core::model::{
+    CallResult, ContentPart, Conversation, Grounded, Message, Reply, ToolCall,
+};
 use crane_core::proxy::{Exchange, StoredAnswer};
 use serde_json::Value;
 
@@ -33,7 +35,7 @@ pub(super) fn of(exchanges: &[Exchange]) -> Conversation {
         }
         let answer = exchange.answer.as_ref();
         transcript.conversation.has_ended = answer.is_some();
-        if let Some(reply) = answer.and_then(|answer| reply(&route, answer, false)) {
+        if let Some(reply) = answer.and_then(|answer| reply(&route, answer)) {
             transcript.text_of_model(&reply.text);
             reply
                 .calls
@@ -44,15 +46,35 @@ pub(super) fn of(exchanges: &[Exchange]) -> Conversation {
     transcript.conversation
 }
 
-pub(super) fn reply(route: &Route<'_>, stored: &StoredAnswer, has_grounds: bool) -> Option<Reply> {
+/// What the model has said in a stored response.
+pub(super) fn reply(route: &Route<'_>, stored: &StoredAnswer) -> Option<Reply> {
+    Some(read(route, stored, None)?.finish().ok()?.reply)
+}
+
+/// What the model has said in a stored response, with its reasoning and its sources.
+pub(super) fn grounded_reply(route: &Route<'_>, stored: &StoredAnswer) -> Option<Grounded<Reply>> {
+    let answer = read(route, stored, Some(GroundsReader::default()))?;
+    let finished = answer.finish_with_grounds().ok()?;
+    Some(Grounded {
+        answer: finished.answer.reply,
+        grounds: finished.grounds,
+    })
+}
+
+/// Reads the whole body of a stored response; `None` unless it is a model's successful answer.
+fn read(
+    route: &Route<'_>,
+    stored: &StoredAnswer,
+    grounds: Option<GroundsReader>,
+) -> Option<Answer> {
     if route.kind != Kind::Answer || !(200..300).contains(&stored.status) {
         return None;
     }
     let mut answer = Answer::new(route);
-    answer.grounds = has_grounds.then(GroundsReader::default);
+    answer.grounds = grounds;
     answer.push(&packing::unpack(stored)?);
     answer.rest();
-    Some(answer.finish().ok()?.reply)
+    Some(answer)
 }
 
 struct Transcript {

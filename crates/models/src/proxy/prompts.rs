@@ -84,7 +84,7 @@ impl Prompts for ProviderWires {
     }
 
     fn said(&self, route: &str, answer: &StoredAnswer) -> Option<Reply> {
-        reply(&stored_route(route)?, answer, false)
+        reply(&stored_route(route)?, answer)
     }
 
     fn given_ids(&self, route: &str, answer: &StoredAnswer) -> Vec<String> {

@@ -50,8 +50,6 @@ impl Kind {
 /// A route, read from what follows the parent in an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Route<'a> {
-    /// The wire to which `api` belongs.
-    pub(crate) wire: Wire,
     pub(crate) api: Api,
     pub(crate) kind: Kind,
     version: &'a str,
@@ -80,7 +78,6 @@ impl<'a> Route<'a> {
             _ => return None,
         };
         Some(Self {
-            wire: api.wire(),
             api,
             kind,
             version,
@@ -96,7 +93,6 @@ impl<'a> Route<'a> {
             && (model.bytes()).all(|byte| byte.is_ascii_alphanumeric() || b"._@-".contains(&byte));
         let is_known = GEMINI_VERSIONS.contains(&version) && GEMINI_METHODS.contains(&method);
         (is_name && is_known).then_some(Self {
-            wire: Wire::Gemini,
             api: Api::GenerateContent,
             kind: match method {
                 "countTokens" => Kind::TokenCount,

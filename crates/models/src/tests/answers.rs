@@ -185,7 +185,7 @@ fn in_pieces(content: &str, size: usize, reason: &str) -> Reply {
         let event = format!("data: {}\n\n", json!({"choices": [choice]}));
         decoder.feed(event.as_bytes()).unwrap();
     }
-    let reply = decoder.finish().unwrap().reply;
+    let reply = decoder.finish().unwrap().answer.reply;
     assert_eq!(streamed, reply.text);
     reply
 }

@@ -22,7 +22,7 @@ pub(super) fn decode(wire: Wire, response: &str, piece: usize) -> Result<Complet
         .as_bytes()
         .chunks(piece)
         .try_for_each(|bytes| decoder.feed(bytes))?;
-    decoder.finish()
+    Ok(decoder.finish()?.answer)
 }
 
 pub(super) fn body_after(wire: Wire, reply: Reply) -> Value {

@@ -67,7 +67,7 @@ impl Random {
 fn forwarded(parsed: &ParsedRequest) -> String {
     let route = Route::of(&parsed.request.path).unwrap();
     let provider = Provider {
-        wire: route.wire,
+        wire: route.api.wire(),
         url: "http://localhost/v1".parse().unwrap(),
         model: "own".to_owned(),
     };

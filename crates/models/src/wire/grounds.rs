@@ -79,13 +79,13 @@ impl GroundsReader {
         &all[replace(&mut self.told, all.len())..]
     }
 
-    /// Lets the finished answer carry them.
-    pub(crate) fn add_to(mut self, reply: &mut Reply) {
+    /// The grounds of the finished answer, if it has any.
+    pub(crate) fn finish(mut self, reply: &Reply) -> Option<Grounds> {
         // A block without its end has become the text.
         if self.thought > 0 && reply.text.trim_start().starts_with("<think>") {
             self.grounds.reasoning.clear();
         }
-        reply.carry(&self.grounds);
+        (self.grounds != Grounds::default()).then_some(self.grounds)
     }
 
     fn read_openai(&mut self, draft: &Draft, chunk: &Value) {

@@ -1,6 +1,7 @@
 //! `[models]`, `[models.NAME]` and `[budgets.labels.NAME]`.
 
 mod additions;
+mod configured;
 pub(super) mod environment;
 mod price;
 pub(super) mod scripted;
@@ -10,14 +11,14 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_actors::models::{LabelBudget, Model, ModelHeaders, ModelOptions, ModelSettings};
+use crane_actors::models::{LabelBudget, ModelHeaders, ModelSettings};
 use crane_core::model::ModelSpec;
 use crane_core::money::Usd;
-use crane_models::proxy::ProviderWires;
-use crane_models::{Additions, HttpModel, Provider, Timeouts, Wire};
+use crane_models::{Additions, Provider, Timeouts, Wire};
 
 use super::reader::{Reader, Section};
 use super::secrets::is_name;
+pub(crate) use configured::{ConfiguredModel, ConfiguredModels};
 
 /// Longest name of a model, or of a label with a budget, in bytes.
 const NAME_BYTES: usize = 64;
@@ -45,33 +46,55 @@ pub struct ModelsConfig {
     pub labels: BTreeMap<String, LabelBudget>,
 }
 
-impl ModelsConfig {
-    /// The models with their clients, which connect at their first call.
-    pub fn options(&self) -> ModelOptions {
-        let models = self.without_tiers().map(|(name, (settings, provider))| {
-            let timeouts = self.timeouts.get(name).copied().unwrap_or_default();
-            let additions = self.additions.get(name).cloned().unwrap_or_default();
-            let client = HttpModel::new(provider.clone()).with_timeouts(timeouts);
-            let forwarded = self.forward_headers.get(name).cloned().unwrap_or_default();
-            let client = client.with_forward_headers(forwarded);
-            let client = client.with_price_tiers(self.tiers_of(name));
-            let client: Arc<dyn Model> = Arc::new(client.with_additions(additions));
-            (name.clone(), (settings.clone(), client))
-        });
-        ModelOptions {
-            planner: None,
-            wires: Some(Arc::new(ProviderWires)),
-            models: models.collect(),
-            default: self.default.clone(),
-            labels: self.labels.clone(),
-        }
-    }
-}
-
 /// Reads all models, and the budgets of labels.
 pub(super) fn read(reader: &mut Reader) -> ModelsConfig {
     let mut names = names(reader, "models");
     names.retain(|name| name != "default");
+    let default = default_models(reader, &names);
+    let models = names.iter().filter_map(|name| {
+        let model = model(reader, &format!("models.{name}"))?;
+        Some((name.as_str().into(), model))
+    });
+    let mut models: BTreeMap<Arc<str>, ConfiguredModel> = models.collect();
+    // The other settings are read for an invalid model too, so that all mistakes are reported at once.
+    for name in &names {
+        let model = models.get_mut(name.as_str());
+        let wire = model.as_ref().map(|model| model.provider.wire);
+        let additions = additions::read(reader, name, wire);
+        if let Some(model) = model {
+            model.additions = Some(additions);
+        }
+    }
+    for name in &names {
+        let headers = additions::forwarded(reader, name);
+        if let Some(model) = models.get_mut(name.as_str()) {
+            model.forward_headers = Some(headers);
+        }
+    }
+    for name in &names {
+        let timeouts = timeouts(reader, name);
+        if let Some(model) = models.get_mut(name.as_str()) {
+            model.timeouts = Some(timeouts);
+        }
+    }
+    let labels = labels(reader);
+    for name in &names {
+        let tiers = price::tiers(reader, name);
+        if let Some(model) = models.get_mut(name.as_str()) {
+            model.tiers = tiers;
+        }
+    }
+    let configured = ConfiguredModels {
+        models,
+        stand_in: None,
+        default,
+        labels,
+    };
+    configured.into_released()
+}
+
+/// Reads `models.default`. Without it, the default is the only model that steps can call, if there is just one.
+fn default_models(reader: &mut Reader, names: &[String]) -> Vec<Arc<str>> {
     // An entry for any model serves only the proxy, whose requests name one.
     let is_any = |name: &&String| reader.json(&["models", name, "model"]) == Provider::ANY_MODEL;
     let callable: Vec<&String> = names.iter().filter(|name| !is_any(name)).collect();
@@ -87,7 +110,7 @@ pub(super) fn read(reader: &mut Reader) -> ModelsConfig {
         false => Err(format!("unknown model {name:?}; add [models.{name}]")),
     };
     let is_table = reader.is_table("models.default");
-    let default = reader.section("models").read(
+    reader.section("models").read(
         "default",
         only,
         |value| match is_table {
@@ -95,36 +118,7 @@ pub(super) fn read(reader: &mut Reader) -> ModelsConfig {
             false => value.list()?.into_iter().map(known).collect(),
         },
         |names| names.iter().map(|name| &**name).collect(),
-    );
-    let models = names.iter().filter_map(|name| {
-        Some((
-            name.as_str().into(),
-            model(reader, &format!("models.{name}"))?,
-        ))
-    });
-    let models: BTreeMap<Arc<str>, (ModelSettings, Provider)> = models.collect();
-    let additions = names.iter().map(|name| {
-        let wire = models.get(name.as_str()).map(|(_, provider)| provider.wire);
-        (name.as_str().into(), additions::read(reader, name, wire))
-    });
-    let mut config = ModelsConfig {
-        additions: additions.collect(),
-        forward_headers: names
-            .iter()
-            .map(|name| (name.as_str().into(), additions::forwarded(reader, name)))
-            .collect(),
-        models,
-        timeouts: names
-            .iter()
-            .map(|name| (name.as_str().into(), timeouts(reader, name)))
-            .collect(),
-        default,
-        labels: labels(reader),
-    };
-    for name in &names {
-        config.add_tiers(name, &price::tiers(reader, name));
-    }
-    config
+    )
 }
 
 fn names(reader: &mut Reader, section: &str) -> Vec<String> {
@@ -139,7 +133,7 @@ fn names(reader: &mut Reader, section: &str) -> Vec<String> {
     names
 }
 
-fn model(reader: &mut Reader, place: &str) -> Option<(ModelSettings, Provider)> {
+fn model(reader: &mut Reader, place: &str) -> Option<ConfiguredModel> {
     let secrets = reader.tables("secrets");
     let mut section = reader.section(place);
     let wire = section.optional("wire", str::parse, |wire: &Wire| wire.as_str().to_owned());
@@ -183,14 +177,12 @@ fn model(reader: &mut Reader, place: &str) -> Option<(ModelSettings, Provider)> 
         requests_per_minute,
         tokens_per_minute,
     };
-    Some((
-        settings,
-        Provider {
-            wire: wire?,
-            url: url?,
-            model: model?,
-        },
-    ))
+    let provider = Provider {
+        wire: wire?,
+        url: url?,
+        model: model?,
+    };
+    Some(ConfiguredModel::new(settings, provider))
 }
 
 fn timeouts(reader: &mut Reader, name: &str) -> Timeouts {

@@ -17,13 +17,7 @@ impl Run {
         mut outcome: Outcome,
         duration_us: u64,
     ) -> Option<Outcome> {
-        let mut grounds = None;
-        if let Outcome::Answered(completion) = &mut outcome
-            && let Some(carried) = completion.reply.grounds()
-        {
-            Arc::make_mut(completion).reply.drop_grounds();
-            grounds = Some(Arc::new(carried));
-        }
+        let grounds = outcome.take_grounds().map(|it| Arc::new(it.truncated()));
         let outcome = self.settle_model(cx, step, outcome, duration_us)?;
         if let Some(grounds) = grounds
             && matches!(outcome, Outcome::Completed(_))

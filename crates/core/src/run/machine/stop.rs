@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::context::Context;
 use super::messages::Rejected;
-use crate::delta::reasoning_index;
+use crate::delta::Channel;
 use crate::event::Addition;
 use crate::ids::{Attempt, StepIndex};
 use crate::limits::STOPPED_TEXT_BYTES;
@@ -16,24 +16,23 @@ impl Run {
     #[doc(hidden)]
     pub fn streamed(
         &self,
-        text_of: impl Fn(StepIndex, Attempt) -> Option<String>,
+        text_of: impl Fn(StepIndex, Channel, Attempt) -> Option<String>,
     ) -> Vec<Streamed> {
         let mut streamed = Vec::new();
         let mut room = STOPPED_TEXT_BYTES;
         for (step, state) in self.steps_that_are(StepStatus::Running) {
-            for index in [step, reasoning_index(step)] {
-                let text = text_of(index, state.attempt);
+            for channel in Channel::ALL {
+                let text = text_of(step, channel, state.attempt);
                 let Some(text) = text.filter(|text| text.len() <= room) else {
                     continue;
                 };
                 room -= text.len();
-                let addition = if index == step {
-                    Addition::TextStopped { text: text.into() }
-                } else {
-                    Addition::GroundsNoted(Arc::new(Grounds {
+                let addition = match channel {
+                    Channel::Text => Addition::TextStopped { text: text.into() },
+                    Channel::Reasoning => Addition::GroundsNoted(Arc::new(Grounds {
                         reasoning: text,
                         ..Grounds::default()
-                    }))
+                    })),
                 };
                 streamed.push(Streamed {
                     step,

@@ -4,7 +4,7 @@
 use std::str::Split;
 
 use crane_actors::Runtime;
-use crane_core::delta::{StepDelta, reasoning_address};
+use crane_core::delta::{Channel, LivePiece};
 use crane_core::payload::{Payload, is_left_out};
 use crane_core::run::read::record_of;
 use crane_core::{Record, Run, Seq, limits};
@@ -45,7 +45,7 @@ impl Followed {
     pub(super) async fn fold(
         &mut self,
         frames: &mut Frames<'_>,
-    ) -> Result<Option<StepDelta>, RouteError> {
+    ) -> Result<Option<LivePiece>, RouteError> {
         for frame in &mut frames.0 {
             let field = |name: &str| frame.split('\n').find_map(|line| line.strip_prefix(name));
             let Some(data) = field("data: ") else {
@@ -53,12 +53,9 @@ impl Followed {
             };
             if let Some(seq) = field("id: ").and_then(|id| id.parse().ok()) {
                 self.apply(Seq(seq), data).await?;
-            } else if field("event: ") == Some(StepDelta::NAME) {
-                return serde_json::from_str(data).map_err(RouteError::internal);
-            } else if field("event: ") == Some(StepDelta::REASONING) {
-                let piece: StepDelta = serde_json::from_str(data).map_err(RouteError::internal)?;
-                let step = reasoning_address(&piece.step);
-                return Ok(Some(StepDelta { step, ..piece }));
+            } else if let Some(channel) = field("event: ").and_then(Channel::of_event) {
+                let delta = serde_json::from_str(data).map_err(RouteError::internal)?;
+                return Ok(Some(LivePiece { channel, delta }));
             }
         }
         Ok(None)

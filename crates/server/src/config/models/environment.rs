@@ -10,6 +10,7 @@ use crane_models::{Additions, Provider, Wire};
 use super::super::reader::Reader;
 use super::super::secrets::Variables;
 use super::super::{Config, Purpose};
+use super::{ConfiguredModel, ConfiguredModels};
 
 /// Sets the default of `from_env`. The SDKs give it to the nodes that they start.
 const DEFAULT_VARIABLE: &str = "CRANE_MODELS_FROM_ENV";
@@ -104,7 +105,6 @@ pub(in crate::config) fn add(
         // record and the budget.
         None => purpose == Purpose::Work && config.node.data.join(SDK_FOLDER).is_dir(),
     };
-    let (config, secrets) = (&mut config.models, &mut config.secrets);
     // A table of that name is a model.
     if reader
         .tables("models")
@@ -114,6 +114,8 @@ pub(in crate::config) fn add(
     {
         return Vec::new();
     }
+    let mut configured = ConfiguredModels::from_released(&config.models);
+    let models = &mut configured.models;
     let mut warnings = Vec::new();
     for known in &KNOWN {
         let Some(found) = known.find_key(variables) else {
@@ -126,7 +128,7 @@ pub(in crate::config) fn add(
                 continue;
             }
         };
-        let mut others = config.models.values().map(|(_, other)| other);
+        let mut others = models.values().map(|other| &other.provider);
         // Another variable may be meant for another service, so it takes no request away from an entry of the file.
         let is_rival = |other: &Provider| match found.variable == known.key {
             true => other.is_same_service(&provider),
@@ -136,17 +138,18 @@ pub(in crate::config) fn add(
             continue;
         }
         warnings.extend(known.passed_over(&found, variables));
-        let name = free(known.wire.as_str(), |name| config.models.contains_key(name));
-        let settings = known.settings(&found, secrets);
-        if let Some(header) = found.header.filter(|_| settings.key.is_some()) {
-            let additions = Additions {
+        let name = free(known.wire.as_str(), |name| models.contains_key(name));
+        let settings = known.settings(&found, &mut config.secrets);
+        let mut model = ConfiguredModel::new(settings, provider);
+        if let Some(header) = found.header.filter(|_| model.settings.key.is_some()) {
+            model.additions = Some(Additions {
                 key_header: Some(header.to_owned()),
                 ..Additions::default()
-            };
-            config.additions.insert(name.as_str().into(), additions);
+            });
         }
-        config.models.insert(name.into(), (settings, provider));
+        models.insert(name.into(), model);
     }
+    config.models = configured.into_released();
     warnings
 }
 

@@ -1,21 +1,15 @@
 //! `price` of a model, with its tiers.
 
-use std::sync::Arc;
-
-use crane_actors::models::ModelSettings;
 use crane_core::model::{Price, PriceTier};
-use crane_models::Provider;
 use serde_json::{Map, Value as Json, json};
 
 use super::super::file::parse_json;
 use super::super::reader::Reader;
 use super::super::value::Value;
-use super::{COUNTS, ModelsConfig, dollars, require};
+use super::{COUNTS, dollars, require};
 
 const RATES: [&str; 4] = ["input", "cached", "cache_write", "output"];
 const EXAMPLE: &str = "{ above = 200000, input = 2.00, output = 7.50 }";
-/// Stands between the name of a model and the threshold in the name of a tier's entry. No model has a space in its name.
-const ABOVE: &str = " above ";
 
 /// Reads the base rates of the price at `place`.
 pub(super) fn base(reader: &mut Reader, place: &str) -> Option<Price> {
@@ -129,37 +123,4 @@ fn shown(tier: &PriceTier) -> Json {
         shown["cache_write"] = rate.dollars().into();
     }
     shown
-}
-
-// `ModelsConfig` and all that it holds are released as exhaustive structs, so tiers cannot have a field. Each is an entry
-// of `models` instead, which is the model at the tier's rates. Only the functions below know that.
-impl ModelsConfig {
-    /// Gives tiers to a model that has an entry.
-    pub(super) fn add_tiers(&mut self, name: &str, tiers: &[PriceTier]) {
-        let Some(model) = self.models.get(name).cloned() else {
-            return;
-        };
-        for tier in tiers {
-            let mut entry = model.clone();
-            entry.0.spec.price = Some(tier.price);
-            let name = format!("{name}{ABOVE}{}", tier.above);
-            self.models.insert(name.into(), entry);
-        }
-    }
-
-    /// The tiers of a model's price, in no particular order.
-    pub(super) fn tiers_of(&self, name: &str) -> Vec<PriceTier> {
-        let tiers = self.models.iter().filter_map(|(entry, (settings, _))| {
-            let above = entry.strip_prefix(name)?.strip_prefix(ABOVE)?;
-            Some(PriceTier::new(above.parse().ok()?, settings.spec.price?))
-        });
-        tiers.collect()
-    }
-
-    /// The entries that are models.
-    pub(super) fn without_tiers(
-        &self,
-    ) -> impl Iterator<Item = (&Arc<str>, &(ModelSettings, Provider))> {
-        self.models.iter().filter(|(name, _)| !name.contains(ABOVE))
-    }
 }

@@ -1,14 +1,15 @@
 //! `testing.models`, which only the node of a testing kit has: the address at which the kit answers for all models.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crane_actors::models::{ModelHeaders, ModelSettings};
-use crane_core::model::{ModelSpec, Models, Price};
+use crane_core::model::{ModelSpec, Price};
 use crane_core::money::Usd;
 use crane_models::{Provider, Wire};
 
 use super::super::reader::Reader;
-use super::ModelsConfig;
+use super::{ConfiguredModel, ConfiguredModels, ModelsConfig};
 
 /// The model of a step that names none, unless the file has one for that.
 const DEFAULT: &str = "scripted";
@@ -26,29 +27,45 @@ pub(in crate::config) fn redirect(
     let Some(url) = section.optional("models", Provider::parse_url, ToString::to_string) else {
         return;
     };
-    config.models.retain(|name, _| configured.contains(name));
-    for (settings, provider) in config.models.values_mut() {
-        provider.url.clone_from(&url);
-        settings.key = None;
-        settings.headers = ModelHeaders::default();
+    let mut redirected = ConfiguredModels::from_released(config);
+    let models = &mut redirected.models;
+    models.retain(|name, _| configured.contains(name));
+    for model in models.values_mut() {
+        model.provider.url.clone_from(&url);
+        model.settings.key = None;
+        model.settings.headers = ModelHeaders::default();
     }
-    let entry = |wire: Wire, model: &str| {
-        let (url, model) = (url.clone(), model.to_owned());
-        (settings(), Provider { wire, url, model })
+    let kit = |wire: Wire, model: &str| Provider {
+        wire,
+        url: url.clone(),
+        model: model.to_owned(),
     };
-    let models = &mut config.models;
-    if models.values().all(|(_, other)| other.takes_any_model()) {
-        config.default = vec![DEFAULT.into()];
-        models.insert(DEFAULT.into(), entry(Wire::OpenAi, DEFAULT));
+    if models
+        .values()
+        .all(|other| other.provider.takes_any_model())
+    {
+        redirected.default = vec![DEFAULT.into()];
+        add(models, DEFAULT, kit(Wire::OpenAi, DEFAULT));
     }
     for wire in Wire::ALL.into_iter().filter(|wire| wire.family() == *wire) {
-        let mut others = models.values().map(|(_, other)| other);
+        let mut others = models.values().map(|other| &other.provider);
         if !others.any(|other| other.takes_any_model() && other.wire.family() == wire) {
             let name = format!("{DEFAULT}-{}", wire.as_str());
-            models.insert(name.into(), entry(wire, Provider::ANY_MODEL));
+            add(models, &name, kit(wire, Provider::ANY_MODEL));
         }
     }
-    models.insert(Models::STAND_IN.into(), entry(Wire::OpenAi, DEFAULT));
+    redirected.stand_in = Some(ConfiguredModel::new(settings(), kit(Wire::OpenAi, DEFAULT)));
+    *config = redirected.into_released();
+}
+
+/// Adds a model of the kit. If the file has one of that name, its tiers and the settings of its client stay.
+fn add(models: &mut BTreeMap<Arc<str>, ConfiguredModel>, name: &str, provider: Provider) {
+    if let Some(model) = models.get_mut(name) {
+        model.settings = settings();
+        model.provider = provider;
+    } else {
+        models.insert(name.into(), ConfiguredModel::new(settings(), provider));
+    }
 }
 
 fn settings() -> ModelSettings {

@@ -6,7 +6,6 @@ use super::sight::{Sight, takes_words};
 use super::values::{ProxiedReply, Values, Wanted, conversation_of};
 use crate::delta::StepDelta;
 use crate::ids::{Address, Attempt, StepIndex};
-use crate::model::Reply;
 use crate::run::view::StepNames;
 use crate::run::{Run, StepStatus};
 
@@ -135,9 +134,7 @@ impl ShownText {
         let output = run.output(step).filter(|_| is_shown || self.is_withheld());
         if !self.grounds.streamed.is_some_and(is_streaming) {
             let grounds = match (self.source, output) {
-                (Source::Proxied, Some(_)) => {
-                    values.reply(run, step, proxied)?.and_then(Reply::grounds)
-                }
+                (Source::Proxied, Some(_)) => values.grounds(run, step, proxied)?,
                 _ => run.grounds(step).filter(|_| is_shown).cloned(),
             };
             self.grounds.replace(grounds.unwrap_or_default());

@@ -10,7 +10,7 @@ use super::progress::{self, has_asked, is_at_work, is_replaced, precedes};
 use super::sight::Sight;
 use super::texts::ShownText;
 use super::values::{ProxiedReply, Values, Wanted};
-use crate::delta::StepDelta;
+use crate::delta::{Channel, LivePiece};
 use crate::ids::{Attempt, RunId, Seq, StepIndex};
 use crate::json::Json;
 use crate::run::{Phase, Run, RunStatus, StepStatus};
@@ -121,13 +121,14 @@ impl TurnMessages {
     }
 
     /// Takes a piece of live text. If the run has events that no update has seen, it appears with the next one.
-    pub fn add_text(&mut self, run: &Run, piece: &StepDelta) {
+    #[doc(hidden)]
+    pub fn add_piece(&mut self, run: &Run, live: &LivePiece) {
+        let piece = &live.delta;
         let is_running = |step: &StepIndex| {
             let state = run.step(*step);
             state.is_some_and(|it| it.status == StepStatus::Running && it.attempt == piece.attempt)
         };
-        let address = piece.reasoning_of().unwrap_or(piece.step.as_str());
-        let Some(step) = run.find(address).filter(is_running) else {
+        let Some(step) = run.find(piece.step.as_str()).filter(is_running) else {
             return;
         };
         self.scan(run);
@@ -141,7 +142,7 @@ impl TurnMessages {
         else {
             return;
         };
-        if piece.reasoning_of().is_some() {
+        if live.channel == Channel::Reasoning {
             if text.grounds.add(piece) && self.shown == Some(run.seq) {
                 let all = text.grounds.reasoning();
                 match find_text(&mut self.messages, &reasoning_id(id)) {

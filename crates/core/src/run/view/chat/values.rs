@@ -9,7 +9,7 @@ use super::manner::{self, Manner, Start};
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::model::grant::Grant;
-use crate::model::{FixedArguments, Reply};
+use crate::model::{FixedArguments, Grounded, Grounds, Reply};
 use crate::payload::PayloadHash;
 use crate::proxy::StoredAnswer;
 use crate::run::Run;
@@ -39,7 +39,7 @@ pub(super) struct Values {
     /// The manner of each proxied call that stores its settings itself.
     manners: BTreeMap<StepIndex, Manner>,
     /// The output that was read last of a model step. Its text and all of its calls are in there.
-    reply: Option<(Json, Reply)>,
+    reply: Option<(Json, Grounded<Reply>)>,
 }
 
 /// What counts here of a model's task.
@@ -150,6 +150,28 @@ impl Values {
         step: StepIndex,
         proxied: ProxiedReply<'_>,
     ) -> Result<Option<&Reply>, Wanted> {
+        let reply = self.grounded_reply(run, step, proxied)?;
+        Ok(reply.map(|reply| &reply.answer))
+    }
+
+    /// The grounds in the stored response of a proxied call.
+    pub(super) fn grounds(
+        &mut self,
+        run: &Run,
+        step: StepIndex,
+        proxied: ProxiedReply<'_>,
+    ) -> Result<Option<Grounds>, Wanted> {
+        let reply = self.grounded_reply(run, step, proxied)?;
+        let grounds = reply.and_then(|reply| reply.grounds.clone());
+        Ok(grounds.map(Grounds::truncated))
+    }
+
+    fn grounded_reply(
+        &mut self,
+        run: &Run,
+        step: StepIndex,
+        proxied: ProxiedReply<'_>,
+    ) -> Result<Option<&Grounded<Reply>>, Wanted> {
         let Some(output) = run.output(step) else {
             return Ok(None);
         };
@@ -163,7 +185,7 @@ impl Values {
                 }
                 None => self.read(output)?,
             };
-            self.reply = Some((output.clone(), reply));
+            self.reply = Some((output.clone(), Grounded::from_released_reply(reply)));
         }
         Ok(self.reply.as_ref().map(|(_, reply)| reply))
     }

@@ -16,7 +16,7 @@ use super::{ENDED, Serving};
 use crate::ids::StepIndex;
 use crate::limits::PROXY_CANDIDATES;
 use crate::model::entry_of;
-use crate::proxy::{ProxyAnswer, ProxyInput, RequestDigest, StoredAnswer};
+use crate::proxy::{ProxyAnswer, ProxyInput, ReplayedAnswer, RequestDigest, StoredAnswer};
 use crate::run::state::notes::Note;
 use crate::run::state::provider_errors::{FollowedError, SentRequest};
 use crate::run::state::proxy::{Caller, RecordedRequest};
@@ -332,10 +332,11 @@ impl Serving<'_, '_> {
             .zip(self.followed_error(&input.parent, step));
         found.map_or(ENDED, |(call, error)| ProxyAnswer::Recorded {
             call,
-            answer: match error.is_broken_off {
-                true => error.response.to_broken_off(),
-                false => error.response.to_json(),
-            },
+            answer: ReplayedAnswer {
+                response: error.response.clone(),
+                is_broken_off: error.is_broken_off,
+            }
+            .to_released(),
         })
     }
 }

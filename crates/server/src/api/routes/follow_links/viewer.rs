@@ -11,7 +11,7 @@
 use crane_actors::Runtime;
 use crane_actors::follow_links::{Grant, OpenQuestion, open_questions};
 use crane_api_types::{FollowMessage, FollowedQuestion};
-use crane_core::delta::StepDelta;
+use crane_core::delta::{Channel, StepDelta};
 use crane_core::event::{CallKind, WaitKind};
 use crane_core::{Event, Record, Run, RunId, RunStatus, Seq};
 use crane_router::RouteError;
@@ -47,9 +47,11 @@ impl Viewer {
     /// Reads frames of the run's event stream, and adds the messages that follow from them.
     pub(super) async fn read(&mut self, frames: &[u8], out: &mut String) -> Result<(), RouteError> {
         let mut frames = Frames::of(frames)?;
-        while let Some(delta) = self.followed.fold(&mut frames).await? {
+        while let Some(piece) = self.followed.fold(&mut frames).await? {
             self.show_status(out).await?;
-            self.show_text(delta, out)?;
+            if piece.channel == Channel::Text {
+                self.show_text(piece.delta, out)?;
+            }
         }
         self.show_status(out).await
     }

@@ -117,7 +117,7 @@ impl Live {
                 transcript.update(&followed.run).await?;
                 delta
                     .iter()
-                    .for_each(|it| transcript.add_text(&followed.run, it));
+                    .for_each(|it| transcript.add_piece(&followed.run, it));
             }
             if delta.is_none() {
                 break;
