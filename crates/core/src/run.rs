@@ -21,16 +21,19 @@
 
 mod abort;
 mod agent;
+mod approvals;
 mod budget;
 mod calls;
 mod child;
 mod fork;
 pub mod graph;
 mod machine;
+mod replays;
 mod retry;
 mod state;
 #[cfg(test)]
 mod tests;
+mod threads;
 mod undo;
 mod values;
 pub mod view;

@@ -13,6 +13,7 @@ mod chat;
 mod context;
 mod cut_off;
 pub(super) mod driver;
+mod grounds;
 mod request;
 pub(super) mod state;
 mod thread;

@@ -262,7 +262,7 @@ impl Run {
         memory.mark_unused(step, event);
         memory.steps.insert(event, step.clone());
         if let Some((replay, call)) = self.facts.replay.as_mut().zip(step.call.as_ref()) {
-            replay.add(&step.source_step, call, event);
+            replay.index_mut().add(&step.source_step, call, event);
         }
         // It counts when it is kept, so that a fork has as much room as its source had.
         self.facts.bytes -= step.output.as_str().len();
@@ -292,8 +292,8 @@ impl Run {
             .map_or(0, |changes| changes.value.as_str().len());
         self.set_changes(step, changes);
         self.note_replayed(step, &done, event);
-        if done.edited.is_some() {
-            self.facts.calls.approved.insert(step, done.edited);
+        if let Some(edited) = done.edited {
+            self.facts.approvals.inherit_edit(step, edited);
         }
         let input = self.wait(step).is_none().then(|| input.clone());
         self.finish(step, at, |state| {

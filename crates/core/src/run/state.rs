@@ -1,12 +1,10 @@
 //! What a run consists of: its folded facts, the state of its live actor, and what readers add to their copy.
 
-pub(super) mod approval;
 pub(super) mod children;
 mod decisions;
 pub(super) mod doubts;
 mod eras;
 pub(super) mod facts;
-pub(super) mod inbox;
 pub(super) mod kind;
 pub(super) mod late;
 pub(super) mod ledger;
@@ -18,14 +16,11 @@ pub(super) mod proxy;
 pub(super) mod queuing;
 pub(super) mod readers;
 mod record;
-pub(super) mod rehearsal;
-pub(super) mod replay;
 pub(super) mod rewinds;
 pub(super) mod status;
 pub(super) mod step;
 pub(super) mod storage;
 pub(super) mod subjects;
-pub(super) mod thread;
 pub(super) mod undos;
 pub(super) mod versions;
 pub(super) mod wait;

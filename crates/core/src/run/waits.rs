@@ -3,7 +3,6 @@
 mod approvers;
 mod arrival;
 mod early;
-mod inbox;
 pub(super) mod open_waits;
 pub(super) mod signal;
 pub(super) mod signals;

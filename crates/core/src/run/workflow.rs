@@ -31,3 +31,5 @@ mod request;
 mod resolve;
 mod thread_state;
 mod versions;
+
+pub(super) use rehearsal::state::Rehearsal;

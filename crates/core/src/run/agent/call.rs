@@ -99,7 +99,7 @@ impl Run {
 
     /// The input of an agent's call that a person has edited, with the fixed arguments.
     pub(in crate::run) fn edited_input(&self, step: StepIndex) -> Option<Json> {
-        let edited = self.facts.calls.approved.get(&step)?.as_ref()?;
+        let edited = self.facts.approvals.edited_input(step)?;
         let edited = self.payload(edited).map(Json::to_value).unwrap_or_default();
         Some(Json::from_value(&self.fixed(step).apply(edited)))
     }
@@ -114,12 +114,7 @@ impl Run {
 
     /// Whether an agent's call was made with this input: by a person's edit, or else by the model.
     fn was_called_with(&self, agent: StepIndex, step: StepIndex, input: &Value) -> Option<bool> {
-        let edited = self
-            .facts
-            .calls
-            .approved
-            .get(&step)
-            .and_then(Option::as_ref);
+        let edited = self.facts.approvals.edited_input(step);
         let fixed = self.fixed(step);
         let used = match edited.or(self.step(step)?.input.as_ref()) {
             // An edit need not repeat the fixed arguments.

@@ -19,6 +19,7 @@ use crate::model::task::{ModelTask, THREAD};
 use crate::model::{ContentPart, Conversation, Message, Reply, state};
 use crate::run::Run;
 use crate::run::machine::context::Context;
+use crate::run::threads::TurnFacts;
 use crate::tool::{ErrorKind, ToolError};
 
 /// The place of the inbox call in a turn of an agent: behind all calls of its model.
@@ -93,7 +94,7 @@ impl Run {
 
     /// The conversation of the thread as it was before this event. The `strikes` count against interrupted turns.
     fn thread_conversation(&self, before: Seq, strikes: u32) -> Result<Vec<Message>, ToolError> {
-        let given = self.turn_facts().and_then(|it| it.handover.state.as_ref());
+        let given = self.turn_facts().and_then(TurnFacts::initial_state);
         let given = given.and_then(|state| self.payload(state));
         let given = state::read(&given.map(Json::to_value).unwrap_or_default());
         let mut pieces = vec![(Seq(0), given.map_err(ToolError::invalid_input)?)];
@@ -146,7 +147,7 @@ impl Run {
         let agents = self.thread_agents();
         if agents.iter().any(|(_, _, agent)| self.still_counts(*agent)) {
             self.note_state(cx, code, self.conversation_state(0, cx.limits)?);
-        } else if turn.new_state.is_none()
+        } else if turn.new_state().is_none()
             && self.continues_cut_off()
             // No model has tried these messages, and one that it refuses would stay in the state.
             && let Ok(state) = self.conversation_state(limits::REFUSAL_STRIKES, cx.limits)

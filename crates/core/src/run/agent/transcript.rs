@@ -154,12 +154,7 @@ impl Run {
             let text = self.payload(value).map_or("", Json::as_str);
             cut(media::noted(text).as_deref().unwrap_or(text))
         };
-        let edited = self
-            .facts
-            .calls
-            .approved
-            .get(&step)
-            .and_then(Option::as_ref);
+        let edited = self.facts.approvals.edited_input(step);
         let edited = edited.map_or_else(String::new, |input| {
             let own = self
                 .fixed(step)

@@ -161,7 +161,7 @@ impl Run {
     pub(in crate::run) fn tick_or_start(&self) -> String {
         let replay = self.facts.replay.as_ref();
         replay
-            .and_then(|replay| Some(replay.terms.scheduled_at.as_ref()?.to_string()))
+            .and_then(|replay| Some(replay.scheduled_at()?.to_owned()))
             .or_else(|| self.scheduled_at())
             .or_else(|| self.slice_input()?.scheduled_at.clone())
             .unwrap_or_else(|| self.started_at.unwrap_or(self.created_at).to_string())

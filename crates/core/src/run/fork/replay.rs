@@ -1,4 +1,4 @@
-//! A replay is a fork that calls nothing outside but models.
+//! How a [replay](crate::run::replays) reads its source, and takes the results of its calls from it.
 //!
 //! ```text
 //!   a call is ready ── has the source made it? ── yes ──> step_kept
@@ -30,9 +30,9 @@ impl Run {
             return;
         };
         if is_inherited {
-            replay.unreached.insert(step);
+            replay.mark_unreached(step);
         } else if let Some(call) = &done.call {
-            replay.mark_used(call, event);
+            replay.index_mut().mark_used(call, event);
             if let Some(detail) = &call.detail {
                 self.describe_error(step, detail.clone());
             }
@@ -47,11 +47,11 @@ impl Run {
             let Some(((replay, memory), step)) = both.zip(step) else {
                 continue;
             };
-            replay.unreached.remove(&step);
+            replay.mark_reached(step);
             if let Some(event) = memory.kept.get(&step)
                 && let Some(call) = memory.steps.get(event).and_then(|done| done.call.as_ref())
             {
-                replay.mark_used(call, *event);
+                replay.index_mut().mark_used(call, *event);
             }
         }
     }

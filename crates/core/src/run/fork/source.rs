@@ -199,13 +199,7 @@ impl Run {
                 .cloned()
                 .map(Box::new),
             is_summary: self.is_summary(step),
-            edited: self
-                .facts
-                .calls
-                .approved
-                .get(&step)
-                .and_then(Option::as_ref)
-                .map(whole),
+            edited: self.facts.approvals.edited_input(step).map(whole),
         })
     }
 

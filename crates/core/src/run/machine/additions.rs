@@ -45,9 +45,7 @@ impl Run {
             }
             Addition::RewindCleared {} => self.end_rewind(at),
             Addition::GroundsNoted(grounds) => self.keep_grounds(step, grounds),
-            Addition::TextStopped { text } => self.change_turn(|turn| {
-                turn.stopped.insert(step, text);
-            }),
+            Addition::TextStopped { text } => self.keep_stopped_text(step, text),
             Addition::LookUpRequested {} => self.follow_doubt(step, |doubt| {
                 doubt.look_up = None;
                 Some(at)

@@ -101,7 +101,7 @@ impl Run {
         }
         let attempt = state.attempt.next();
         let event = match &definition.action {
-            Action::Wait(_) if self.is_replay() && self.replay_wait(cx, step) => {
+            Action::Wait(_) if self.mode().serves_from_source() && self.replay_wait(cx, step) => {
                 return Ok(());
             }
             Action::Wait(_) if self.is_inbox(step) => return self.begin_inbox(cx, step),
@@ -249,7 +249,7 @@ impl Run {
                     Numbers { first: 0, count: 0 }
                 } else if begun - group.turns_before >= *max_turns {
                     return Err(not_done(*max_turns));
-                } else if every.is_zero() || !self.is_fresh(step) || self.is_replay() {
+                } else if every.is_zero() || !self.is_fresh(step) || self.mode().skips_time() {
                     self.next_turn(step)
                 } else {
                     let at = cx.now.after(*every);

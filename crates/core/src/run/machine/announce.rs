@@ -27,7 +27,7 @@ impl Run {
         self.parent().is_some_and(|it| !self.is_confirmed_by(it))
             && self.facts.origin.ordered_in == Some(self.round)
             && !self.is_undoing()
-            && !self.is_replay()
+            && self.mode().has_effects()
     }
 
     /// Holds a call that is about to start, if it needs the confirmation. Returns whether it does.

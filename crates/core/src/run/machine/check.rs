@@ -6,8 +6,9 @@ use super::waiting::WaitingFor;
 use crate::event::{Event, Record};
 use crate::ids::{Attempt, PartIndex, Seq, StepIndex};
 use crate::plan::{Finding, Step};
+use crate::run::replays::{self, ReplayEvent};
 use crate::run::state::workflows::Stage;
-use crate::run::{Phase, Run, StepState, StepStatus};
+use crate::run::{Phase, Run, StepState, StepStatus, threads};
 
 /// Why a record does not fit the run; the run is as it was.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -132,26 +133,22 @@ impl Run {
             }
             Event::RunRemembered(_)
             | Event::CallRemembered(_)
-            | Event::ChangesRemembered { .. }
-            | Event::RunReplayed(_) => self.phase == Phase::Pending && self.facts.memory.is_some(),
-            Event::RunRehearsed { .. } => self.phase == Phase::Pending && self.is_replay(),
-            Event::ReplayDiverged(_) => self.is_replay() && (open || self.phase == Phase::Pending),
+            | Event::ChangesRemembered { .. } => {
+                self.phase == Phase::Pending && self.facts.memory.is_some()
+            }
+            Event::RunReplayed(_) => replays::accepts(self, ReplayEvent::Begun),
+            Event::RunRehearsed { .. } => replays::accepts(self, ReplayEvent::Rehearsed),
+            Event::ReplayDiverged(_) => replays::accepts(self, ReplayEvent::Diverged),
             Event::RunAdmitted { .. } => self.queued_for().is_some(),
             Event::RunDelayed { .. } => self.phase == Phase::Pending && !self.was_delayed(),
             Event::RunDue => self.delayed_until().is_some(),
-            Event::RunAddressed(_) => self.phase == Phase::Pending && !self.has_thread_record(),
-            Event::MessageSent(_) => {
-                self.phase == Phase::Pending && self.thread().is_some() && self.sent().is_none()
-            }
-            Event::TurnAdmitted { .. } => {
-                self.queued_for_thread().is_some()
-                    || self.has_thread_record() && self.thread().is_none()
-            }
-            Event::TurnInterrupted { .. } | Event::StateSet { .. } => {
-                self.has_thread_record() && (open || self.phase == Phase::Pending)
-            }
-            Event::RunJoined { .. } => self.queued_for_thread().is_some(),
-            Event::RunReleased => self.phase == Phase::Pending && self.joined().is_some(),
+            Event::RunAddressed(_)
+            | Event::MessageSent(_)
+            | Event::TurnAdmitted { .. }
+            | Event::TurnInterrupted { .. }
+            | Event::StateSet { .. }
+            | Event::RunJoined { .. }
+            | Event::RunReleased => threads::accepts(self, event),
             Event::RunStarted => {
                 !self.is_kept_back() && self.phase == Phase::Pending && self.plan.is_some()
             }
@@ -257,8 +254,12 @@ impl Run {
             Event::StepKept { source, .. } => {
                 self.phase == Phase::Running && step.released && self.is_remembered(*source)
             }
-            Event::StepApproximated => self.is_replay() && step.released,
-            Event::CallsReused { .. } => self.is_replay() && open && step.running,
+            Event::StepApproximated => {
+                step.released && replays::accepts(self, ReplayEvent::Approximated)
+            }
+            Event::CallsReused { .. } => {
+                step.running && replays::accepts(self, ReplayEvent::CallsReused)
+            }
             Event::StepSkipped => self.phase == Phase::Running && step.released,
             Event::StepCancelled { .. } => {
                 let idle = step.current

@@ -91,7 +91,7 @@ impl Run {
             (_, Command::Join(turn)) => self.join(cx, turn),
             (_, Command::JoinEnded(turn, end)) => self.end_join(cx, turn, end),
             (_, Command::Gathered(step, attempt, found)) => {
-                self.gathered(cx, (step, attempt), &found)
+                self.gathered(cx, step, attempt, &found)
             }
             (_, Command::StopTurn { by, streamed }) => self.stop_turn(cx, by.as_ref(), streamed)?,
 

@@ -38,7 +38,7 @@ impl Run {
 
     /// The end of a run in which nothing is left to do.
     pub(super) fn ending(&self, cx: &mut Context<'_>) {
-        if self.is_replay() && self.end_diverged(cx) {
+        if self.mode().fails_on_divergence() && self.end_diverged(cx) {
             return;
         }
         let root = self.part(PartIndex(0));

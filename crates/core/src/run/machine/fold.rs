@@ -21,7 +21,7 @@ use crate::plan::Plan;
 use crate::run::graph::Graph;
 use crate::run::state::queuing::Delay;
 use crate::run::state::workflows::Changes;
-use crate::run::{Phase, Run};
+use crate::run::{Phase, Run, threads};
 use crate::time::Timestamp;
 
 /// What an event costs beside its payload, in bytes: frame, numbers, and its share of the state.
@@ -149,18 +149,13 @@ impl Run {
                     self.note_place(at);
                 }
             }
-            Event::RunAddressed(thread) => self.address_to(thread),
-            Event::MessageSent(sent) => self.change_turn(|turn| turn.sent = Some(sent.clone())),
-            Event::TurnAdmitted { state } => self.begin_turn(state.as_ref(), at),
-            Event::TurnInterrupted { messages, runs } => self.change_turn(|turn| {
-                (turn.handover.interrupted, turn.handover.seen) =
-                    (Some(messages.clone()), runs.clone());
-            }),
-            Event::StateSet { state } => self.set_state(state.as_ref()),
-            Event::RunJoined { turn: holder } => {
-                self.change_turn(|turn| turn.joined = Some(*holder))
-            }
-            Event::RunReleased => self.change_turn(|turn| turn.joined = None),
+            Event::RunAddressed(_)
+            | Event::MessageSent(_)
+            | Event::TurnAdmitted { .. }
+            | Event::TurnInterrupted { .. }
+            | Event::StateSet { .. }
+            | Event::RunJoined { .. }
+            | Event::RunReleased => threads::apply(self, &record.event, at),
             Event::RunStarted => {
                 self.phase = Phase::Running;
                 self.started_at = self.started_at.or(Some(at));
@@ -192,7 +187,7 @@ impl Run {
             Event::RunReopened { round, restart, .. } => {
                 self.inherit_own_requests();
                 self.forget_last_times();
-                self.change_turn(|turn| turn.stopped.clear());
+                self.forget_stopped_texts();
                 self.reopen(*round, restart.as_deref(), at);
                 self.restage_all(at);
                 self.release_versions();

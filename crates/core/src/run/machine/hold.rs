@@ -116,11 +116,7 @@ impl Run {
         let is_answered =
             || self.call_state(step).is_some() && self.facts.signals.sent_to(step).is_some();
         if self.facts.graph.call(step).is_some() || is_answered() {
-            self.facts
-                .calls
-                .approved
-                .entry(step)
-                .or_insert_with(|| input.cloned());
+            self.facts.approvals.release(step, input);
         }
         let is_call = self.definition(step).is_some_and(Step::is_call);
         self.change(step, |state| {

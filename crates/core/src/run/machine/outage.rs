@@ -11,8 +11,11 @@ use crate::time::Timestamp;
 impl Run {
     /// How long a step waits for a provider, by the nearest workflow around it that has the option.
     pub(in crate::run) fn longest_outage(&self, step: StepIndex) -> Option<Duration> {
-        // An evaluation reports the failure instead.
-        let catalog = self.live.catalog.get().filter(|_| !self.is_replay())?;
+        let catalog = self
+            .live
+            .catalog
+            .get()
+            .filter(|_| self.mode().waits_for_providers())?;
         let around = self.outward_steps(step);
         let mut workflows = around.filter(|step| self.executor(*step).keeps_a_record());
         workflows.find_map(|step| catalog.outage(self.tool(step)?.as_str()))

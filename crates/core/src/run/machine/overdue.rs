@@ -15,7 +15,7 @@ pub(super) const NOT_DONE: &str = "not done within its timeout";
 
 impl Run {
     /// The time of a step is over for which no call runs here.
-    pub(super) fn time_is_over(&self, cx: &mut Context<'_>, step: StepIndex) {
+    pub(in crate::run) fn time_is_over(&self, cx: &mut Context<'_>, step: StepIndex) {
         let Some((definition, state)) = self.definition(step).zip(self.step(step)) else {
             return;
         };

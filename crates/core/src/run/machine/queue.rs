@@ -54,7 +54,7 @@ impl Run {
     }
 
     /// Nothing keeps the run back any more.
-    pub(super) fn start_with_slot(&self, cx: &mut Context<'_>) {
+    pub(in crate::run) fn start_with_slot(&self, cx: &mut Context<'_>) {
         if self.phase == Phase::Pending && self.live.slot {
             self.start(cx, self.plan.as_deref());
         }

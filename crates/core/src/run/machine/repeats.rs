@@ -67,7 +67,7 @@ impl Run {
             .is_some_and(is_open)
             && self.is_call_at_most_once(step)
             && self.settlement(step).is_none()
-            && !self.is_replay()
+            && self.mode().has_effects()
     }
 
     /// All steps for which [`Self::may_have_had_effect`] holds.
@@ -210,7 +210,7 @@ impl Run {
             .and_then(|workflow| self.code_of(workflow));
         let is_abandoned = self.live.functions.given_up.contains(&step)
             || code.and_then(|code| self.status_of(code)) == Some(StepStatus::Completed);
-        if is_abandoned && self.is_call_at_most_once(step) && !self.is_replay() {
+        if is_abandoned && self.is_call_at_most_once(step) && self.mode().has_effects() {
             let message = format!(
                 "the at-most-once call {} has completed after its caller had given it up, so its effect stands and \
                  the workflow does not know; await the call, and limit its approval with the timeout of Approve",

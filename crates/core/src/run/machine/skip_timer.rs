@@ -23,8 +23,8 @@ impl Run {
         let wait = agenda.deadlines.iter().find(|(due, step)| {
             *due > cx.now && self.waits_for_time(*step) && !self.stands_still(*step)
         });
-        let gathering = self.facts.workflows.inbox.gathering.iter();
-        let gathering = gathering.filter_map(|step| Some((self.step(*step)?.until?, *step)));
+        let gathering = self.facts.workflows.inbox.waiting_calls();
+        let gathering = gathering.filter_map(|step| Some((self.step(step)?.until?, step)));
         let looks = self
             .calls_in_doubt()
             .filter(|step| self.look_up(*step).is_none());
@@ -55,7 +55,7 @@ impl Run {
     }
 
     /// Whether the step is a wait, a call that waits for its approval, or a loop between two of its turns.
-    pub(super) fn waits_for_time(&self, step: StepIndex) -> bool {
+    pub(in crate::run) fn waits_for_time(&self, step: StepIndex) -> bool {
         // Skipping it would let an operator give the default in place of its approvers.
         if self
             .wait(step)

@@ -98,7 +98,7 @@ impl Run {
         if let Some(error) = over_payload("input", &input, cx.limits) {
             return Err(error);
         }
-        if self.is_replay() && self.intercept(cx, step, &input) {
+        if self.mode().serves_from_source() && self.intercept(cx, step, &input) {
             return Ok(());
         }
         // Only undos and restarts make steps stale.
@@ -153,7 +153,7 @@ impl Run {
 
     /// Starts a local call that its function has sent. Its input is the recorded one.
     pub(in crate::run) fn start_local(&self, cx: &mut Context<'_>, step: StepIndex, call: &Call) {
-        if self.intercept_local(cx, step, call) {
+        if self.mode().serves_from_source() && self.intercept_local(cx, step, call) {
             return;
         }
         let input = || {
@@ -299,7 +299,7 @@ impl Run {
     }
 
     /// Carries out what follows from the run's state without an input, as far as the turn has room for it.
-    pub(super) fn settle(&mut self, cx: &mut Context<'_>) {
+    pub(in crate::run) fn settle(&mut self, cx: &mut Context<'_>) {
         loop {
             self.ending(cx);
             // A node that goes down begins nothing new.

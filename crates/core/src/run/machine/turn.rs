@@ -70,7 +70,7 @@ impl Run {
                     continue;
                 }
             }
-            if self.is_replay() && !self.must_pause(&cx.turn) && self.skip_idle_time(cx) {
+            if self.mode().skips_time() && !self.must_pause(&cx.turn) && self.skip_idle_time(cx) {
                 continue;
             }
             // A wait may have begun just now whose time is over already.

@@ -4,23 +4,23 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use super::approval::Approval;
 use super::children::Children;
 use super::doubts::Doubts;
 use super::ledger::Ledger;
 use super::part::{Group, Progress};
 use super::queuing::Queuing;
-use super::replay::Replay;
 use super::storage::Sparse;
 use super::undos::Undos;
 use super::warnings::Warnings;
 use super::workflows::Workflows;
 use crate::event::{ParentOrder, WaitKind};
 use crate::ids::StepIndex;
-use crate::json::Json;
 use crate::run::agent::state::ModelCalls;
+use crate::run::approvals::Approvals;
 use crate::run::fork::Memory;
 use crate::run::graph::Graph;
+use crate::run::replays::Replay;
+use crate::run::threads::TurnFacts;
 use crate::run::values::payloads::NamedPayloads;
 use crate::run::waits::signals::Signals;
 use crate::time::Timestamp;
@@ -41,6 +41,8 @@ pub(in crate::run) struct RunFacts {
     pub(in crate::run) payloads: NamedPayloads,
     pub(in crate::run) ledger: Ledger,
     pub(in crate::run) queuing: Queuing,
+    /// What a message for a thread, or a fork of one, knows of that thread.
+    pub(in crate::run) turn: Option<Box<TurnFacts>>,
     /// When the last retry began.
     pub(in crate::run) reopened_at: Option<Timestamp>,
     /// Since when the run is paused.
@@ -53,6 +55,7 @@ pub(in crate::run) struct RunFacts {
     pub(in crate::run) origin: Origin,
     pub(in crate::run) undos: Sparse<Undos>,
     pub(in crate::run) models: Sparse<ModelCalls>,
+    pub(in crate::run) approvals: Sparse<Approvals>,
     pub(in crate::run) signals: Sparse<Signals>,
     pub(in crate::run) workflows: Sparse<Workflows>,
     pub(in crate::run) warnings: Sparse<Warnings>,
@@ -105,11 +108,7 @@ pub(in crate::run) struct Calls {
     pub(in crate::run) is_suspect: bool,
     /// The steps that have ever ended without an answer. No other step can have an unknown outcome.
     pub(in crate::run) unanswered: BTreeSet<StepIndex>,
-    /// The added calls that a person has approved, with their input if the person has changed it.
-    pub(in crate::run) approved: BTreeMap<StepIndex, Option<Json>>,
     pub(in crate::run) doubts: Sparse<Doubts>,
-    /// The terms and the decisions of the calls that have asked for an approval.
-    pub(in crate::run) approvals: BTreeMap<StepIndex, Approval>,
     /// Bytes of the tracebacks and logs of failed attempts. They have a limit of their own.
     pub(in crate::run) trace_bytes: usize,
 }

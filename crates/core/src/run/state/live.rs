@@ -6,7 +6,6 @@ use std::sync::{Arc, OnceLock};
 
 use super::doubts::RunningBodies;
 use super::proxy::Requests;
-use super::rehearsal::Rehearsal;
 use super::workflows::Functions;
 use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
@@ -14,6 +13,7 @@ use crate::model::History;
 use crate::plan::Plan;
 use crate::run::child::slice::SliceInput;
 use crate::run::values::payloads::PayloadCache;
+use crate::run::workflow::Rehearsal;
 use crate::run::{Rewinds, Run};
 use crate::time::Timestamp;
 use crate::tool::{ToolCatalog, ToolError};

@@ -75,7 +75,8 @@ impl Run {
             .parent_of(call)
             .filter(|_| !self.part_of(call).is_stopped)?;
         let note = Note::Asks(self.recorded_call(call)?.id.clone());
-        (self.phase == Phase::Running && !self.is_replay()).then(|| self.noted(workflow, &note))
+        (self.phase == Phase::Running && self.mode().asks_people())
+            .then(|| self.noted(workflow, &note))
     }
 
     /// Whether a function of the run has asked a person.

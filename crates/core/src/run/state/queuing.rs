@@ -1,6 +1,5 @@
 //! What a run waits for before it starts: its time, the places of its claims, and its turn in a thread, in this order.
 
-use super::thread::TurnFacts;
 use crate::run::{Phase, Run};
 use crate::time::Timestamp;
 
@@ -12,7 +11,6 @@ pub(in crate::run) struct Queuing {
     pub(in crate::run) open_claims: usize,
     /// Whether it still needs its turn in this round.
     pub(in crate::run) needs_turn: bool,
-    pub(in crate::run) turn: Option<Box<TurnFacts>>,
 }
 
 /// The delay of a run.

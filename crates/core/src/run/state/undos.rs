@@ -211,7 +211,7 @@ impl Run {
             .definition(step)
             // What a fork has kept belongs to its source.
             .filter(|definition| {
-                definition.undo.is_some() && self.is_fresh(step) && !self.is_replay()
+                definition.undo.is_some() && self.is_fresh(step) && self.mode().has_effects()
             })
             .zip(self.step(step))
         else {

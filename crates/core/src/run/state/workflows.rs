@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
-use super::inbox::{Inbox, NextLook};
 use super::notes::NOTE;
 use super::proxy::Proxy;
 use super::storage::Unused;
@@ -12,6 +11,7 @@ use super::versions::Versions;
 use crate::event::{CallSite, Divergence, ErrorDetail, RecordedCall};
 use crate::ids::{Address, Attempt, Seq, StepIndex, ToolName};
 use crate::json::Json;
+use crate::run::threads::{Inbox, NextLook};
 use crate::workflow::{AnswerStatus, Caller, OverReason};
 
 /// The workflows of a run that have begun.

@@ -90,9 +90,10 @@ fn a_plain_run_allocates_no_state_of_a_feature() {
             facts.children.is_used(),
             facts.models.is_used(),
             facts.signals.is_used(),
+            facts.approvals.is_used(),
         ]
     };
-    assert_eq!(used(&chain(&["b"])), [false; 4]);
+    assert_eq!(used(&chain(&["b"])), [false; 5]);
     let undone = with(chain(&[]), &[("b", json!({"undo": {"tool": "echo"}}))]);
-    assert_eq!(used(&undone), [true, false, false, false]);
+    assert_eq!(used(&undone), [true, false, false, false, false]);
 }

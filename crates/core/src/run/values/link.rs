@@ -216,7 +216,11 @@ impl Run {
         // A planner's plan gets none: it could approve its own steps with them.
         let may_have = self.plan.as_ref().is_some_and(|plan| plan.uses().links)
             || self.traits().carries_message;
-        if !may_have || self.is_replay() || !input.as_str().contains(LINK) || !self.is_written() {
+        if !may_have
+            || !self.mode().makes_links()
+            || !input.as_str().contains(LINK)
+            || !self.is_written()
+        {
             return Vec::new();
         }
         let Some(definition) = self.definition(step) else {

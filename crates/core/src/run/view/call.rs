@@ -12,7 +12,7 @@ use serde_json::{Map, Value};
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits::{QUESTION_BYTES, SHOWN_INPUT_BYTES};
-use crate::run::machine::approval::{by_name, opening};
+use crate::run::approvals::{by_name, opening};
 use crate::run::state::workflows::Slot;
 use crate::run::{Hold, Run};
 use crate::tool::{CallToApprove, cut_names, file_values, listed};

@@ -138,7 +138,7 @@ fn line<'a>(run: &'a Run, step: StepIndex, own: &[StepIndex]) -> Option<StepLine
             .nth(1)
             .and_then(|parent| run.address(parent)),
         plan_name: called_plan(run, step),
-        edited: matches!(run.facts.calls.approved.get(&step), Some(Some(_))).then_some(true),
+        edited: run.facts.approvals.edited_input(step).map(|_| true),
         error: error.map(|error| error.message.chars().take(OUTLINE_ERROR_CHARS).collect()),
         duration_ms: duration_ms(state),
         started_at: state.started_at,

@@ -1,5 +1,7 @@
 //! What the view of a replay has in addition.
 
+use std::sync::Arc;
+
 use serde::Serialize;
 
 use crate::ids::{Address, RunId};
@@ -24,10 +26,10 @@ impl<'a> ReplayView<'a> {
         let replay = run.facts.replay.as_deref()?;
         Some(Self {
             source: run.forked_from()?,
-            evaluation: replay.terms.options.evaluation,
-            approximate: !replay.approximate.is_empty(),
-            rehearses: replay.rehearsed.as_ref().map(|(function, _)| function),
-            miss: replay.miss.as_deref(),
+            evaluation: replay.options().evaluation,
+            approximate: replay.is_approximate(),
+            rehearses: replay.rehearsed().map(|(function, _)| function),
+            miss: run.miss().map(Arc::as_ref),
         })
     }
 }

@@ -37,7 +37,7 @@ impl Deciding<'_, '_> {
             Some((step, state)) if state.stage == Stage::Dormant => Some(
                 reader
                     .read(call)
-                    .after(self.run.own_terms(step), self.run.approval_terms(step)),
+                    .after(self.run.caller_terms(step), self.run.approval_terms(step)),
             ),
             _ => (!record.ids.contains_key(&call.id)).then(|| reader.read(call)),
         };

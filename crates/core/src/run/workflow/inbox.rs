@@ -12,9 +12,9 @@ use crate::workflow::Entry;
 impl Deciding<'_, '_> {
     /// Returns the messages of an inbox call that its function has cancelled too late.
     pub(super) fn return_cancelled(&mut self, id: &str) -> Result<(), Dropped> {
-        let held = &self.run.facts.workflows.inbox.held;
+        let inbox = &self.run.facts.workflows.inbox;
         match self.record()?.find(id) {
-            Some((step, _)) if held.contains_key(&step) => self.return_messages(step),
+            Some((step, _)) if inbox.has_messages(step) => self.return_messages(step),
             Some(_) | None => Ok(()),
         }
     }
@@ -22,8 +22,8 @@ impl Deciding<'_, '_> {
     /// Returns the messages in the calls whose ends a function has not read when it returns.
     pub(super) fn return_unread(&mut self, entry: &Entry) -> Result<(), Dropped> {
         let (run, record) = (&*self.run, self.record()?);
-        let held = &run.facts.workflows.inbox.held;
-        if held.is_empty() {
+        let mut unread = Vec::from_iter(run.facts.workflows.inbox.calls_with_messages());
+        if unread.is_empty() {
             return Ok(());
         }
         let unreached = entry.unreached.iter().filter_map(|id| record.find(id));
@@ -35,7 +35,6 @@ impl Deciding<'_, '_> {
                 !is_read || own.all(|step| unreached.contains(&step))
             })
         };
-        let mut unread = Vec::from_iter(held.keys().copied());
         unread.retain(|step| run.outward_steps(*step).any(is_unread));
         (unread.into_iter()).try_for_each(|step| self.return_messages(step))
     }

@@ -16,9 +16,11 @@
 
 mod forecast;
 mod functions;
+pub(super) mod state;
 
 use std::sync::Arc;
 
+use self::state::Rehearsal;
 use crate::event::Event;
 use crate::ids::{Address, StepIndex};
 use crate::json::Json;
@@ -27,7 +29,6 @@ use crate::payload::Payload;
 use crate::proxy::{ProxyAnswer, ProxyInput, Refusal};
 use crate::replay::rehearsal::{Forecast, Verdict};
 use crate::run::machine::context::Context;
-use crate::run::state::rehearsal::Rehearsal;
 use crate::run::{Effect, Outcome, Phase, Run, StepStatus};
 use crate::time::Timestamp;
 use crate::workflow::{
@@ -37,7 +38,7 @@ use crate::workflow::{
 impl Run {
     /// The function that this replay rehearses: its address in the source, and its key there.
     pub fn rehearsed(&self) -> Option<&(Address, Arc<str>)> {
-        self.facts.replay.as_ref()?.rehearsed.as_ref()
+        self.facts.replay.as_ref()?.rehearsed()
     }
 
     /// Whether this entry begins a run of the function, so that it needs [`Run::lend_source`] first.

@@ -16,7 +16,7 @@ use crate::model::task::THREAD;
 use crate::model::{AGENT, LLM};
 use crate::plan::{check_workflow, parse_duration, unknown_tool};
 use crate::retry::RetryPolicy;
-use crate::run::state::inbox::InboxTerms;
+use crate::run::threads::InboxTerms;
 use crate::run::values::payloads::over_payload;
 use crate::time::Timestamp;
 use crate::tool::{ApprovalTerms, ToolCatalog, ToolError, ToolSpec};

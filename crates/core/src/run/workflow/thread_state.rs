@@ -13,10 +13,7 @@ impl Deciding<'_, '_> {
         let code = self.reply.code;
         let has_thread = self.run.thread_of_function(code).is_some();
         let Some(state) = state else {
-            let earlier = self
-                .run
-                .turn_facts()
-                .and_then(|turn| turn.new_state.as_ref());
+            let earlier = self.run.turn_facts().and_then(|turn| turn.new_state());
             return match has_thread && earlier.is_some() {
                 true => self.apply(Event::StateSet { state: None }),
                 false => Ok(()),

@@ -10,6 +10,7 @@ use crate::ids::{PartIndex, RunId, StepIndex};
 use crate::json::Json;
 use crate::money::Usd;
 use crate::replay::{Call, Record};
+use crate::run::replays::Replay;
 use crate::run::values::hide;
 use crate::run::values::requests::OMITTED_LINK;
 use crate::run::{Run, StepStatus};
@@ -71,8 +72,8 @@ impl Run {
             is_approximate: self
                 .facts
                 .replay
-                .iter()
-                .any(|replay| !replay.approximate.is_empty()),
+                .as_deref()
+                .is_some_and(Replay::is_approximate),
             miss: self.miss().map(|miss| (**miss).clone()),
         };
         let (models, mut whole, mut children) = (self.around_models(), BTreeSet::new(), Vec::new());
@@ -137,7 +138,7 @@ impl Run {
             .step(step)
             .filter(|state| state.status == StepStatus::Failed);
         let used = self.answer_of_model(step).map(|used| used.model.clone());
-        let mut replay = self.facts.replay.iter();
+        let replay = self.facts.replay.as_deref();
         Call {
             step: self.name_of(step),
             model: used.or_else(|| source?.model.clone()),
@@ -147,7 +148,7 @@ impl Run {
                 .map_or_else(Json::null, |output| self.whole_value(output)),
             error: failed.and_then(|state| Some(state.error.as_ref()?.message.clone())),
             kept: self.is_kept(step),
-            approximate: replay.any(|replay| replay.approximate.contains(&step)),
+            approximate: replay.is_some_and(|replay| replay.is_step_approximate(step)),
             is_abandoned: self.is_abandoned(step),
             tool: asked.tool,
             kind: asked.kind,

@@ -10,9 +10,9 @@ use crate::ids::{Attempt, Seq, StepIndex};
 use crate::json::Json;
 use crate::limits::REPLAY_NEAREST;
 use crate::plan::Repeat;
-use crate::replay::{CallKind, Miss, MissedCall, OnMiss, is_harmless};
+use crate::replay::{CallKind, Miss, MissedCall, OnMiss, is_harmless, is_replay_group};
 use crate::run::machine::context::Context;
-use crate::run::state::replay::{Replay, under};
+use crate::run::replays::SourceIndex;
 use crate::run::{Run, StepStatus};
 use crate::workflow::{Call, ReplayMode};
 
@@ -30,14 +30,41 @@ fn likeness(a: &Json, b: &Json) -> (usize, usize) {
 }
 
 impl Run {
-    /// Keeps a call that is about to start with this input, holds it, or lets the replay diverge. Returns false only if it
-    /// may be made.
-    pub(in crate::run) fn replay_call(
+    /// Decides about a call of a replay that is about to start. Returns false only if the call may be made.
+    pub(in crate::run) fn intercept(
         &self,
         cx: &mut Context<'_>,
         step: StepIndex,
         input: &Json,
     ) -> bool {
+        if !self.executor(step).runs_in_replays() {
+            return self.replay_call(cx, step, input);
+        }
+        let group = self
+            .accepted
+            .as_ref()
+            .and_then(|run| run.worker_group.as_deref());
+        if is_replay_group(group) {
+            return false;
+        }
+        let text = "only a replay worker may run the function of a workflow; start one with `crane eval run --work COMMAND`";
+        cx.note(self.divergence_at(step, text.to_owned()));
+        true
+    }
+
+    /// Decides about a local call that the function of a replay has sent. Returns false only if the call may be made.
+    pub(in crate::run) fn intercept_local(
+        &self,
+        cx: &mut Context<'_>,
+        step: StepIndex,
+        call: &Call,
+    ) -> bool {
+        self.miss().is_some() || self.replay_local(cx, step, call)
+    }
+
+    /// Keeps a call that is about to start with this input, holds it, or lets the replay diverge. Returns false only if it
+    /// may be made.
+    fn replay_call(&self, cx: &mut Context<'_>, step: StepIndex, input: &Json) -> bool {
         let Some(asked) = self.asked_with(step, input.clone()) else {
             let text = "the step calls nothing that a replay knows".to_owned();
             cx.note(self.divergence_at(step, text));
@@ -54,13 +81,8 @@ impl Run {
         true
     }
 
-    /// The same for a local call that its function has sent. It reads no payload.
-    pub(in crate::run) fn replay_local(
-        &self,
-        cx: &mut Context<'_>,
-        step: StepIndex,
-        call: &Call,
-    ) -> bool {
+    /// Keeps a local call, holds it, or lets the replay diverge. Returns false only if it may be made. It reads no payload.
+    fn replay_local(&self, cx: &mut Context<'_>, step: StepIndex, call: &Call) -> bool {
         let options = call.read_options().unwrap_or_default();
         let input = call.input.clone();
         let input = input.unwrap_or_else(|| Json::from_trusted("{}"));
@@ -83,8 +105,8 @@ impl Run {
         true
     }
 
-    /// The same for a wait. Returns false if it begins: a time, an inbox call beyond those of the source, or what the
-    /// source has waited for in vain.
+    /// Ends a wait as the source did, or lets the replay diverge. Returns false if the wait begins instead: a wait for a
+    /// time, an inbox call beyond those of the source, or a wait that never ended in the source.
     pub(in crate::run) fn replay_wait(&self, cx: &mut Context<'_>, step: StepIndex) -> bool {
         let Some(asked) = self.asked_by_wait(step) else {
             return false;
@@ -97,25 +119,10 @@ impl Run {
         true
     }
 
-    /// Whether the step lies where the source has left calls without an outcome.
-    pub(in crate::run) fn is_cut_short(&self, step: StepIndex) -> bool {
-        let mut around = self.outward_steps(step);
-        around.any(|step| self.was_cut_short(step).is_some())
-    }
-
     /// Whether the source has had this step without an outcome, so that no other call may stand in for it.
     fn is_left_open(&self, step: StepIndex) -> bool {
         self.was_cut_short(step).is_some()
             || self.added_by(step).is_none() && self.is_cut_short(step)
-    }
-
-    /// If the source has left this very step without an outcome: whether its timeout was the cause.
-    pub(in crate::run) fn was_cut_short(&self, step: StepIndex) -> Option<bool> {
-        let replay = self.facts.replay.as_ref();
-        let cut_short = &replay
-            .filter(|replay| !replay.cut_short.is_empty())?
-            .cut_short;
-        cut_short.get(&self.replay_key(step)).copied()
     }
 
     fn serve(&self, cx: &mut Context<'_>, step: StepIndex, input: Json, source: Seq) {
@@ -130,7 +137,7 @@ impl Run {
     /// The calls of the source of this tool, in their order.
     fn calls_of(&self, tool: &Arc<str>) -> impl Iterator<Item = (Seq, &Remembered, &SourceCall)> {
         let replay = self.facts.replay.iter();
-        let events = replay.flat_map(move |replay| under(&replay.by_tool, tool.clone()));
+        let events = replay.flat_map(move |replay| replay.index().all_of_tool(tool.clone()));
         events.filter_map(|event| {
             let (done, call) = self.source_step(event)?;
             Some((event, done, call))
@@ -145,25 +152,25 @@ impl Run {
     }
 
     fn find_exact(&self, step: StepIndex, asked: &Asked, without: Option<&str>) -> Option<Seq> {
-        let replay = self.facts.replay.as_deref()?;
+        let index = self.facts.replay.as_deref()?.index();
         let digest = without.and_then(|name| self.call_digest(asked, Some(name)));
         let digest = digest.or_else(|| self.call_digest(asked, None))?;
-        let last = || under(&replay.by_input, digest).next_back();
+        let last = || index.last_with_input(digest);
         let elsewhere = || {
-            let unused = under(&replay.unused_by_input, digest).next();
+            let unused = index.first_unused_with_input(digest);
             unused.or_else(|| last().filter(|_| asked.kind != CallKind::Wait))
         };
-        self.at_same_address(replay, step, digest)
+        self.at_same_address(index, step, digest)
             .or_else(|| elsewhere().filter(|_| !self.is_left_open(step)))
             .filter(|event| self.ends_poll(step, *event))
     }
 
     /// The addresses of added steps tell nothing, since they are numbered as they come.
-    fn at_same_address(&self, replay: &Replay, step: StepIndex, digest: u128) -> Option<Seq> {
+    fn at_same_address(&self, index: &SourceIndex, step: StepIndex, digest: u128) -> Option<Seq> {
         let address = self
             .address(step)
             .filter(|_| self.added_by(step).is_none())?;
-        let event = *replay.by_address.get(address.as_str())?;
+        let event = index.at_address(address.as_str())?;
         let (_, call) = self.source_step(event)?;
         (call.digests.first() == Some(&digest)).then_some(event)
     }
@@ -192,9 +199,9 @@ impl Run {
             return;
         };
         let is_cut_short = self.is_cut_short(step);
-        let next = under(&replay.unused_by_tool, asked.tool.clone()).next();
+        let next = replay.index().first_unused_of_tool(asked.tool.clone());
         let next = next.filter(|_| {
-            replay.terms.options.on_miss == OnMiss::Next && self.was_cut_short(step).is_none()
+            replay.options().on_miss == OnMiss::Next && self.was_cut_short(step).is_none()
         });
         if let Some(source) = next.filter(|event| self.ends_poll(step, *event)) {
             cx.note(Event::StepApproximated.of(step, Attempt(0)));

@@ -147,8 +147,12 @@ impl Run {
                 self.set_changes(step, Changes::of(paths, changes))
             }
             Event::SignalPassed { signal } => self.pass_signal(step, *signal),
-            Event::MessagesTaken { runs, latest } => self.take_messages(step, runs, *latest),
-            Event::MessagesReturned => _ = self.facts.workflows.inbox.held.remove(&step),
+            Event::MessagesTaken { runs, latest } => self
+                .facts
+                .workflows
+                .inbox
+                .take_messages(step, runs, *latest),
+            Event::MessagesReturned => self.facts.workflows.inbox.return_messages(step),
             Event::MessageSent(sent) => self.note_sent_answer(step, sent),
             // Only views read it.
             Event::ErrorTraced(_) => {}
@@ -195,7 +199,10 @@ impl Run {
             }
             Event::CodeSuspended { ignored, resumes } => {
                 self.move_step(step, at, |run| run.suspend(step, ignored, *resumes));
-                if let Some(workflow) = self.parent_of(step).filter(|_| self.is_replay()) {
+                if let Some(workflow) = self
+                    .parent_of(step)
+                    .filter(|_| self.mode().follows_end_order())
+                {
                     self.show_ends(workflow, true, at);
                 }
             }

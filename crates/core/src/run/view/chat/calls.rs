@@ -162,7 +162,7 @@ fn asked_in(run: &Run, step: StepIndex) -> Option<(StepIndex, usize)> {
 }
 
 fn edit_of(run: &Run, step: StepIndex) -> Option<&Json> {
-    run.facts.calls.approved.get(&step)?.as_ref()
+    run.facts.approvals.edited_input(step)
 }
 
 /// The arguments of a call without those that its agent has fixed; `None` if they are too large.

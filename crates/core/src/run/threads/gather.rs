@@ -1,4 +1,4 @@
-//! The wait for the messages of a thread. It holds no slot: the run sleeps between its looks into the line.
+//! The wait of an inbox call. The run polls the line of its thread, and holds no slot between two such *looks*.
 //!
 //! ```text
 //!   step_waiting ──> Effect::Gather ─┬─ Messages ──> messages_taken, step_completed
@@ -9,19 +9,79 @@
 //! A look that ends nothing records nothing, so a run that is loaded again just looks again.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde::Deserialize;
 
 use crate::approvers::People;
 use crate::event::{Event, WaitKind};
 use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
-use crate::limits::{GATHER_PAUSE, GATHERED_BYTES, Limits};
+use crate::limits::{GATHER_PAUSE, GATHERED_BYTES, GATHERED_MESSAGES, Limits};
+use crate::plan::parse_duration;
 use crate::run::machine::context::Context;
-use crate::run::state::inbox::{InboxTerms, NextLook};
 use crate::run::{Effect, Gathered, Gathering, InboxMessage, Run};
+use crate::time::Timestamp;
 use crate::tool::ToolError;
 
+/// When the live actor looks into the line again for a call. A call that has no next look yet looks at once.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::run) struct NextLook {
+    attempt: Attempt,
+    at: Timestamp,
+    /// Whether the last look has no response yet.
+    is_open: bool,
+}
+
+/// When a call stops waiting for more messages.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::run) struct InboxTerms {
+    /// When no message has arrived for this long.
+    quiet: Option<Duration>,
+    /// At the latest after this time. Without it, the call takes the messages that are there.
+    within: Option<Duration>,
+    /// When it has this many messages.
+    limit: Option<usize>,
+}
+
+impl InboxTerms {
+    /// Reads the terms from the input of a function's wait.
+    pub(in crate::run) fn read(wait: &Json) -> Result<Self, String> {
+        #[derive(Deserialize)]
+        #[serde(deny_unknown_fields)]
+        struct Wait {
+            inbox: Written,
+        }
+        #[derive(Deserialize)]
+        #[serde(deny_unknown_fields)]
+        struct Written {
+            quiet: Option<String>,
+            within: Option<String>,
+            limit: Option<usize>,
+        }
+        let Wait { inbox } = serde_json::from_str(wait.as_str()).map_err(|it| it.to_string())?;
+        let time = |text: Option<String>| text.as_deref().map(parse_duration).transpose();
+        let quiet = time(inbox.quiet)?;
+        let within = time(inbox.within)?;
+        let limit = inbox.limit;
+        if quiet.is_some() && within.is_none() {
+            return Err("quiet needs within, since the messages may never pause".to_owned());
+        }
+        match limit.filter(|limit| !(1..=GATHERED_MESSAGES).contains(limit)) {
+            Some(limit) => Err(format!(
+                "the limit is {limit}, and must be from 1 to {GATHERED_MESSAGES}"
+            )),
+            None => Ok(Self {
+                quiet,
+                within,
+                limit,
+            }),
+        }
+    }
+}
+
 impl Run {
-    /// An inbox call begins. A fork or a replay is in no line, so it has only what its source has recorded.
+    /// Begins an inbox call.
     pub(in crate::run) fn begin_inbox(
         &self,
         cx: &mut Context<'_>,
@@ -36,6 +96,7 @@ impl Run {
         };
         cx.note(waiting.of(step, attempt));
         if self.thread().is_none() {
+            // A fork or a replay is in no line, so it gets no messages beyond those that its source recorded.
             let empty = Event::StepCompleted {
                 output: Json::from_trusted("[]"),
                 duration_us: 0,
@@ -45,14 +106,25 @@ impl Run {
         Ok(())
     }
 
-    /// An agent takes what is there.
+    /// The terms of an inbox call. An agent's call has none, and takes the messages that are there.
     fn inbox_terms(&self, step: StepIndex) -> InboxTerms {
         let wait = self.recorded_input(step).and_then(|it| self.payload(it));
         let terms = wait.and_then(|wait| InboxTerms::read(wait).ok());
         terms.unwrap_or_default()
     }
 
-    /// Asks for the looks that are due at the end of a turn.
+    /// For each call that waits for messages, the time when its next look is due.
+    pub(in crate::run) fn next_looks(&self) -> impl Iterator<Item = Timestamp> {
+        let waiting = self.facts.workflows.inbox.waiting_calls();
+        waiting.filter(|_| !self.is_paused()).filter_map(|step| {
+            let state = self.step(step)?;
+            let look = self.live.functions.looks.get(&step);
+            let look = look.filter(|look| look.attempt == state.attempt);
+            Some(look.map_or(state.attempted_at, |look| look.at))
+        })
+    }
+
+    /// Requests the looks that are due. It runs at the end of a turn of the machine.
     pub(in crate::run) fn look_for_messages(&mut self, cx: &mut Context<'_>) {
         for step in self.facts.workflows.inbox.gathering.clone() {
             let attempt = self.last_attempt(step);
@@ -79,7 +151,8 @@ impl Run {
     }
 
     fn gathering(&self, step: StepIndex, limits: &Limits) -> Option<Gathering> {
-        let (state, terms) = (self.step(step)?, self.inbox_terms(step));
+        let state = self.step(step)?;
+        let terms = self.inbox_terms(step);
         Some(Gathering {
             step,
             attempt: state.attempt,
@@ -99,11 +172,12 @@ impl Run {
         })
     }
 
-    /// Takes the response to a look. One for a call that has ended changes nothing.
+    /// Takes the response to a look. A response for a call that has ended changes nothing.
     pub(in crate::run) fn gathered(
         &mut self,
         cx: &mut Context<'_>,
-        (step, attempt): (StepIndex, Attempt),
+        step: StepIndex,
+        attempt: Attempt,
         gathered: &Gathered,
     ) {
         let is_gathering = self.facts.workflows.inbox.gathering.contains(&step);
@@ -117,16 +191,15 @@ impl Run {
                 cx.now
             }
         };
-        let is_open = false;
         let look = NextLook {
             attempt,
             at,
-            is_open,
+            is_open: false,
         };
         self.live.functions.looks.insert(step, look);
     }
 
-    /// Ends a call with these messages, unless another one has got some of them meanwhile.
+    /// Ends a call with these messages. If another call has received one of them meanwhile, this call looks again.
     fn end_inbox(&self, cx: &mut Context<'_>, step: StepIndex, messages: &[InboxMessage]) {
         let runs = Vec::from_iter(messages.iter().map(|message| message.run_id));
         let delivered = BTreeSet::from_iter(self.delivered_messages());
@@ -149,10 +222,12 @@ impl Run {
     }
 }
 
-/// The output of a call. The inputs stay the text that they are.
+/// The output of an inbox call. It copies the text of each input, without parsing it.
 fn listed(messages: &[InboxMessage]) -> Json {
     let item = |message: &InboxMessage| {
-        let (run, at, input) = (message.run_id, message.created_at, message.input.as_str());
+        let run = message.run_id;
+        let at = message.created_at;
+        let input = message.input.as_str();
         format!(r#"{{"run_id":"{run}","input":{input},"created_at":"{at}"}}"#)
     };
     let items = Vec::from_iter(messages.iter().map(item));

@@ -10,7 +10,7 @@ use crate::run::{Outcome, Phase, Run};
 
 impl Run {
     /// As [`Run::settle_model`], for an answer that may carry grounds. They count only if the answer does.
-    pub(super) fn settle_with_grounds(
+    pub(in crate::run) fn settle_with_grounds(
         &self,
         cx: &mut Context<'_>,
         step: StepIndex,

@@ -1,4 +1,4 @@
-//! A worker's validation has changed a value that the `when` of an approval reads, so the run judges the call again.
+//! Judges a call again after a worker's validation has changed a value that the `when` of an approval reads.
 //!
 //! ```text
 //!   step_started ──> the validated input ─┬─ needs no approval, or has it ──> the attempt goes on, without an event
@@ -6,16 +6,15 @@
 //!        └───────────────────────────────────────── step_released <─────────────────────────────────┘
 //! ```
 //!
-//! The body has not begun, so the attempt is no failure and leaves no doubt. The next one has a number of its own, since
-//! a worker that has missed the answer must not act on it. It gets the input as it was sent, so the worker applies each
-//! transform once, and the call keeps its reference.
+//! The tool's body has not begun, so the attempt counts as no failure and leaves no doubt. The next attempt has a new
+//! number, since a worker that missed the answer must not act on it. That attempt gets the input as it was sent, so the
+//! worker applies each transform once, and the call keeps its reference.
 
 use serde_json::{Map, Value};
 
-use super::approval::{by_name, hash_of};
-use super::messages::Rejected;
-use super::messages::command::ValidatedInput;
-use super::report::cancelled;
+use super::arguments::{by_name, excerpt, hash_of};
+use super::state::Granted;
+use super::terms::Demands;
 use crate::event::Event;
 use crate::ids::StepIndex;
 use crate::json::Json;
@@ -23,10 +22,9 @@ use crate::limits::QUESTION_BYTES;
 use crate::model::grant::Grant;
 use crate::number::Decimal;
 use crate::run::machine::context::Context;
-use crate::run::state::approval::Granted;
-use crate::run::values::hide;
-use crate::run::{Phase, Run};
-use crate::tool::{ApprovalRule, ApprovalTerms, ErrorKind, ToolError};
+use crate::run::machine::report::cancelled;
+use crate::run::{Phase, Rejected, Run, ValidatedInput};
+use crate::tool::{ApprovalRule, ApprovalTerms, ErrorKind, ToolError, cut_each};
 
 impl Run {
     /// The paths into the input of a call that the conditions of its approvals read. `declared` is the rule of its tool.
@@ -45,10 +43,13 @@ impl Run {
     fn paths_read(&self, step: StepIndex, declared: Option<&ApprovalRule>) -> Vec<Vec<String>> {
         let mut reads = declared.map_or_else(Vec::new, ApprovalRule::reads);
         if self.facts.graph.call(step).is_some() {
-            let of_agent = |grant: &Grant| Some(grant.rule().map(|rule| rule.reads()));
-            // The terms of the agent may be a payload that is not in memory, and could read anything.
-            let of_agent = self.granted(step, of_agent);
-            reads.extend(of_agent.map_or_else(|| vec![Vec::new()], Option::unwrap_or_default));
+            let paths_of = |grant: &Grant| Some(grant.rule().map(|rule| rule.reads()));
+            match self.read_grant(step, paths_of) {
+                Some(paths) => reads.extend(paths.unwrap_or_default()),
+                // The agent's terms may be in a payload that is not loaded. They could read anything, so the empty path
+                // stands for the whole input.
+                None => reads.push(Vec::new()),
+            }
         }
         reads.sort();
         reads.dedup();
@@ -56,7 +57,7 @@ impl Run {
     }
 
     /// Lets the attempt go on, or ends it and asks for the approval that its validated input needs.
-    pub(super) fn judge_validated(
+    pub(in crate::run) fn judge_validated(
         &self,
         cx: &mut Context<'_>,
         sent: &ValidatedInput,
@@ -87,6 +88,7 @@ impl Run {
             cx.note(self.failure(step, not_made(ErrorKind::Rejected, reason)));
             return Ok(());
         }
+        // The attempt must end before the question is asked, but only if the question can be asked.
         let mut question = cx.draft();
         match self.ask_validated(&mut question, step, terms, input) {
             Ok(()) => {
@@ -114,27 +116,36 @@ impl Run {
         input: &Json,
         validated: &Value,
     ) -> Option<ApprovalTerms> {
-        let (rule, whole) = (self.declared_rule(step), Json::from_value(validated));
-        let (own, has_own_condition) = self
-            .granted(step, |grant| {
+        let rule = self.declared_rule(step);
+        let whole = Json::from_value(validated);
+        let (caller, caller_has_rule) = self
+            .read_grant(step, |grant| {
                 Some((grant.terms(validated, false, rule), grant.rule().is_some()))
             })
             .unwrap_or_default();
         let declared = rule.and_then(|rule| rule.terms(&whole));
-        if declared.is_none() && !(has_own_condition && own.is_some()) {
+        // Only a rule depends on the values. A caller's other terms were met before the attempt began.
+        if declared.is_none() && !(caller_has_rule && caller.is_some()) {
             return None;
         }
-        // A yes holds for the values that the person has seen.
+        // Consent holds only for the values that the person saw.
         let seen = self.validated_arguments(step, input);
         let seen = Value::Object(seen.unwrap_or_else(|| by_name(input)));
         let arguments = Value::Object(by_name(&whole));
-        let is_seen = (self.paths_read(step, rule).iter())
-            .all(|path| is_same(at(&seen, path), at(&arguments, path)));
-        let granted = match is_seen {
-            true => self.granted_so_far(step),
-            false => Granted::Nothing,
+        let is_unchanged =
+            |path: &Vec<String>| is_same(value_at(&seen, path), value_at(&arguments, path));
+        let is_seen = self.paths_read(step, rule).iter().all(is_unchanged);
+        let granted = if is_seen {
+            self.facts.approvals.granted(step)
+        } else {
+            Granted::Nothing
         };
-        let mut terms = self.unmet_terms(step, own, declared, None, granted)?;
+        let demands = Demands {
+            caller,
+            declared,
+            declared_earlier: None,
+        };
+        let mut terms = self.unmet_terms(step, demands, granted)?;
         let earlier = self.approval_terms(step).filter(|it| it.declared);
         if let Some(earlier) = earlier.filter(|_| terms.declared) {
             terms = terms.with(earlier);
@@ -144,11 +155,13 @@ impl Run {
             terms.warning = Some(warning.into());
         }
         terms.arguments = by_name(&whole);
-        (terms.input_bytes, terms.is_short) = (whole.size(), false);
+        terms.input_bytes = whole.size();
+        terms.is_short = false;
         terms.validated_from = Some(hash_of(input));
         Some(terms)
     }
 
+    /// Asks about validated arguments. The person must see every changed one in full.
     fn ask_validated(
         &self,
         cx: &mut Context<'_>,
@@ -167,7 +180,7 @@ impl Run {
                 return Err(ToolError::new(ErrorKind::Limit, problem));
             }
         }
-        let shown = crate::tool::cut_each(&terms.arguments).into();
+        let shown = cut_each(&terms.arguments).into();
         self.ask_approval(cx, step, terms, &shown)
     }
 
@@ -178,9 +191,12 @@ impl Run {
         input: &Json,
     ) -> Option<Map<String, Value>> {
         let terms = self.approval_terms(step)?;
-        (*terms.validated_from.as_ref()? == hash_of(input)).then_some(())?;
+        if *terms.validated_from.as_ref()? != hash_of(input) {
+            return None;
+        }
         let mut arguments = terms.arguments.clone();
         if terms.input_bytes > QUESTION_BYTES {
+            // Restore the unchanged arguments that `cut_unchanged` has cut.
             for (name, sent) in by_name(input) {
                 let is_cut = |shown: &&mut Value| **shown == excerpt(&sent);
                 if let Some(shown) = arguments.get_mut(&name).filter(is_cut) {
@@ -191,7 +207,7 @@ impl Run {
         Some(arguments)
     }
 
-    /// Whether the last attempt of a call has ended before its body, and nobody has approved the call since.
+    /// Whether validation ended the last attempt of a call before its body, and nobody has approved the call since.
     pub(in crate::run) fn was_returned(&self, step: StepIndex) -> bool {
         let terms = self.approval_terms(step);
         terms.is_some_and(|terms| terms.validated_from.is_some()) && !self.is_call_approved(step)
@@ -205,10 +221,6 @@ fn cut_unchanged(arguments: &mut Map<String, Value>, input: &Json) {
             *shown = excerpt(&sent);
         }
     }
-}
-
-fn excerpt(value: &Value) -> Value {
-    hide::excerpt(&Json::from_value(value)).to_value()
 }
 
 /// Puts the references to secrets back. A secret that a validator has changed would not be recognized and masked.
@@ -227,7 +239,7 @@ fn keep_secrets(sent: &Value, validated: &mut Value) {
     }
 }
 
-fn at<'a>(value: &'a Value, path: &[String]) -> Option<&'a Value> {
+fn value_at<'a>(value: &'a Value, path: &[String]) -> Option<&'a Value> {
     path.iter().try_fold(value, |value, name| value.get(name))
 }
 

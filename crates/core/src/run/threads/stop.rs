@@ -1,15 +1,14 @@
-//! A page stops its turn. That cancels the run, and records what its running attempts have streamed.
+//! Stopping a turn from a chat page. A stop cancels the run, and records what its running attempts have streamed.
 
 use std::sync::Arc;
 
-use super::context::Context;
-use super::messages::Rejected;
 use crate::delta::Channel;
 use crate::event::Addition;
 use crate::ids::{Attempt, StepIndex};
 use crate::limits::STOPPED_TEXT_BYTES;
 use crate::model::Grounds;
-use crate::run::{Phase, Run, StepStatus, Streamed};
+use crate::run::machine::context::Context;
+use crate::run::{Phase, Rejected, Run, StepStatus, Streamed};
 
 impl Run {
     /// The texts and the reasoning of the running attempts, as far as a stop has room for them.
@@ -44,8 +43,8 @@ impl Run {
         streamed
     }
 
-    /// Decides a stop. If something else is ending the run already, its texts are dropped as they would have been.
-    pub(super) fn stop_turn(
+    /// Decides a stop. If the run is already failing or cancelled, the streamed texts are dropped as in any cancel.
+    pub(in crate::run) fn stop_turn(
         &self,
         cx: &mut Context<'_>,
         by: Option<&Arc<str>>,

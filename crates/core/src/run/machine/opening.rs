@@ -1,0 +1,29 @@
+//! The events that a new run records beside its request.
+
+use super::messages::Decision;
+use crate::approvers::People;
+use crate::concurrency::thread::Opening;
+use crate::event::{Addition, Event};
+
+impl Decision {
+    /// Adds what a new run has beside its request.
+    pub(super) fn open(&mut self, opening: Opening) {
+        if let Some(rewound) = opening.rewound {
+            self.note(Addition::RunRewound(rewound));
+        }
+        self.name_people(opening.people.unwrap_or_default());
+        if let Some(until) = opening.at {
+            self.note(Event::RunDelayed { until });
+        }
+        if let Some(thread) = opening.thread {
+            self.address_to(thread, opening.sent, opening.state);
+        }
+    }
+
+    /// Records that these people have asked for the run too.
+    pub(in crate::run) fn name_people(&mut self, people: People) {
+        if !people.is_empty() {
+            self.note(Addition::PeopleNamed(people));
+        }
+    }
+}

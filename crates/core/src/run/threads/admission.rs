@@ -1,0 +1,108 @@
+//! The decisions about a run's place in its thread: admitting it, joining it to another turn, and setting the state.
+
+use std::sync::Arc;
+
+use crate::concurrency::thread::{Handover, JoinEnd, Sent, Thread};
+use crate::event::{Event, FailureReason};
+use crate::ids::{Round, RunId, StepIndex};
+use crate::json::Json;
+use crate::limits::{THREAD_STATE_BYTES, THREAD_STATE_WARNING_BYTES};
+use crate::run::machine::context::Context;
+use crate::run::{Decision, Phase, Rejected, Run};
+use crate::warning::WarningKind;
+
+impl Decision {
+    /// Adds the events that make a new run a message for a thread. A run with a `state` only replaces the thread's state.
+    pub(in crate::run) fn address_to(
+        &mut self,
+        thread: Thread,
+        sent: Option<Sent>,
+        state: Option<Json>,
+    ) {
+        self.note(Event::RunAddressed(Arc::new(thread)));
+        if let Some(sent) = sent {
+            self.note(Event::MessageSent(Arc::new(sent)));
+        }
+        if state.is_some() {
+            self.note(Event::StateSet { state });
+        }
+    }
+
+    /// Adds the events of an admission.
+    pub(in crate::run) fn hand_over(&mut self, handover: Handover) {
+        self.note(Event::TurnAdmitted {
+            state: handover.state,
+        });
+        if let Some(messages) = handover.interrupted {
+            let runs = handover.seen;
+            self.note(Event::TurnInterrupted { messages, runs });
+        }
+    }
+}
+
+impl Run {
+    /// Gives the run its turn. A repeated or late command changes nothing.
+    pub(in crate::run) fn admit_turn(
+        &self,
+        cx: &mut Context<'_>,
+        round: Round,
+        handover: Handover,
+    ) {
+        if round != self.round || self.queued_for_thread().is_none() {
+            return;
+        }
+        // The admission may overtake the release by the turn that the run had joined.
+        if self.joined().is_some() {
+            cx.note(Event::RunReleased);
+        }
+        // A retry keeps what its first round got, and a run that replaces the state reads nothing.
+        if self.was_admitted() || self.replaces_state() {
+            cx.decision.hand_over(Handover::default());
+        } else {
+            cx.decision.hand_over(handover);
+        }
+        self.start_with_slot(cx);
+    }
+
+    /// Records the state that the function with this step leaves to its thread, with a warning if it is large.
+    pub(in crate::run) fn note_state(&self, cx: &mut Context<'_>, code: StepIndex, state: Json) {
+        if state.size() > THREAD_STATE_WARNING_BYTES {
+            let large = THREAD_STATE_WARNING_BYTES >> 20;
+            let most = THREAD_STATE_BYTES >> 20;
+            let message = format!(
+                "the state of the thread is larger than {large} MiB, and its limit is {most} MiB; trim it"
+            );
+            let warning = self.warning(code, WarningKind::LargeState, &message);
+            cx.decision.events.extend(warning);
+        }
+        cx.note(Event::StateSet { state: Some(state) });
+    }
+
+    /// Joins the run to a turn that wants its message, if the run is an ordinary message that still waits.
+    pub(in crate::run) fn join(&self, cx: &mut Context<'_>, turn: RunId) {
+        let is_ordinary = self.round == Round(1) && !self.was_delayed() && !self.replaces_state();
+        let is_available = self.joined().is_none() && !self.is_paused();
+        if is_ordinary && is_available && self.queued_for_thread().is_some() {
+            cx.note(Event::RunJoined { turn });
+        }
+    }
+
+    /// Ends or releases a joined run, after its turn has ended. A repeated or late command changes nothing.
+    pub(in crate::run) fn end_join(&self, cx: &mut Context<'_>, turn: RunId, end: JoinEnd) {
+        if self.phase != Phase::Pending || self.joined() != Some(turn) {
+            return;
+        }
+        cx.note(match end {
+            JoinEnd::Released => Event::RunReleased,
+            JoinEnd::Completed(result) => Event::RunCompleted { result },
+            JoinEnd::Failed(error) => Event::run_failed(FailureReason::Step, error),
+            JoinEnd::Cancelled => Event::RunCancelRequested,
+        });
+    }
+
+    /// Refuses a command for a joined run. Its sender has to address the turn instead.
+    pub(in crate::run) fn check_not_joined(&self) -> Result<(), Rejected> {
+        self.joined()
+            .map_or(Ok(()), |turn| Err(Rejected::Joined(turn)))
+    }
+}
