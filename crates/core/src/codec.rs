@@ -2,6 +2,8 @@
 //!
 //! Architecture Invariant: no other module knows a packed form. Logic sees only what these modules unpack.
 
+mod look_ups;
 mod messages;
 pub(crate) mod search;
 mod sender;
+mod waits;

@@ -9,3 +9,4 @@ mod replayed_answer;
 mod search;
 mod sender;
 mod stand_in;
+mod waits;

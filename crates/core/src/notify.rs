@@ -122,7 +122,7 @@ pub const OUTCOME_TYPES: [(&str, Topic); 2] = [
     ("outcome.settled", Topic::WaitClosed),
 ];
 /// The kind of those messages, which receivers read as `outcome`. No other message has it.
-pub const OUTCOME_KIND: WaitKind = WaitKind::Retry;
+pub const OUTCOME_KIND: WaitKind = WaitKind::IN_DOUBT;
 
 /// The type of a message with this topic and kind, as users read it.
 pub(crate) fn type_name(topic: Topic, kind: Option<WaitKind>) -> &'static str {

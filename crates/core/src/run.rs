@@ -25,11 +25,13 @@ mod approvals;
 mod budget;
 mod calls;
 mod child;
+mod doubts;
 mod fork;
 pub mod graph;
 mod machine;
 mod replays;
 mod retry;
+mod rewinds;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -56,6 +58,10 @@ use state::storage::Unfolded;
 
 pub use agent::state::ModelUse;
 pub use calls::recover::resume;
+pub use doubts::{Doubt, LateResult, OutcomeCheck, RunningBodies};
+pub(crate) use doubts::{Execution, LookUpNumber};
+#[doc(hidden)]
+pub use doubts::{Precondition, Uncertainty};
 pub use fork::{ChildRecord, Forgotten, Inheritance, Preview, Unsettled};
 pub use machine::check::FoldError;
 pub use machine::messages::child::{
@@ -75,17 +81,14 @@ pub use machine::repeats::Repetition;
 pub use machine::rest::Rest;
 pub use machine::sequence_check;
 pub use machine::sequence_check as order;
-#[doc(hidden)]
-pub use machine::uncertain::{Precondition, Uncertainty};
-pub use machine::unknown::OutcomeCheck;
-pub use state::doubts::{Doubt, RunningBodies};
+pub(crate) use machine::waiting::WaitingFor;
+pub use rewinds::{Extent, Rewind, Rewinds, Rewound};
 pub use state::kind::{RunKind, SlotRule, Traits, Unlisted};
-pub use state::late::LateResult;
 pub use state::ledger::Spent;
-pub use state::rewinds::{Extent, Rewind, Rewinds, Rewound};
 pub use state::status::{Phase, RunStatus};
 pub use state::step::{CallHistory, StepState, StepStatus};
 pub use state::undos::UndoCounts;
+pub(crate) use state::wait::WaitReason;
 pub use state::wait::{Hold, StepWait};
 pub use values::lineage::Lineage;
 pub use values::link::{LINK, LinkPlace, LinkRef, LinkTarget};

@@ -160,7 +160,7 @@ pub const INVALID_OUTPUT: &str = "outcome unknown: the tool has returned an inva
 /// How the message of a worker's error begins when the call had no effect, and can have none any more.
 pub const NO_EFFECT: &str = "no effect: ";
 /// Before the name of a tool or a workflow, this names the queue of its look-ups. No tool can have such a name.
-pub const LOOK_UPS: &str = "reconcile:";
+pub const LOOK_UPS: &str = ToolName::LOOK_UP_PREFIX;
 
 /// The kinds of failure of a call; they decide over retries and the breaker. `docs/events.md` lists them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

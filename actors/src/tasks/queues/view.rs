@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crane_core::event::WaitKind;
-use crane_core::tool::LOOK_UPS;
 use crane_core::{Json, Run, StepIndex, Timestamp, ToolName, limits};
 
 use super::TaskQueues;
@@ -45,7 +44,7 @@ impl TaskQueues {
     /// The declarations, also the deleted ones.
     pub(crate) fn records(&self) -> Vec<Arc<CatalogRecord>> {
         let tools = self.queues.values().filter_map(|queue| queue.tool.as_ref());
-        let tools = tools.filter(|tool| !tool.record.name.as_str().starts_with(LOOK_UPS));
+        let tools = tools.filter(|tool| tool.record.name.looked_up_tool().is_none());
         tools.map(|tool| tool.record.clone()).collect()
     }
 

@@ -2,11 +2,8 @@
 
 pub(super) mod children;
 mod decisions;
-pub(super) mod doubts;
-mod eras;
 pub(super) mod facts;
 pub(super) mod kind;
-pub(super) mod late;
 pub(super) mod ledger;
 pub(super) mod live;
 pub(super) mod notes;
@@ -16,7 +13,6 @@ pub(super) mod proxy;
 pub(super) mod queuing;
 pub(super) mod readers;
 mod record;
-pub(super) mod rewinds;
 pub(super) mod status;
 pub(super) mod step;
 pub(super) mod storage;

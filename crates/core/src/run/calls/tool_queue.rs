@@ -14,7 +14,7 @@ use crate::ids::StepIndex;
 use crate::limits::BREAKER_WAIT;
 use crate::plan::Delivery;
 use crate::run::machine::context::Context;
-use crate::run::{Outcome, Run, StepStatus, StepWait};
+use crate::run::{Outcome, Run, StepStatus, WaitReason};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
@@ -22,7 +22,7 @@ impl Run {
     /// The fold of a call that waits in the queue. Its attempt continues, and keeps its reservation.
     pub(in crate::run) fn enter_tool_queue(&mut self, step: StepIndex, kind: WaitKind) {
         self.leave(step);
-        self.enqueue(step, StepWait::ToolQueue(kind));
+        self.enqueue(step, WaitReason::ToolQueue(kind));
     }
 
     /// The fold of a call that has got its permit.
@@ -60,9 +60,9 @@ impl Run {
         waiting.filter_map(|(step, state)| {
             let kind = state.wait_kind()?;
             let is_gated = matches!(
-                (state.waiting?, kind),
-                (StepWait::NextAttempt { .. }, WaitKind::Retry)
-                    | (StepWait::Observed { .. }, WaitKind::Rate)
+                (state.wait_reason()?, kind),
+                (WaitReason::NextAttempt { .. }, WaitKind::Retry)
+                    | (WaitReason::Observed { .. }, WaitKind::Rate)
             );
             (is_gated && self.tool(step).is_some()).then_some((step, kind))
         })
@@ -71,18 +71,18 @@ impl Run {
     /// When a step that readers see as waiting for its tool fails if the tool still refuses it; `None` without a limit.
     pub fn gives_up_at(&self, step: StepIndex) -> Option<Timestamp> {
         let state = self.step(step).filter(|_| !self.is_paused())?;
-        let is_cut_off = match (state.waiting?, state.wait_kind()?) {
+        let is_cut_off = match (state.wait_reason()?, state.wait_kind()?) {
             // A wait for the next attempt has no limit, even if it is shown as one for a breaker.
             (_, WaitKind::Retry) => return None,
             // A step sleeps only for a breaker, or for a pause that its endpoint has asked for.
             (
-                StepWait::NextAttempt {
+                WaitReason::NextAttempt {
                     is_behind_breaker: false,
                     ..
                 },
                 _,
             ) => true,
-            (StepWait::Observed { .. }, kind) => kind == WaitKind::Breaker,
+            (WaitReason::Observed { .. }, kind) => kind == WaitKind::Breaker,
             _ => return None,
         };
         let own = self.definition(step)?.start_within;

@@ -16,7 +16,7 @@ use crate::json::Json;
 use crate::limits::Limits;
 use crate::run::machine::context::Context;
 use crate::run::machine::report::cancelled;
-use crate::run::{Command, Phase, Rejected, Rest, Run, StartStep, StepState, StepStatus, StepWait};
+use crate::run::{Command, Phase, Rejected, Rest, Run, StartStep, StepState, WaitReason};
 use crate::time::Timestamp;
 
 impl Run {
@@ -116,11 +116,11 @@ impl Run {
     }
 
     /// The fold of an attempt that waits for a worker, or in the queue of its tool.
-    pub(in crate::run) fn enqueue(&mut self, step: StepIndex, wait: StepWait) {
+    pub(in crate::run) fn enqueue(&mut self, step: StepIndex, wait: WaitReason) {
         self.facts.calls.running += 1;
         self.facts.calls.queued += 1;
         self.change(step, |state| {
-            state.set_waiting(Some(wait));
+            state.set_wait_reason(Some(wait));
             state.lease = None;
         });
     }
@@ -171,12 +171,6 @@ impl Run {
             && self.facts.agenda.unsettled.is_empty()
     }
 
-    /// Whether a worker holds the running attempt of a step.
-    pub(in crate::run) fn is_with_worker(&self, step: StepIndex) -> bool {
-        self.step(step)
-            .is_some_and(|state| state.status == StepStatus::Running && state.lease.is_some())
-    }
-
     /// When a node that finds the run in its store has to load it. That is at once if steps wait for workers or tools
     /// or are with workers, since their queues are in memory; if it has children to ask or functions to watch; and if calls
     /// ran during its pause.
@@ -192,7 +186,7 @@ impl Run {
             || was_busy
             || self
                 .calls_in_doubt()
-                .any(|step| self.look_up(step).is_some())
+                .any(|step| self.look_up_in_progress(step).is_some())
             || self.facts.calls.outside > 0
                 && (self.facts.agenda.deadlines.iter()).any(|(_, step)| self.is_with_worker(*step))
         {

@@ -44,7 +44,8 @@ impl Run {
     /// A step that the order would repeat, and that a person must decide on first.
     fn unknown_outcome(&self, order: &ParentOrder) -> Option<Address> {
         let is_disputed = |step: StepIndex| {
-            self.is_denied(step) && (self.is_contradicted(step) || self.is_body_running(step))
+            self.was_settled_without_effect(step)
+                && (self.is_contradicted(step) || self.is_body_running(step))
         };
         if !self.must_restart(order) {
             let disputed = || self.starting_over().into_iter().find(|it| is_disputed(*it));
@@ -136,7 +137,7 @@ impl Run {
         self.facts.origin.parent = Some(Box::new(order.clone()));
         self.facts.origin.ordered_in = Some(self.round);
         if was_unconfirmed {
-            for step in self.facts.calls.doubts.reconciling_children.clone() {
+            for step in self.facts.calls.doubts.reconciling_children().clone() {
                 self.send_confirmation(step);
             }
         }

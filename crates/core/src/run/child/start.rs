@@ -171,7 +171,12 @@ impl Run {
         if !matches!(&report, ChildReport::Refused(text) if &**text == RECONCILES) {
             return report;
         }
-        let is_news = !self.facts.calls.doubts.reconciling_children.contains(&step);
+        let is_news = !self
+            .facts
+            .calls
+            .doubts
+            .reconciling_children()
+            .contains(&step);
         if is_news && self.awaits_child(step) {
             cx.note(self.added(step, Addition::ChildReconciles {}));
         }

@@ -33,12 +33,13 @@ impl Run {
                 .all(|it| !is_kept(it) && self.facts.graph.undone_by(it).is_none())
         };
         let mut found = Unsettled::default();
-        for &step in self.facts.calls.doubts.calls.keys() {
+        for step in self.facts.calls.doubts.calls() {
             let is_unknown = self.doubt(step).is_some()
                 || self.is_outcome_unknown(step)
                 || self.is_contradicted(step);
             let is_running = self.status_of(step) == Some(StepStatus::Running)
-                || (is_unknown || self.is_denied(step)) && self.is_body_running(step);
+                || (is_unknown || self.was_settled_without_effect(step))
+                    && self.is_body_running(step);
             if (is_unknown || is_running) && is_repeated(step) {
                 found.calls.push((self.name_of(step), is_running));
             }

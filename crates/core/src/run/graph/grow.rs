@@ -12,7 +12,7 @@ use crate::ids::{PartIndex, StepIndex};
 use crate::json::Json;
 use crate::plan::{Action, Repeat, Step};
 use crate::run::state::part::{Group, Items, Progress};
-use crate::run::{Phase, Run, StepState, StepStatus, StepWait};
+use crate::run::{Phase, Run, StepState, StepStatus, WaitReason};
 use crate::time::Timestamp;
 
 impl Run {
@@ -166,7 +166,7 @@ impl Run {
             true => {
                 self.facts.agenda.deadlines.insert((next, step));
                 self.change(step, |state| {
-                    state.set_waiting(Some(StepWait::NextTurn));
+                    state.set_wait_reason(Some(WaitReason::NextTurn));
                     state.until = Some(next);
                 });
             }
@@ -175,7 +175,7 @@ impl Run {
 
                 self.facts.agenda.timers.insert((next, step));
                 self.change(step, |state| {
-                    state.set_waiting(Some(StepWait::next_attempt(next)));
+                    state.set_wait_reason(Some(WaitReason::next_attempt(next)));
                 });
             }
         }

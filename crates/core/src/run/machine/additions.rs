@@ -2,25 +2,27 @@
 
 use crate::event::{Addition, Record};
 use crate::ids::StepIndex;
-use crate::run::{Run, StepStatus};
+use crate::run::doubts::{self, DoubtEvent};
+use crate::run::{Run, StepStatus, rewinds};
 
 impl Run {
     /// Whether this addition may follow, about a step or about the run.
     pub(super) fn may_add(&self, addition: &Addition, step: Option<StepIndex>) -> bool {
         let status = step.and_then(|step| self.status_of(step));
         let fits = match addition {
-            Addition::ReconcileSet { .. }
-            | Addition::ChildReconciles {}
-            | Addition::ChildInDoubt {} => status.is_some(),
             Addition::ApprovalAsked(_) => status == Some(StepStatus::Waiting),
-            Addition::CallInDoubt { .. }
-            | Addition::TextStopped { .. }
-            | Addition::GroundsNoted(_) => status == Some(StepStatus::Running),
-            Addition::LookUpRequested {}
-            | Addition::LookUpStarted { .. }
-            | Addition::LookUpEnded { .. }
-            | Addition::OutcomeAsked {}
-            | Addition::CallSettled { .. } => step.and_then(|step| self.doubt(step)).is_some(),
+            Addition::TextStopped { .. } | Addition::GroundsNoted(_) => {
+                status == Some(StepStatus::Running)
+            }
+            Addition::ReconcileSet { .. } => doubts::allows(self, step, DoubtEvent::ReconcileSet),
+            Addition::CallInDoubt { .. } => doubts::allows(self, step, DoubtEvent::CallInDoubt),
+            Addition::LookUpRequested {} => doubts::allows(self, step, DoubtEvent::LookUpRequested),
+            Addition::LookUpStarted { .. } => doubts::allows(self, step, DoubtEvent::LookUpStarted),
+            Addition::LookUpEnded { .. } => doubts::allows(self, step, DoubtEvent::LookUpEnded),
+            Addition::OutcomeAsked {} => doubts::allows(self, step, DoubtEvent::OutcomeAsked),
+            Addition::CallSettled { .. } => doubts::allows(self, step, DoubtEvent::CallSettled),
+            Addition::ChildReconciles {} => doubts::allows(self, step, DoubtEvent::ChildReconciles),
+            Addition::ChildInDoubt {} => doubts::allows(self, step, DoubtEvent::ChildInDoubt),
             Addition::RunRewound(_) | Addition::RewindCleared {} | Addition::PeopleNamed(_) => {
                 step.is_none()
             }
@@ -35,40 +37,31 @@ impl Run {
         let at = record.at;
         match addition {
             Addition::ApprovalAsked(terms) => self.note_terms(step, &terms),
-            Addition::ReconcileSet { how, retry } => self.set_reconcile(step, how, retry.as_ref()),
+            Addition::ReconcileSet { how, retry } => {
+                doubts::fold_reconcile_set(self, step, how, retry.as_ref())
+            }
             Addition::CallInDoubt { error, rewound, .. } => {
-                self.begin_doubt(step, error, rewound, at)
+                doubts::fold_call_in_doubt(self, step, error, rewound, at)
             }
-            Addition::RunRewound(rewound) => {
-                self.end_era(record.seq);
-                self.begin_rewind(rewound, at);
-            }
-            Addition::RewindCleared {} => self.end_rewind(at),
+            Addition::RunRewound(rewound) => rewinds::fold_run_rewound(self, rewound, record),
+            Addition::RewindCleared {} => rewinds::fold_rewind_cleared(self, at),
             Addition::GroundsNoted(grounds) => self.keep_grounds(step, grounds),
             Addition::TextStopped { text } => self.keep_stopped_text(step, text),
-            Addition::LookUpRequested {} => self.follow_doubt(step, |doubt| {
-                doubt.look_up = None;
-                Some(at)
-            }),
-            Addition::LookUpStarted { overdue } => self.note_look_up(step, overdue, at),
-            Addition::LookUpEnded { problem } => self.count_look_up(step, problem, at),
-            Addition::OutcomeAsked {} => self.follow_doubt(step, |doubt| {
-                doubt.asked_at = Some(at);
-                None
-            }),
-            Addition::CallSettled { how, .. } => self.end_doubt(step, how, record),
+            Addition::LookUpRequested {} => doubts::fold_look_up_requested(self, step, at),
+            Addition::LookUpStarted { overdue } => {
+                doubts::fold_look_up_started(self, step, overdue, at)
+            }
+            Addition::LookUpEnded { problem } => {
+                doubts::fold_look_up_ended(self, step, problem, at)
+            }
+            Addition::OutcomeAsked {} => doubts::fold_outcome_asked(self, step, at),
+            Addition::CallSettled { how, .. } => doubts::fold_call_settled(self, step, how, record),
             Addition::PeopleNamed(people) => match &mut self.facts.origin.people {
                 Some(known) => known.add(&people),
                 none => *none = Some(Box::new(people)),
             },
-            Addition::ChildReconciles {} => {
-                self.facts.calls.doubts.reconciling_children.insert(step);
-                self.send_confirmation(step);
-            }
-            Addition::ChildInDoubt {} => {
-                let attempt = self.last_attempt(step);
-                self.facts.calls.doubts.children.insert(step, attempt);
-            }
+            Addition::ChildReconciles {} => doubts::fold_child_reconciles(self, step),
+            Addition::ChildInDoubt {} => doubts::fold_child_in_doubt(self, step),
         }
     }
 }

@@ -52,15 +52,16 @@ impl Run {
     pub(in crate::run) fn note_unconfirmed(&mut self, step: StepIndex) {
         if self.reconcile(step).is_some() {
             let is_unconfirmed = self.lacks_confirmation();
-            let call = self.facts.calls.doubts.calls.entry(step).or_default();
-            call.was_unconfirmed = is_unconfirmed;
+            self.facts
+                .calls
+                .doubts
+                .set_unconfirmed(step, is_unconfirmed);
         }
     }
 
     /// Whether a call with `reconcile` is held until the parent run has heard of it.
     pub fn is_held_for_parent(&self, step: StepIndex) -> bool {
-        self.reconciling(step).is_some_and(|it| it.was_unconfirmed)
-            && self.hold(step) == Some(Hold::Room)
+        self.facts.calls.doubts.was_unconfirmed(step) && self.hold(step) == Some(Hold::Room)
     }
 
     /// Whether the run, or one below it, has reached a call with `reconcile`.
@@ -71,7 +72,12 @@ impl Run {
 
     /// Whether the child of a step may make calls with `reconcile`.
     pub(in crate::run) fn confirms(&self, step: StepIndex) -> bool {
-        self.facts.calls.doubts.reconciling_children.contains(&step) && !self.lacks_confirmation()
+        self.facts
+            .calls
+            .doubts
+            .reconciling_children()
+            .contains(&step)
+            && !self.lacks_confirmation()
     }
 
     /// Makes a newer order due for the child of a step, if that would confirm.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::advance::failed;
-use crate::event::{Event, Fact};
+use crate::event::{Addition, Event, Fact};
 use crate::ids::{Attempt, StepIndex};
 use crate::limits::LONGEST_DURATION;
 use crate::plan::{Delivery, Step};
@@ -73,7 +73,7 @@ impl Run {
     }
 
     /// The delivery that a call gets from its agent or its tool, if that is not recorded yet.
-    pub(super) fn new_delivery(&self, step: StepIndex) -> Option<Delivery> {
+    pub(in crate::run) fn new_delivery(&self, step: StepIndex) -> Option<Delivery> {
         if self.step(step)?.delivery.is_some() || self.definition(step)?.is_pure() {
             return None;
         }
@@ -106,7 +106,7 @@ impl Run {
 
     /// When and how often a failed attempt of the step is repeated.
     pub(in crate::run) fn retry_policy(&self, step: StepIndex) -> Option<RetryPolicy> {
-        if let Some(own) = self.reconciling(step).and_then(|call| call.retry.as_ref()) {
+        if let Some(own) = self.facts.calls.doubts.retry_policy(step) {
             return Some(own.clone());
         }
         if let Some(granted) = self.granted(step, |grant| grant.retry().ok()?) {
@@ -124,6 +124,26 @@ impl Run {
     /// This event of the step's last attempt.
     pub(in crate::run) fn about(&self, step: StepIndex, event: Event) -> Fact {
         event.of(step, self.last_attempt(step))
+    }
+
+    /// This addition about the step's last attempt.
+    pub(in crate::run) fn added(&self, step: StepIndex, addition: Addition) -> Fact {
+        self.about(step, addition.into())
+    }
+
+    /// Whether a worker holds the running attempt of a step.
+    pub(in crate::run) fn is_with_worker(&self, step: StepIndex) -> bool {
+        self.step(step)
+            .is_some_and(|state| state.status == StepStatus::Running && state.lease.is_some())
+    }
+
+    /// A call has got further, so the functions and local calls that wait for it are not what kills their workers.
+    pub(in crate::run) fn forget_losses(&mut self, call: StepIndex) {
+        let has_losses = |step: &StepIndex| self.step(*step).is_some_and(|state| state.losses > 0);
+        let callers = Vec::from_iter(self.awaited_by(call).filter(has_losses));
+        for caller in callers {
+            self.change(caller, |state| (state.lost_attempts, state.losses) = (0, 0));
+        }
     }
 
     /// The failure of a step of which no attempt runs.
@@ -148,7 +168,7 @@ impl Run {
         error: &ToolError,
     ) -> Option<Duration> {
         let retry = self.retry_policy(step)?;
-        let is_one_free = self.rewind().and_then(|it| it.checked.get(&step)) == Some(&true);
+        let is_one_free = self.has_spent_attempt_on_rewind(step);
         let failed = (state.failed_attempts + u32::from(!is_one_free)).max(1);
         let again = !self.part_of(step).is_stopped
             && (self.delivery(step) == Delivery::AtLeastOnce

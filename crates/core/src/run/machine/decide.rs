@@ -14,7 +14,7 @@ use crate::plan::Plan;
 use crate::run::Phase::{
     Cancelled, Cancelling, Completed, Empty, Failed, Failing, Pending, Running,
 };
-use crate::run::{Command, Retry, Run, Signal};
+use crate::run::{Command, Execution, Retry, Run, Signal, doubts, rewinds};
 
 impl Run {
     /// Decides a command. A refused one leaves the decision empty.
@@ -54,13 +54,15 @@ impl Run {
                     outcome,
                     duration_us,
                 },
-            ) => {
-                if attempt.is_look_up() {
-                    return self.looked_up(cx, (step, attempt), outcome);
+            ) => match Execution::unpack(attempt) {
+                Execution::Attempt(attempt) => {
+                    self.check_current(step, attempt)?;
+                    self.reported(cx, step, outcome, duration_us);
                 }
-                self.check_current(step, attempt)?;
-                self.reported(cx, step, outcome, duration_us);
-            }
+                Execution::LookUp(number) => {
+                    doubts::look_up_reported(self, cx, step, number, outcome)?
+                }
+            },
             (
                 Empty | Pending | Completed | Failed | Cancelled,
                 Command::StepReported { step, attempt, .. },
@@ -69,7 +71,7 @@ impl Run {
             }
             // A look-up ends with its node, so nothing records where it is.
             (_, Command::StepTaken { attempt, .. } | Command::StepQueued { attempt, .. })
-                if attempt.is_look_up() => {}
+                if matches!(Execution::unpack(attempt), Execution::LookUp(_)) => {}
             (
                 _,
                 command @ (Command::StepTaken { .. }
@@ -78,7 +80,7 @@ impl Run {
                 | Command::CallAdmitted { .. }),
             ) => self.moved(cx, command)?,
             (_, Command::JudgeValidated(sent)) => self.judge_validated(cx, &sent)?,
-            (_, Command::SettleLate(late)) => self.settle_late(cx, *late)?,
+            (_, Command::SettleLate(late)) => doubts::take_late_output(self, cx, *late)?,
 
             // The functions of its workflows.
             (_, Command::Entry(entry)) => self.take_entry(cx, &entry),
@@ -117,7 +119,7 @@ impl Run {
             (_, Command::TryNow(step)) => self.try_now(cx, &step)?,
             (_, Command::TryAllNow) => self.try_all_now(cx)?,
             (_, Command::SkipTimer) => self.skip_timer(cx)?,
-            (_, Command::ClearRewind { by }) => cx.decision.events.extend(self.clearing(by)),
+            (_, Command::ClearRewind { by }) => rewinds::clear(self, cx, by),
             (Failed | Cancelled, Command::Retry(retry)) => {
                 self.retry(cx, &retry)?;
                 self.live.slot = true;
@@ -181,7 +183,7 @@ impl Run {
     /// Gives a signal to the call in doubt that it is about, or else to the waits of the run.
     fn route_signal(&self, cx: &mut Context<'_>, signal: Signal) -> Result<(), Rejected> {
         if let Some(step) = self.doubted_by(&signal) {
-            return self.answer_doubt(cx, step, &signal);
+            return doubts::take_answer(self, cx, step, &signal);
         }
         self.check_answer(&signal)?;
         self.arrived(cx, signal)

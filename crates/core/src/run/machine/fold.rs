@@ -21,7 +21,7 @@ use crate::plan::Plan;
 use crate::run::graph::Graph;
 use crate::run::state::queuing::Delay;
 use crate::run::state::workflows::Changes;
-use crate::run::{Phase, Run, threads};
+use crate::run::{Phase, Run, rewinds, threads};
 use crate::time::Timestamp;
 
 /// What an event costs beside its payload, in bytes: frame, numbers, and its share of the state.
@@ -109,9 +109,8 @@ impl Run {
         if let Some(addition) = record.event.addition() {
             return self.absorb_addition(addition, record);
         }
-        if self.facts.calls.doubts.is_used() {
-            self.track_rewind(record);
-            self.track_eras(record);
+        if self.rewound().is_some() {
+            rewinds::track(self, record);
         }
         match record.step {
             Some((step, attempt)) => self.absorb_of_step(step, attempt, record),

@@ -17,7 +17,7 @@ use crate::json::Json;
 use crate::plan::{Action, Step, Wait, WaitFor};
 use crate::run::machine::context::Context;
 use crate::run::waits::signal::rejection;
-use crate::run::{Hold, Run, StepStatus, StepWait};
+use crate::run::{Hold, Run, StepStatus, WaitReason};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
@@ -32,8 +32,8 @@ static APPROVAL: LazyLock<Wait> = LazyLock::new(|| Wait {
 impl Run {
     /// Why a call has not started, if it is held.
     pub fn hold(&self, step: StepIndex) -> Option<Hold> {
-        match self.step(step)?.waiting? {
-            StepWait::Held(hold) => Some(hold),
+        match self.step(step)?.wait_reason()? {
+            WaitReason::Held(hold) => Some(hold),
             _ => None,
         }
     }
@@ -66,7 +66,7 @@ impl Run {
             WaitKind::Diverged => Hold::Diverged,
             _ => Hold::Approval,
         };
-        state.ask(StepWait::Held(hold), state.attempt, question, None, at);
+        state.ask(WaitReason::Held(hold), state.attempt, question, None, at);
         self.facts.agenda.held.insert(step);
         self.note_unconfirmed(step);
         if hold == Hold::Approval {

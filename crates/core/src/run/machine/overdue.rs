@@ -7,11 +7,11 @@ use crate::event::Event;
 use crate::ids::StepIndex;
 use crate::plan::Action;
 use crate::run::machine::context::Context;
-use crate::run::{Phase, Run, StepState, StepStatus};
+use crate::run::{Phase, Run, StepState, StepStatus, doubts};
 use crate::tool::{ErrorKind, ToolError};
 
 /// How the error begins of a step with other steps whose time is over.
-pub(super) const NOT_DONE: &str = "not done within its timeout";
+pub(in crate::run) const NOT_DONE: &str = "not done within its timeout";
 
 impl Run {
     /// The time of a step is over for which no call runs here.
@@ -22,7 +22,7 @@ impl Run {
         if let Some(hold) = self.hold(step) {
             return self.expire_hold(cx, step, hold);
         } else if state.is_in_doubt() {
-            return self.look_up_is_due(cx, step);
+            return doubts::look_up_is_due(self, cx, step);
         }
         match (&definition.action, state.status) {
             (Action::Wait(wait), _) => self.end_wait(cx, step, definition, wait, state),

@@ -1,15 +1,14 @@
-//! At-most-once calls that *may have had an effect*: they have failed with an error that does not rule one out.
+//! Which calls a retry, an undo or a fork would make again, although they may have had their effect.
 //!
-//! Unlike an [unknown outcome](super::unknown), such a call stops a retry only if the user asks for that. Otherwise it is
-//! made again, with a warning. The same holds for an at-most-once undo, also if its outcome is unknown.
+//! Unlike an [unknown outcome](Run::is_outcome_unknown), a [possible effect](Run::may_have_had_effect) stops a retry only
+//! if the user asks for that. Otherwise the call is made again, with a warning. An at-most-once undo is treated in that
+//! way too, even if its outcome is unknown.
 
 use std::collections::BTreeSet;
 
-use crate::event::{Fact, Guard, RecordedCall};
+use crate::event::{Fact, RecordedCall};
 use crate::ids::{RunId, StepIndex};
-use crate::plan::{Delivery, Step};
-use crate::run::{Run, StepStatus};
-use crate::tool::{ErrorKind, ToolError};
+use crate::run::Run;
 use crate::warning::{Warning, WarningKind};
 
 /// A way to make the calls of a run again.
@@ -25,65 +24,10 @@ pub enum Repetition {
 }
 
 impl Run {
-    /// Whether the step is a call that must not be repeated.
-    pub(in crate::run) fn is_call_at_most_once(&self, step: StepIndex) -> bool {
-        self.definition(step).is_some_and(Step::is_call)
-            && self.delivery(step) == Delivery::AtMostOnce
-    }
-
-    /// Whether the step is a completed call that must not be repeated, and no undo.
-    pub(in crate::run) fn has_completed_once(&self, step: StepIndex) -> bool {
-        // Only its guard tells a transaction from other local calls.
-        let has_guard = self.is_kept(step) || self.executor(step).is_inline();
-        let is_once = || match has_guard && self.recorded_call(step).is_some() {
-            true => self.guard_of(step) == Guard::AtMostOnce,
-            false => self.is_call_at_most_once(step),
-        };
-        self.status_of(step) == Some(StepStatus::Completed)
-            && is_once()
-            && !self.definition(step).is_some_and(Step::is_pure)
-            && (self.outward_steps(step)).all(|it| self.facts.graph.undone_by(it).is_none())
-    }
-
-    /// Whether an at-most-once call has completed, and is not undone. Its child runs do not count.
-    pub fn has_lasting_effects(&self) -> bool {
-        let undone = BTreeSet::from_iter(self.taken_back());
-        let mut steps = (0..self.steps.len()).map(StepIndex::from_position);
-        steps.any(|step| {
-            self.has_completed_once(step)
-                && !self.outward_steps(step).any(|it| undone.contains(&it))
-        })
-    }
-
-    /// Whether the step is an at-most-once call that has raised something other than `Permanent` or `NoEffect`.
-    pub fn may_have_had_effect(&self, step: StepIndex) -> bool {
-        let is_open =
-            |error: &ToolError| error.kind == ErrorKind::Transient && !error.had_no_effect();
-        let failed = self
-            .step(step)
-            .filter(|state| state.status == StepStatus::Failed);
-        failed
-            .and_then(|state| state.error.as_ref())
-            .is_some_and(is_open)
-            && self.is_call_at_most_once(step)
-            && self.settlement(step).is_none()
-            && self.mode().has_effects()
-    }
-
-    /// All steps for which [`Self::may_have_had_effect`] holds.
-    pub fn possible_effects(&self) -> impl Iterator<Item = StepIndex> {
-        let failed = self
-            .steps_that_are(StepStatus::Failed)
-            .map(|(step, _)| step);
-        failed.filter(|step| self.may_have_had_effect(*step))
-    }
-
     /// The undo of a step, if it is still owed although its last call may have had its effect.
     fn uncertain_undo(&self, step: StepIndex) -> Option<StepIndex> {
-        let (done, undo) = (
-            self.facts.undos.done.get(&step)?,
-            self.facts.graph.undo_of(step)?,
-        );
+        let done = self.facts.undos.done.get(&step)?;
+        let undo = self.facts.graph.undo_of(step)?;
         (done.is_tried && (self.is_outcome_unknown(undo) || self.may_have_had_effect(undo)))
             .then_some(undo)
     }
@@ -112,7 +56,8 @@ impl Run {
     fn retried_effects(&self) -> Vec<StepIndex> {
         let mut calls = Vec::from_iter(self.possible_effects());
         if !calls.is_empty() {
-            let (over, stale) = (self.starting_over(), self.stale_steps(None));
+            let over = self.starting_over();
+            let stale = self.stale_steps(None);
             // An agent or a workflow that is undone as a whole makes its calls as new steps.
             let is_in_undone = |step| {
                 self.outward_steps(step)
@@ -133,7 +78,8 @@ impl Run {
         if !self.has_children() {
             return Vec::new();
         }
-        let (over, stale) = (self.starting_over(), self.stale_steps(None));
+        let over = self.starting_over();
+        let stale = self.stale_steps(None);
         let children = self.facts.children.all.iter().filter_map(|(step, child)| {
             let is_reached = match how {
                 Repetition::Retry if stale.contains_key(step) => {
@@ -155,7 +101,8 @@ impl Run {
         &self,
         workflow: StepIndex,
     ) -> Option<Vec<&RecordedCall>> {
-        let (calls, record) = (self.left_by_source(workflow)?, self.record(workflow)?);
+        let calls = self.left_by_source(workflow)?;
+        let record = self.record(workflow)?;
         Some(Vec::from_iter(
             calls
                 .iter()
@@ -169,9 +116,10 @@ impl Run {
         is_restart: bool,
         named: &BTreeSet<&str>,
     ) -> Vec<Fact> {
-        let calls = match is_restart {
-            true => self.repeated_effects(Repetition::Anew),
-            false => self.retried_effects(),
+        let calls = if is_restart {
+            self.repeated_effects(Repetition::Anew)
+        } else {
+            self.retried_effects()
         };
         let unnamed = calls
             .into_iter()
@@ -182,7 +130,7 @@ impl Run {
         warnings.collect()
     }
 
-    /// The warning that precedes the next undo, if that is such a call.
+    /// The warning that precedes the next undo, if that is a call which may have had its effect already.
     pub(super) fn warn_of_next_undo(&self, next: &Fact) -> Option<Fact> {
         self.repeat_warning(self.uncertain_undo(next.step?.0)?)
     }
@@ -198,40 +146,5 @@ impl Run {
             &[Warning::new(WarningKind::RepeatedEffect, &message)],
             None,
         )
-    }
-
-    /// Warns if a call that completes is at most once, and its function has given it up or has returned.
-    pub(in crate::run) fn notice_abandoned(&self, step: StepIndex) {
-        if self.call_state(step).is_none() {
-            return;
-        }
-        let code = self
-            .parent_of(step)
-            .and_then(|workflow| self.code_of(workflow));
-        let is_abandoned = self.live.functions.given_up.contains(&step)
-            || code.and_then(|code| self.status_of(code)) == Some(StepStatus::Completed);
-        if is_abandoned && self.is_call_at_most_once(step) && self.mode().has_effects() {
-            let message = format!(
-                "the at-most-once call {} has completed after its caller had given it up, so its effect stands and \
-                 the workflow does not know; await the call, and limit its approval with the timeout of Approve",
-                self.name_of(step)
-            );
-            self.notice(step, WarningKind::AbandonedEffect, &message);
-        }
-    }
-
-    /// Whether the run has ended with undos that have failed or are kept back.
-    pub fn has_undos_left(&self) -> bool {
-        self.status().is_reopenable() && self.facts.undos.counts().failed > 0
-    }
-
-    /// False only if the run has nothing to check, whatever late results may come.
-    pub fn may_need_check(&self) -> bool {
-        self.may_have_unknown_calls() || self.has_undos_left()
-    }
-
-    /// Whether the run has ended with something that a person should look into, and can mark as checked.
-    pub fn needs_check(&self) -> bool {
-        self.has_ended_with_unknown_calls() || self.has_undos_left()
     }
 }

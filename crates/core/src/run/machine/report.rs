@@ -125,6 +125,7 @@ impl Run {
                 retry_at: now.after(delay),
                 duration_us,
             },
+            // If the call has `reconcile` and may have had its effect, `run::doubts` records a doubt in place of this.
             None => Event::StepFailed {
                 error: for_good(self.delivery(step), error),
                 duration_us,

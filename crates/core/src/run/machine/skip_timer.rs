@@ -27,7 +27,7 @@ impl Run {
         let gathering = gathering.filter_map(|step| Some((self.step(step)?.until?, step)));
         let looks = self
             .calls_in_doubt()
-            .filter(|step| self.look_up(*step).is_none());
+            .filter(|step| self.look_up_in_progress(*step).is_none());
         let looks = looks.filter_map(|step| Some((self.step(step)?.until?, step)));
         let next @ (_, step) = (backoff.into_iter().chain(wait).copied())
             .chain(gathering)
@@ -35,7 +35,7 @@ impl Run {
             .chain(looks)
             .min()
             .ok_or(Rejected::NoTimer)?;
-        if let Some(request) = self.look_again(step) {
+        if let Some(request) = self.look_up_request(step) {
             cx.note(request);
             return Ok(());
         }

@@ -20,7 +20,7 @@ use crate::limits::Limits;
 use crate::plan::{Delivery, Step};
 use crate::run::machine::context::Context;
 use crate::run::values::payloads::over_payload;
-use crate::run::{Phase, Run};
+use crate::run::{Phase, Run, rewinds};
 use crate::time::Timestamp;
 use crate::tool::ToolError;
 use crate::workflow::Call;
@@ -124,10 +124,10 @@ impl Run {
             self.lack_budget(cx, step, short);
         } else if self.hold_for_parent(cx, step) {
             return Ok(());
-        } else if self.may_have_been_made(step) {
+        } else if rewinds::may_have_been_made(self, step) {
             let attempt = self.last_attempt(step).next();
             cx.note(Event::StepStarted { input }.of(step, attempt));
-            self.doubt_lost_attempt(cx, step, attempt);
+            rewinds::doubt_lost_attempt(self, cx, step, attempt);
         } else {
             self.start_tool(cx, step, input);
         }
@@ -184,8 +184,8 @@ impl Run {
                 }
                 let attempt = self.last_attempt(step).next();
                 cx.note(event.of(step, attempt));
-                if self.may_have_been_made(step) {
-                    self.doubt_lost_attempt(cx, step, attempt);
+                if rewinds::may_have_been_made(self, step) {
+                    rewinds::doubt_lost_attempt(self, cx, step, attempt);
                 }
             }
             None => cx.note(self.about(step, event)),

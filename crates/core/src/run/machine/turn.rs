@@ -19,7 +19,7 @@ use crate::event::Event;
 use crate::ids::StepIndex;
 use crate::limits::{Limits, UNCOUNTED_BYTES};
 use crate::run::machine::context::Context;
-use crate::run::{Command, Phase, Run};
+use crate::run::{Command, Phase, Run, doubts, rewinds};
 use crate::time::Timestamp;
 
 impl Run {
@@ -39,7 +39,7 @@ impl Run {
     ) -> (Turn, Vec<Result<(), Rejected>>) {
         let mut cx = Context::new(now, limits);
         let timer = self.next_timer(now);
-        self.follow_rewinds(&mut cx);
+        rewinds::follow_marks(self, &mut cx);
         let mut verdicts = Vec::new();
         for (by, command) in commands {
             verdicts.push(self.take(&mut cx, by.as_ref(), command));
@@ -136,7 +136,7 @@ impl Run {
         if !is_committed {
             return Err(Rejected::NotLoaded);
         }
-        self.follow_rewinds(cx);
+        rewinds::follow_marks(self, cx);
         if let Some(step) = proxied {
             self.after_proxied(cx, step);
         }
@@ -224,8 +224,8 @@ impl Run {
         }
         self.record_untaken(cx);
         if self.facts.calls.doubts.is_used() {
-            self.raise_doubts(cx);
-            self.doubt_timeouts(cx);
+            // Every way for an attempt to fail passes here, so none can fail a call that belongs in doubt.
+            doubts::intercept_failures(self, cx);
         }
         if self.live.noticed.get().is_some() {
             self.record_noticed(cx);

@@ -88,7 +88,9 @@ impl Run {
         let named = Vec::from_iter(options.repeat.iter().filter_map(|id| self.find(id)));
         let running = over.iter().chain(&named).find(is_running);
         self.check_named(retry, effects)?;
-        running.map_or(Ok(assumed), |step| refuse(self.still_running(*step)))
+        running.map_or(Ok(assumed), |step| {
+            refuse(self.still_running_message(*step))
+        })
     }
 
     /// The step whose undo has taken a call back: the call itself, or one in which it was made.

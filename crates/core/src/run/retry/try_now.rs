@@ -50,11 +50,11 @@ impl Run {
         let requests = Vec::from_iter(
             steps
                 .into_iter()
-                .filter_map(|step| Some((step, self.look_again(step)?))),
+                .filter_map(|step| Some((step, self.look_up_request(step)?))),
         );
         let idle = requests
             .iter()
-            .filter(|(step, _)| self.look_up(*step).is_none());
+            .filter(|(step, _)| self.look_up_in_progress(*step).is_none());
         cx.decision
             .events
             .extend(idle.map(|(_, fact)| fact.clone()));

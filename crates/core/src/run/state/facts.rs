@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use super::children::Children;
-use super::doubts::Doubts;
 use super::ledger::Ledger;
 use super::part::{Group, Progress};
 use super::queuing::Queuing;
@@ -17,9 +16,11 @@ use crate::event::{ParentOrder, WaitKind};
 use crate::ids::StepIndex;
 use crate::run::agent::state::ModelCalls;
 use crate::run::approvals::Approvals;
+use crate::run::doubts::Doubts;
 use crate::run::fork::Memory;
 use crate::run::graph::Graph;
 use crate::run::replays::Replay;
+use crate::run::rewinds::RunRewind;
 use crate::run::threads::TurnFacts;
 use crate::run::values::payloads::NamedPayloads;
 use crate::run::waits::signals::Signals;
@@ -51,6 +52,8 @@ pub(in crate::run) struct RunFacts {
     pub(in crate::run) memory: Option<Box<Memory>>,
     /// What a replay knows beyond that.
     pub(in crate::run) replay: Option<Box<Replay>>,
+    /// What the run has recorded of rewinds of its store.
+    pub(in crate::run) rewind: Option<Box<RunRewind>>,
     pub(in crate::run) children: Sparse<Children>,
     pub(in crate::run) origin: Origin,
     pub(in crate::run) undos: Sparse<Undos>,

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
-use super::doubts::RunningBodies;
 use super::proxy::Requests;
 use super::workflows::Functions;
 use crate::ids::{Seq, StepIndex};
@@ -14,7 +13,7 @@ use crate::plan::Plan;
 use crate::run::child::slice::SliceInput;
 use crate::run::values::payloads::PayloadCache;
 use crate::run::workflow::Rehearsal;
-use crate::run::{Rewinds, Run};
+use crate::run::{Rewinds, Run, RunningBodies};
 use crate::time::Timestamp;
 use crate::tool::{ToolCatalog, ToolError};
 use crate::warning::Warning;

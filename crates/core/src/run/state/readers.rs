@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::late::LateResult;
 use super::step::StepStatus;
-use super::wait::StepWait;
+use super::wait::WaitReason;
 use crate::event::WaitKind;
 use crate::ids::StepIndex;
-use crate::run::{Run, StepState};
+use crate::run::{LateResult, Run, StepState};
 use crate::time::Timestamp;
 
 /// What readers have added to a run.
@@ -43,7 +42,7 @@ impl Run {
         {
             state.status = StepStatus::Waiting;
             self.facts.calls.queued -= usize::from(state.queued().is_some());
-            state.set_waiting(Some(StepWait::Observed {
+            state.set_wait_reason(Some(WaitReason::Observed {
                 kind: cause,
                 is_in_tool_queue: state.is_in_tool_queue(),
             }));
@@ -57,7 +56,7 @@ impl Run {
             && state.status == StepStatus::Pending
         {
             (state.status, state.attempted_at) = (StepStatus::Waiting, since);
-            state.set_waiting(Some(StepWait::Observed {
+            state.set_wait_reason(Some(WaitReason::Observed {
                 kind,
                 is_in_tool_queue: false,
             }));
@@ -69,7 +68,7 @@ impl Run {
         if let Some(state) = self.steps.get_mut(step.position())
             && state.queued().is_some()
         {
-            state.set_waiting(None);
+            state.set_wait_reason(None);
             self.facts.calls.queued -= 1;
         }
     }
@@ -89,15 +88,15 @@ impl Run {
     /// Shows a call that waits for its next attempt as waiting for a breaker. Only for readers.
     pub fn show_behind_breaker(&mut self, step: StepIndex) {
         self.change(step, |state| {
-            let mut waiting = state.waiting;
+            let mut waiting = state.wait_reason();
             match &mut waiting {
-                Some(StepWait::NextAttempt {
+                Some(WaitReason::NextAttempt {
                     is_behind_breaker, ..
                 }) => *is_behind_breaker = true,
-                Some(StepWait::Observed { kind, .. }) => *kind = WaitKind::Breaker,
+                Some(WaitReason::Observed { kind, .. }) => *kind = WaitKind::Breaker,
                 _ => {}
             }
-            state.set_waiting(waiting);
+            state.set_wait_reason(waiting);
         });
     }
 
@@ -116,12 +115,12 @@ impl Run {
         next_call_at: Option<Timestamp>,
     ) {
         if let Some(state) = self.steps.get_mut(step.position())
-            && let Some(StepWait::Observed {
+            && let Some(WaitReason::Observed {
                 kind: WaitKind::AllBusy | WaitKind::Rate,
                 is_in_tool_queue,
-            }) = state.waiting
+            }) = state.wait_reason()
         {
-            state.set_waiting(Some(StepWait::Observed {
+            state.set_wait_reason(Some(WaitReason::Observed {
                 kind: cause,
                 is_in_tool_queue,
             }));

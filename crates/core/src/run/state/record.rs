@@ -21,7 +21,7 @@ use crate::ids::{Address, StepIndex};
 use crate::json::Json;
 use crate::limits::WORKFLOW_LEVELS;
 use crate::plan::Action;
-use crate::run::{Hold, Run, StepStatus, StepWait};
+use crate::run::{Hold, Run, StepState, StepStatus, WaitReason};
 use crate::workflow::{Caller, WorkflowSpec};
 
 impl Run {
@@ -282,10 +282,10 @@ impl Run {
 
     /// Whether the step is a function that waits for nothing but its calls or a person.
     pub(in crate::run) fn is_resting_code(&self, step: StepIndex) -> bool {
-        let waiting = self.step(step).and_then(|state| state.waiting);
+        let waiting = self.step(step).and_then(StepState::wait_reason);
         matches!(
             waiting,
-            Some(StepWait::Suspended | StepWait::Held(Hold::Diverged))
+            Some(WaitReason::Suspended | WaitReason::Held(Hold::Diverged))
         )
     }
 }

@@ -3,7 +3,7 @@
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
-use super::wait::StepWait;
+use super::wait::{StepWait, WaitReason};
 use crate::event::{TaskLease, WaitKind};
 use crate::ids::{Attempt, Round};
 use crate::json::Json;
@@ -194,7 +194,7 @@ impl StepState {
                 self.refused_since = None;
             }
         }
-        self.set_waiting(Some(StepWait::next_attempt(retry_at)));
+        self.set_wait_reason(Some(WaitReason::next_attempt(retry_at)));
         self.error = Some(error.clone());
         self.duration_us = duration_us;
     }
@@ -202,7 +202,7 @@ impl StepState {
     /// The step waits for something other than a call.
     pub(in crate::run) fn ask(
         &mut self,
-        wait: StepWait,
+        wait: WaitReason,
         attempt: Attempt,
         question: Option<&Arc<str>>,
         until: Option<Timestamp>,
@@ -210,7 +210,7 @@ impl StepState {
     ) {
         self.status = StepStatus::Waiting;
         self.attempt = attempt;
-        self.set_waiting(Some(wait));
+        self.set_wait_reason(Some(wait));
         self.question = question.cloned();
         self.until = until;
         self.error = None;
@@ -338,7 +338,7 @@ impl StepState {
 
     /// Whether its call has begun on the run's node, and so ends with that node.
     pub(in crate::run) fn is_running_here(&self) -> bool {
-        self.status == StepStatus::Running && self.until.is_none() && self.waiting.is_none()
+        self.status == StepStatus::Running && self.until.is_none() && self.wait_reason().is_none()
     }
 
     /// Whether its attempt was lost and the next has not started.

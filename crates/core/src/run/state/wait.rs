@@ -1,5 +1,9 @@
 //! Why a step waits.
 
+mod released;
+
+pub use released::StepWait;
+
 use super::step::StepState;
 use crate::budget::BudgetKind;
 use crate::cause::Cause;
@@ -8,8 +12,10 @@ use crate::ids::StepIndex;
 use crate::time::Timestamp;
 
 /// Why a step does not go on by itself. The limit on that time is [`StepState::until`].
+///
+/// Logic reads it with [`StepState::wait_reason`], and changes it with [`StepState::set_wait_reason`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StepWait {
+pub(crate) enum WaitReason {
     /// It is a `wait` step of the plan: for a time, a signal or a person.
     Planned(WaitKind),
     /// It does not start until a person or a budget lets it.
@@ -31,6 +37,8 @@ pub enum StepWait {
     Child,
     /// It is the function of a workflow, and runs again when one of its calls ends.
     Suspended,
+    /// It is a call whose last attempt may have had its effect, and waits until that is settled.
+    InDoubt,
     /// The tool has not taken its running attempt yet, which a reader shows as a wait. The fold never sets this.
     Observed {
         /// The reason.
@@ -65,28 +73,23 @@ impl Hold {
 }
 
 impl StepState {
-    /// Sets why the step waits, and the fields that follow from that. Returns the reason that it had before.
-    pub fn set_waiting(&mut self, waiting: Option<StepWait>) -> Option<StepWait> {
-        let before = std::mem::replace(&mut self.waiting, waiting);
-        self.retry_at = self.retry_at();
-        self.queued = self.queued();
-        self.held_up = self.held_up();
-        self.is_in_tool_queue = self.is_in_tool_queue();
-        before
+    /// Whether the step is a call in doubt.
+    pub(in crate::run) fn is_in_doubt(&self) -> bool {
+        self.wait_reason() == Some(WaitReason::InDoubt)
     }
 
     /// When the next attempt is due, while the step waits for it.
     pub fn retry_at(&self) -> Option<Timestamp> {
-        match self.waiting? {
-            StepWait::NextAttempt { at, .. } => Some(at),
+        match self.wait_reason()? {
+            WaitReason::NextAttempt { at, .. } => Some(at),
             _ => None,
         }
     }
 
     /// Why its running attempt waits for a worker or its tool, once that is recorded.
     pub fn queued(&self) -> Option<WaitKind> {
-        match self.waiting? {
-            StepWait::Worker(kind) | StepWait::ToolQueue(kind) => Some(kind),
+        match self.wait_reason()? {
+            WaitReason::Worker(kind) | WaitReason::ToolQueue(kind) => Some(kind),
             _ => None,
         }
     }
@@ -94,10 +97,10 @@ impl StepState {
     /// Whether that attempt waits in the queue of a tool of the node, and not for a worker.
     pub fn is_in_tool_queue(&self) -> bool {
         matches!(
-            self.waiting,
+            self.wait_reason(),
             Some(
-                StepWait::ToolQueue(_)
-                    | StepWait::Observed {
+                WaitReason::ToolQueue(_)
+                    | WaitReason::Observed {
                         is_in_tool_queue: true,
                         ..
                     }
@@ -107,9 +110,9 @@ impl StepState {
 
     /// Why its tool has not taken the call yet; only readers get to know that.
     pub fn held_up(&self) -> Option<WaitKind> {
-        match self.waiting? {
-            StepWait::Observed { kind, .. } => Some(kind),
-            StepWait::NextAttempt {
+        match self.wait_reason()? {
+            WaitReason::Observed { kind, .. } => Some(kind),
+            WaitReason::NextAttempt {
                 is_behind_breaker, ..
             } => is_behind_breaker.then_some(WaitKind::Breaker),
             _ => None,
@@ -118,20 +121,21 @@ impl StepState {
 
     /// What the step waits for, as users see it.
     pub(in crate::run) fn wait_kind(&self) -> Option<WaitKind> {
-        Some(match self.waiting? {
-            StepWait::Planned(kind)
-            | StepWait::Worker(kind)
-            | StepWait::ToolQueue(kind)
-            | StepWait::Observed { kind, .. } => kind,
-            StepWait::Held(hold) => hold.kind(),
-            StepWait::NextAttempt { .. } => self
+        Some(match self.wait_reason()? {
+            WaitReason::Planned(kind)
+            | WaitReason::Worker(kind)
+            | WaitReason::ToolQueue(kind)
+            | WaitReason::Observed { kind, .. } => kind,
+            WaitReason::Held(hold) => hold.kind(),
+            WaitReason::NextAttempt { .. } => self
                 .held_up()
                 .or_else(|| self.refused_for())
                 .unwrap_or(WaitKind::Retry),
-            StepWait::NextTurn => WaitKind::Retry,
-            StepWait::Child => WaitKind::Child,
+            WaitReason::NextTurn => WaitKind::Retry,
+            WaitReason::Child => WaitKind::Child,
+            WaitReason::InDoubt => WaitKind::IN_DOUBT,
             // Its calls say what they wait for.
-            StepWait::Suspended => return None,
+            WaitReason::Suspended => return None,
         })
     }
 
@@ -151,15 +155,15 @@ impl StepState {
 
     /// Moves the next attempt, if the step waits for one.
     pub(in crate::run) fn reschedule(&mut self, to: impl FnOnce(Timestamp) -> Timestamp) {
-        let mut waiting = self.waiting;
-        if let Some(StepWait::NextAttempt { at, .. }) = &mut waiting {
+        let mut waiting = self.wait_reason();
+        if let Some(WaitReason::NextAttempt { at, .. }) = &mut waiting {
             *at = to(*at);
-            self.set_waiting(waiting);
+            self.set_wait_reason(waiting);
         }
     }
 }
 
-impl StepWait {
+impl WaitReason {
     /// The wait for an attempt that is due at this time.
     pub(in crate::run) fn next_attempt(at: Timestamp) -> Self {
         Self::NextAttempt {

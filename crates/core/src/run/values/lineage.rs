@@ -84,7 +84,11 @@ impl Run {
         let order = |step: &StepIndex| {
             // A function starts runs through its calls.
             let is_function = self.executor(*step).is_body_of_parent();
-            (self.reached(*step), is_function, self.is_later_turn(*step))
+            (
+                self.earliest_arrival(*step),
+                is_function,
+                self.is_later_turn(*step),
+            )
         };
         match calls.min_by_key(order) {
             Some(step) => self.with_unseen(self.rewind_for(step), marks),

@@ -57,16 +57,15 @@ impl Run {
 
     /// How often the reference of a step has changed.
     pub(in crate::run) fn repeats(&self, step: StepIndex) -> u32 {
-        let all = &self.facts.calls.doubts.repeats;
-        let own = (!all.is_empty()).then(|| all.get(&self.identity(step)));
-        own.flatten().copied().unwrap_or(0)
+        let doubts = &self.facts.calls.doubts;
+        doubts.reference_changes(|| self.identity(step))
     }
 
     /// The fold of a step that was undone, or that a person has ordered again. It needs a new approval too.
     pub(in crate::run) fn renew_reference(&mut self, step: StepIndex) {
         self.lapse_approval(step);
         let identity = self.identity(step);
-        *self.facts.calls.doubts.repeats.entry(identity).or_default() += 1;
+        self.facts.calls.doubts.change_reference(identity);
     }
 
     /// A function's call may become another step, and keeps its id.

@@ -44,7 +44,7 @@ impl<'a> DoubtView<'a> {
     }
 }
 
-/// It has the members that every wait in a list has.
+/// The question about the outcome of a call. It has the members that every wait in a list has.
 #[derive(Serialize)]
 struct QuestionView<'a> {
     run_id: RunId,
@@ -82,15 +82,17 @@ fn target(run: &Run, step: StepIndex) -> Option<&ToolName> {
 /// What a person is asked about a call in doubt.
 pub(super) fn question_text(run: &Run, step: StepIndex) -> Option<String> {
     let target = target(run, step)?;
-    Some(match run.doubt(step)?.is_of_rewind {
-        true => format!("Was {target} already called, in a time whose records may be lost?"),
-        false => format!("Did the call of {target} take effect?"),
+    Some(if run.doubt(step)?.is_of_rewind {
+        format!("Was {target} already called, in a time whose records may be lost?")
+    } else {
+        format!("Did the call of {target} take effect?")
     })
 }
 
 /// The question about the outcome of a call, as an entry of a list of waits; `None` unless a person is asked.
 pub fn outcome_question_view(run: &Run, step: StepIndex) -> Option<impl Serialize + '_> {
-    let (doubt, address) = (run.doubt(step)?, run.address(step)?);
+    let doubt = run.doubt(step)?;
+    let address = run.address(step)?;
     let mut late = run.late_results().iter();
     Some(QuestionView {
         run_id: run.id,

@@ -5,7 +5,7 @@ use crate::budget::BudgetKind;
 use crate::event::{Class, Event, Record, Settlement, WaitKind};
 use crate::ids::{Round, StepIndex};
 use crate::money::Usd;
-use crate::run::{Run, StepState, StepStatus, StepWait};
+use crate::run::{Run, StepState, StepStatus, WaitReason};
 use crate::tool::ErrorKind;
 use crate::trace::{Operation, Span, SpanKey, SpanOutcome};
 
@@ -220,8 +220,8 @@ fn end_of_wait(kind: WaitKind, event: &Event) -> Option<SpanOutcome> {
 /// What a step waits for, unless that is only the pause between two attempts or turns.
 fn traced_wait(state: &StepState) -> Option<WaitKind> {
     let is_pause = matches!(
-        state.waiting?,
-        StepWait::NextAttempt { .. } | StepWait::NextTurn
+        state.wait_reason()?,
+        WaitReason::NextAttempt { .. } | WaitReason::NextTurn
     );
     state
         .wait_kind()

@@ -25,7 +25,7 @@ pub struct OpenWaits {
 impl OpenWaits {
     /// The kind under which questions about the outcome of a call are counted and looked for. [`WaitKind`] cannot grow,
     /// and no other wait is counted under this one.
-    pub const OUTCOME: WaitKind = WaitKind::Retry;
+    pub const OUTCOME: WaitKind = WaitKind::IN_DOUBT;
 
     /// The kinds that are counted. Stores number them in this order.
     pub const KINDS: [WaitKind; 5] = {

@@ -6,7 +6,7 @@ use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
 use crate::run::machine::context::Context;
 use crate::run::state::workflows::{CallState, Slot, Stage, Unanswered, Workflow};
-use crate::run::{Hold, Run, StepStatus, StepWait};
+use crate::run::{Hold, Run, StepStatus, WaitReason};
 use crate::tool::ErrorKind;
 use crate::workflow::{Answer, AnswerStatus, Item, ItemError, LocalStart, OverReason};
 
@@ -23,7 +23,7 @@ impl Run {
             return Some(OverReason::Stale);
         };
         let kind = state.error.as_ref().map(|error| error.kind);
-        Some(match (state.status, state.waiting) {
+        Some(match (state.status, state.wait_reason()) {
             (StepStatus::Running, _) => return None,
             (StepStatus::Cancelled, _) => {
                 let mut errors = self
@@ -39,8 +39,8 @@ impl Run {
             _ if matches!(kind, Some(ErrorKind::Interrupted | ErrorKind::Poisoned)) => {
                 OverReason::Stale
             }
-            (_, Some(StepWait::Held(Hold::Diverged))) => OverReason::Diverged,
-            (_, Some(StepWait::Suspended)) | (StepStatus::Pending, _) => OverReason::Suspended,
+            (_, Some(WaitReason::Held(Hold::Diverged))) => OverReason::Diverged,
+            (_, Some(WaitReason::Suspended)) | (StepStatus::Pending, _) => OverReason::Suspended,
             _ => OverReason::Ended,
         })
     }

@@ -22,7 +22,7 @@ use crate::run::machine::context::Context;
 use crate::run::machine::round;
 use crate::run::state::notes::Note;
 use crate::run::state::workflows::{Stage, Workflow};
-use crate::run::{ChildOrder, ChildReport, Run, StepStatus, StepWait};
+use crate::run::{ChildOrder, ChildReport, Run, StepStatus, WaitReason};
 use crate::workflow::{Call, Caller, IfChanged, ServedVersion, Version};
 
 /// The workflow of a child run.
@@ -127,7 +127,7 @@ impl Run {
     /// The fact that lets the function of a workflow run again, if it is suspended.
     fn wake_up(&self, workflow: StepIndex) -> Option<Fact> {
         let code = self.code_of(workflow)?;
-        let is_suspended = self.step(code)?.waiting == Some(StepWait::Suspended);
+        let is_suspended = self.step(code)?.wait_reason() == Some(WaitReason::Suspended);
         is_suspended.then(|| self.about(code, Event::StepRetryRequested))
     }
 

@@ -47,7 +47,7 @@ impl Run {
         let (code, attempt) = (input.step, input.attempt);
         // It has read events that a rewind has lost, and would wait for calls that the run does not have.
         let is_ahead = self
-            .unheard_since(code)
+            .silent_since_rewind(code)
             .is_some_and(|first| input.entry.after >= first);
         if is_ahead && self.phase == Phase::Running && self.over_reason(code, attempt).is_none() {
             self.reported(cx, code, Outcome::Lost, 0);
@@ -98,8 +98,8 @@ impl<'l> Deciding<'_, 'l> {
     fn decide(&mut self, input: &EntryInput) -> Result<(), Dropped> {
         let (entry, code) = (&input.entry, input.step);
         let is_cancelled = self.run.phase == Phase::Cancelling;
-        let is_unheard = self.run.unheard_since(code).is_some();
-        if !is_cancelled && (is_unheard || !self.run.is_held_under(code, &input.lease)) {
+        let is_first_since_rewind = self.run.silent_since_rewind(code).is_some();
+        if !is_cancelled && (is_first_since_rewind || !self.run.is_held_under(code, &input.lease)) {
             let taken = Event::StepTaken {
                 until: self.cx.now.after(limits::LONGEST_DURATION),
                 worker: input.worker.clone(),

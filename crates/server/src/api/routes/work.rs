@@ -20,7 +20,6 @@ use crane_actors::workers::messages::{Dismissal, GivenThread, StopReason, TaskEn
 use crane_api_types::{
     ErrorType, Task, TaskNotice, TaskThread, WorkRequest, WorkResponse, WorkerSession, WorkflowTask,
 };
-use crane_core::tool::LOOK_UPS;
 use crane_core::{Json, ToolName, limits};
 use crane_router::WorkReply;
 use serde_json::json;
@@ -222,7 +221,7 @@ async fn delete_worker(
 
 /// Checks that the caller's token is valid for a tool.
 fn permit_tool(caller: &Principal, tool: &ToolName) -> Result<(), ApiError> {
-    let looked_up = tool.as_str().strip_prefix(LOOK_UPS).map(ToolName::new);
+    let looked_up = tool.looked_up_tool();
     let tool = looked_up.as_ref().unwrap_or(tool);
     if caller.may_serve(tool) {
         return Ok(());

@@ -5,10 +5,9 @@ use crate::ids::{Attempt, PartIndex, StepIndex};
 use crate::json::Json;
 use crate::plan::{Action, OnError, Step};
 use crate::run::machine::waiting::WaitingFor;
-use crate::run::state::doubts::IN_DOUBT;
 use crate::run::state::facts::RunFacts;
 use crate::run::state::workflows::Changes;
-use crate::run::{Phase, Run, StepState, StepStatus, StepWait};
+use crate::run::{Phase, Run, StepState, StepStatus, WaitReason};
 use crate::time::Timestamp;
 
 impl Run {
@@ -72,7 +71,7 @@ impl Run {
                 match self.waiting_for(step, kind, text.is_some()) {
                     WaitingFor::ToolQueue => self.enter_tool_queue(step, kind),
                     WaitingFor::Worker => {
-                        self.move_step(step, at, |run| run.enqueue(step, StepWait::Worker(kind)))
+                        self.move_step(step, at, |run| run.enqueue(step, WaitReason::Worker(kind)))
                     }
                     WaitingFor::Release => self.move_step(step, at, |run| {
                         run.begin_hold(step, kind, text, at);
@@ -89,7 +88,7 @@ impl Run {
                             .asking
                             .extend(kind.is_answerable().then_some((step, kind)));
                         run.change(step, |state| {
-                            state.ask(StepWait::Planned(kind), attempt, text, *until, at)
+                            state.ask(WaitReason::Planned(kind), attempt, text, *until, at)
                         });
                     }),
                 }
@@ -322,7 +321,7 @@ impl Run {
             Some(Action::Child(..)) => {
                 self.change(step, |state| {
                     state.status = StepStatus::Waiting;
-                    state.set_waiting(Some(StepWait::Child));
+                    state.set_wait_reason(Some(WaitReason::Child));
                 });
                 self.limit_group(step);
             }
@@ -391,22 +390,22 @@ impl Run {
             calls.running -= 1;
             calls.outside -= usize::from(until.is_some());
         }
-        match state.set_waiting(None) {
-            Some(IN_DOUBT) => _ = calls.doubts.open.remove(&step),
-            Some(StepWait::Planned(_)) => _ = agenda.asking.remove(&step),
-            Some(StepWait::Held(_)) => {
+        match state.set_wait_reason(None) {
+            Some(WaitReason::InDoubt) => calls.doubts.close(step),
+            Some(WaitReason::Planned(_)) => _ = agenda.asking.remove(&step),
+            Some(WaitReason::Held(_)) => {
                 agenda.asking.remove(&step);
                 agenda.held.remove(&step);
                 state.question = None;
             }
-            Some(StepWait::Worker(_) | StepWait::ToolQueue(_)) => calls.queued -= 1,
-            Some(StepWait::NextAttempt { at, .. }) => _ = agenda.timers.remove(&(at, step)),
+            Some(WaitReason::Worker(_) | WaitReason::ToolQueue(_)) => calls.queued -= 1,
+            Some(WaitReason::NextAttempt { at, .. }) => _ = agenda.timers.remove(&(at, step)),
             // The queue of calls that may start is cleared from its front, when the event is counted.
             Some(
-                StepWait::NextTurn
-                | StepWait::Child
-                | StepWait::Suspended
-                | StepWait::Observed { .. },
+                WaitReason::NextTurn
+                | WaitReason::Child
+                | WaitReason::Suspended
+                | WaitReason::Observed { .. },
             )
             | None => {}
         }

@@ -350,9 +350,9 @@ fn whatever_happens_an_attempt_follows_only_one_that_had_no_effect() {
             flow.pass(dice.below(20) as u64);
         }
         let (run, step) = (&flow.bench.run, flow.bench.index(PAY));
-        let denied = run.facts.calls.doubts.denied.len();
+        let without_effect = run.facts.calls.doubts.attempts_without_effect(step).count();
         assert!(
-            run.last_attempt(step).0 as usize <= denied + 1,
+            run.last_attempt(step).0 as usize <= without_effect + 1,
             "{}",
             flow.story()
         );

@@ -28,7 +28,7 @@ pub(super) fn is_at_work(run: &Run, step: StepIndex) -> bool {
         return false;
     };
     match state.status {
-        StepStatus::Running => state.waiting.is_none() && !is_dormant(run, step),
+        StepStatus::Running => state.wait_reason().is_none() && !is_dormant(run, step),
         // After a crash, a function need not ask for a lost call again.
         StepStatus::Pending if run.executor(step).starts_on_request() => {
             let code = run.record_around(step).and_then(|record| record.code);

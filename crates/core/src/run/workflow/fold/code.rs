@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use crate::event::{Divergence, Resolution, Unmet, WaitKind};
 use crate::ids::{Address, PartIndex, StepIndex};
-use crate::run::{Run, StepStatus, StepWait};
+use crate::run::{Run, StepStatus, WaitReason};
 use crate::time::Timestamp;
 use crate::tool::ErrorKind;
 
@@ -54,7 +54,7 @@ impl Run {
         self.change(code, |state| {
             state.history = Default::default();
             state.status = StepStatus::Waiting;
-            state.set_waiting((!resumes).then_some(StepWait::Suspended));
+            state.set_wait_reason((!resumes).then_some(WaitReason::Suspended));
         });
         if resumes {
             self.resume_code(code);

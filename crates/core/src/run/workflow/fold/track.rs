@@ -11,7 +11,7 @@ use crate::event::{CallKind, RecordedCall};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::run::graph::Executor;
 use crate::run::state::workflows::{CallState, Slot, Stage};
-use crate::run::{Run, StepStatus, StepWait};
+use crate::run::{Run, StepStatus, WaitReason};
 use crate::time::Timestamp;
 use crate::tool::ErrorKind;
 
@@ -81,15 +81,6 @@ impl Run {
         self.note_maker(workflow, step, Seq(0));
         self.note_asked(step);
         self.restage(workflow, step, at);
-    }
-
-    /// A call has got further, so the functions and local calls that wait for it are not what kills their workers.
-    pub(in crate::run) fn forget_losses(&mut self, call: StepIndex) {
-        let has_losses = |step: &StepIndex| self.step(*step).is_some_and(|state| state.losses > 0);
-        let callers = Vec::from_iter(self.awaited_by(call).filter(has_losses));
-        for caller in callers {
-            self.change(caller, |state| (state.lost_attempts, state.losses) = (0, 0));
-        }
     }
 
     /// Whether this change of a call's stage is one that lost attempts cannot bring about again and again.
@@ -287,7 +278,7 @@ impl Run {
             .and_then(|record| record.code.filter(|_| !record.is_running));
         let is_suspended = |code: &StepIndex| {
             self.step(*code)
-                .is_some_and(|state| state.waiting == Some(StepWait::Suspended))
+                .is_some_and(|state| state.wait_reason() == Some(WaitReason::Suspended))
         };
         let counts = || {
             let found = self.record(workflow).zip(self.recorded_call(step));

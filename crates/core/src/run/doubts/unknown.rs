@@ -1,8 +1,10 @@
-//! Calls whose outcome is unknown, and the record that a person has checked them.
+//! Calls that have ended with an unknown outcome, and the record that a person has checked them. Unlike a call in doubt,
+//! such a call is over: it has no `reconcile`, or was cut off before it was settled.
 //!
 //! A check is not an event, since nothing follows the end of a round. The store keeps it beside the run, and readers
 //! add it to their copy. No decision of the run depends on it.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -61,7 +63,7 @@ impl Run {
 
     /// False only if [`Self::unknown_calls`] has none. It looks at the steps only of a run that has ended.
     pub fn may_have_unknown_calls(&self) -> bool {
-        !self.facts.calls.doubts.denied.is_empty()
+        !self.facts.calls.doubts.without_effect.is_empty()
             || !self.facts.calls.unanswered.is_empty()
                 && (!self.status().is_ended() || self.unknown_calls().next().is_some())
     }
@@ -70,7 +72,7 @@ impl Run {
     pub fn may_have_late_results(&self) -> bool {
         self.round.0 > 1
             || self.calls_in_doubt().next().is_some()
-            || !self.facts.calls.doubts.denied.is_empty()
+            || !self.facts.calls.doubts.without_effect.is_empty()
             || self.unknown_calls().next().is_some()
             || (self.undone_unanswered()).any(|step| self.was_undone_unanswered(step))
     }
@@ -101,34 +103,11 @@ impl Run {
     /// after its undo, one that is in doubt or was settled as having had no effect, and those that
     /// a retry of the run has replaced or assumed.
     pub fn unanswered_attempts(&self, step: StepIndex) -> impl Iterator<Item = Attempt> {
-        let calls = self
-            .step(step)
-            .filter(|_| self.definition(step).is_some_and(Step::is_call));
-        let numbers = calls.into_iter().flat_map(move |state| {
-            // A retry forgets which delivery the tool had, until a worker takes the call again.
-            let is_assumed = state.status == StepStatus::Completed && state.duration_us == 0;
-            let is_undecided = (is_assumed
-                || matches!(
-                    state.status,
-                    StepStatus::Pending | StepStatus::Waiting | StepStatus::Running
-                ))
-                && state.lease.is_none()
-                && self.planned_delivery(step).is_none();
-            let is_retried =
-                self.round.0 > 1 && (is_undecided || self.delivery(step) == Delivery::AtMostOnce);
-            let has_last = self.is_outcome_unknown(step)
-                || state.is_in_doubt()
-                || self.was_undone_unanswered(step)
-                || is_retried && (is_assumed || state.started_at.is_none());
-            let first = if is_retried { 1 } else { state.attempt.0 };
-            first..state.attempt.0.saturating_add(u32::from(has_last))
-        });
-        let denied = &self.facts.calls.doubts.denied;
-        let others = numbers
+        let doubts = &*self.facts.calls.doubts;
+        let others = unanswered_numbers(self, step)
             .map(Attempt)
-            .filter(move |it| !denied.contains(&(step, *it)));
-        let denied = denied.range((step, Attempt(0))..=(step, Attempt(u32::MAX)));
-        denied.map(|(_, attempt)| *attempt).chain(others)
+            .filter(move |attempt| !doubts.without_effect.contains(&(step, *attempt)));
+        doubts.attempts_without_effect(step).chain(others)
     }
 
     /// The calls with an unknown outcome, unless a person has checked them.
@@ -153,5 +132,48 @@ impl Run {
     /// Whether the run has ended with an unknown outcome.
     pub fn has_ended_with_unknown_calls(&self) -> bool {
         self.status().is_ended() && self.unknown_calls().next().is_some()
+    }
+
+    /// Whether the run has ended with undos that have failed or are kept back.
+    pub fn has_undos_left(&self) -> bool {
+        self.status().is_reopenable() && self.facts.undos.counts().failed > 0
+    }
+
+    /// False only if the run has nothing to check, whatever late results may come.
+    pub fn may_need_check(&self) -> bool {
+        self.may_have_unknown_calls() || self.has_undos_left()
+    }
+
+    /// Whether the run has ended with something that a person should look into, and can mark as checked.
+    pub fn needs_check(&self) -> bool {
+        self.has_ended_with_unknown_calls() || self.has_undos_left()
+    }
+}
+
+/// The numbers of the attempts of a call that have got no answer, as far as the state of its step shows.
+fn unanswered_numbers(run: &Run, step: StepIndex) -> Range<u32> {
+    let is_call = run.definition(step).is_some_and(Step::is_call);
+    let Some(state) = run.step(step).filter(|_| is_call) else {
+        return 0..0;
+    };
+    // A retry completes an assumed call in no time.
+    let is_assumed = state.status == StepStatus::Completed && state.duration_us == 0;
+    // A retry forgets which delivery the tool had, until a worker takes the call again.
+    let may_be_once = (is_assumed || !state.status.is_ended())
+        && state.lease.is_none()
+        && run.planned_delivery(step).is_none();
+    // In a later round, each earlier attempt of an at-most-once call may be one that a retry has replaced.
+    let is_retried = run.round.0 > 1 && (may_be_once || run.delivery(step) == Delivery::AtMostOnce);
+    let is_last_unanswered = run.is_outcome_unknown(step)
+        || state.is_in_doubt()
+        || run.was_undone_unanswered(step)
+        || is_retried && (is_assumed || state.started_at.is_none());
+
+    let last = state.attempt.0;
+    let first = if is_retried { 1 } else { last };
+    if is_last_unanswered {
+        first..last.saturating_add(1)
+    } else {
+        first..last
     }
 }

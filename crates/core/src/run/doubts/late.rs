@@ -1,14 +1,17 @@
 //! Results of at-most-once calls that have come after the end of their attempts.
 //!
 //! Such a result is no event, since its round may have ended. The store keeps it beside the run, and readers add it to
-//! their copy, for the person who decides about the unknown outcome.
+//! their copy, for the person who decides about the unknown outcome. If the call is still in doubt, a late output
+//! also [settles it](super::answer).
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::ids::{Address, Attempt};
+use crate::ids::{Address, Attempt, StepIndex};
 use crate::json::Json;
+use crate::run::Run;
 use crate::time::Timestamp;
 
 /// What a worker has reported too late. It has one of `output`, `output_bytes` and `error`, and is stored as JSON.
@@ -48,6 +51,29 @@ impl LateResult {
             error: None,
         }
     }
+}
+
+impl Run {
+    /// The calls of which an attempt was settled as having had no effect, and has then reported a success.
+    pub(in crate::run) fn contradicted_calls(&self) -> BTreeSet<StepIndex> {
+        let without_effect = &self.facts.calls.doubts.without_effect;
+        late_successes(self)
+            .filter(|attempt| without_effect.contains(attempt))
+            .map(|(step, _)| step)
+            .collect()
+    }
+
+    /// Whether the last attempt of a call, which a retry would follow with another, is contradicted in that way.
+    pub(in crate::run) fn is_contradicted(&self, step: StepIndex) -> bool {
+        let last = (step, self.last_attempt(step));
+        self.was_settled_without_effect(step) && late_successes(self).any(|it| it == last)
+    }
+}
+
+/// The attempts that have reported a success too late. Only a reader's copy of a run has any.
+fn late_successes(run: &Run) -> impl Iterator<Item = (StepIndex, Attempt)> {
+    let successes = run.late_results().iter().filter(|it| it.error.is_none());
+    successes.filter_map(|late| Some((run.find(late.step.as_str())?, late.attempt)))
 }
 
 /// Reads a member for which `null` is a value.

@@ -1,0 +1,48 @@
+//! Whether the *body* of a call, its code in a worker, is still running although its attempt has ended for the run.
+//!
+//! A timeout does not stop that code. As long as it runs it may have its effect, so the call must not be repeated. The
+//! journal cannot know this. The task queues do, from what workers name in their requests, and a decision asks them.
+
+use std::fmt;
+use std::sync::Arc;
+
+use crate::ids::StepIndex;
+use crate::run::Run;
+
+/// Knows which bodies go on in workers after the end of their attempts.
+pub trait RunningBodies: fmt::Debug + Send + Sync {
+    /// Whether a worker may still be running an ended attempt of this call.
+    fn is_running(&self, run: &Run, call: StepIndex) -> bool;
+}
+
+impl Run {
+    /// Gives the next turns what `make` returns, if they may need it.
+    pub fn watch_bodies(&mut self, make: impl FnOnce() -> Arc<dyn RunningBodies>) {
+        // A rewind can put any call in doubt, also in the turn that records it.
+        let knows_of_rewind = self.rewound().is_some() || self.live.rewinds.is_some();
+        if self.facts.calls.doubts.is_used() || knows_of_rewind {
+            self.live.bodies.get_or_insert_with(make);
+        }
+    }
+
+    /// Whether the last attempt of a call with `reconcile` may still have its effect. Only decisions may ask, since the
+    /// answer is not in the journal.
+    pub(in crate::run) fn is_body_running(&self, step: StepIndex) -> bool {
+        let Some(call) = self.facts.calls.doubts.calls.get(&step) else {
+            return false;
+        };
+        if call.returned_attempt == Some(self.last_attempt(step)) {
+            return false;
+        }
+        let bodies = self.live.bodies.as_ref();
+        bodies.is_some_and(|bodies| bodies.is_running(self, step))
+    }
+
+    /// The refusal to repeat a call whose body is still running.
+    pub(in crate::run) fn still_running_message(&self, step: StepIndex) -> String {
+        format!(
+            "step {}: a worker may still be running the call, so it cannot be repeated yet; wait for its end, or stop that worker",
+            self.name_of(step)
+        )
+    }
+}

@@ -1,0 +1,89 @@
+//! At-most-once calls that have had their effect, or *may have had* it: they have failed with an error that does not rule
+//! one out. With `reconcile`, such a call would be in doubt instead.
+
+use std::collections::BTreeSet;
+
+use crate::event::Guard;
+use crate::ids::StepIndex;
+use crate::plan::{Delivery, Step};
+use crate::run::{Run, StepStatus};
+use crate::tool::{ErrorKind, ToolError};
+use crate::warning::WarningKind;
+
+impl Run {
+    /// Whether the step is a call that must not be repeated.
+    pub(in crate::run) fn is_call_at_most_once(&self, step: StepIndex) -> bool {
+        self.definition(step).is_some_and(Step::is_call)
+            && self.delivery(step) == Delivery::AtMostOnce
+    }
+
+    /// Whether the step is a completed call that must not be repeated, and no undo.
+    pub(in crate::run) fn has_completed_once(&self, step: StepIndex) -> bool {
+        // Only its guard tells a transaction from other local calls.
+        let has_guard = self.is_kept(step) || self.executor(step).is_inline();
+        let is_once = || {
+            if has_guard && self.recorded_call(step).is_some() {
+                self.guard_of(step) == Guard::AtMostOnce
+            } else {
+                self.is_call_at_most_once(step)
+            }
+        };
+        self.status_of(step) == Some(StepStatus::Completed)
+            && is_once()
+            && !self.definition(step).is_some_and(Step::is_pure)
+            && (self.outward_steps(step)).all(|it| self.facts.graph.undone_by(it).is_none())
+    }
+
+    /// Whether an at-most-once call has completed, and is not undone. Its child runs do not count.
+    pub fn has_lasting_effects(&self) -> bool {
+        let undone = BTreeSet::from_iter(self.taken_back());
+        let mut steps = (0..self.steps.len()).map(StepIndex::from_position);
+        steps.any(|step| {
+            self.has_completed_once(step)
+                && !self.outward_steps(step).any(|it| undone.contains(&it))
+        })
+    }
+
+    /// Whether the step is an at-most-once call that has raised something other than `Permanent` or `NoEffect`.
+    pub fn may_have_had_effect(&self, step: StepIndex) -> bool {
+        let allows_effect =
+            |error: &ToolError| error.kind == ErrorKind::Transient && !error.had_no_effect();
+        let failed = self
+            .step(step)
+            .filter(|state| state.status == StepStatus::Failed);
+        failed
+            .and_then(|state| state.error.as_ref())
+            .is_some_and(allows_effect)
+            && self.is_call_at_most_once(step)
+            && self.settlement(step).is_none()
+            && self.mode().has_effects()
+    }
+
+    /// All steps for which [`Self::may_have_had_effect`] holds.
+    pub fn possible_effects(&self) -> impl Iterator<Item = StepIndex> {
+        let failed = self
+            .steps_that_are(StepStatus::Failed)
+            .map(|(step, _)| step);
+        failed.filter(|step| self.may_have_had_effect(*step))
+    }
+
+    /// Warns if a call that completes is at most once, and its function has given it up or has returned.
+    pub(in crate::run) fn notice_abandoned(&self, step: StepIndex) {
+        if self.call_state(step).is_none() {
+            return;
+        }
+        let code = self
+            .parent_of(step)
+            .and_then(|workflow| self.code_of(workflow));
+        let is_abandoned = self.live.functions.given_up.contains(&step)
+            || code.and_then(|code| self.status_of(code)) == Some(StepStatus::Completed);
+        if is_abandoned && self.is_call_at_most_once(step) && self.mode().has_effects() {
+            let message = format!(
+                "the at-most-once call {} has completed after its caller had given it up, so its effect stands and \
+                 the workflow does not know; await the call, and limit its approval with the timeout of Approve",
+                self.name_of(step)
+            );
+            self.notice(step, WarningKind::AbandonedEffect, &message);
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! What a call with `reconcile` means for the steps and the runs around it.
+//!
+//! A failure elsewhere waits for a call in doubt, but a cancel or the timeout of an enclosing step cuts it off. Two rules
+//! keep that safe: such a timeout counts as an unknown outcome, and the run begins no undo. A parent run follows the same
+//! rules for the calls of its children, of which it learns through `child_reconciles` and `child_in_doubt`.
+
+use crate::event::Event;
+use crate::ids::StepIndex;
+use crate::run::machine::context::Context;
+use crate::run::machine::overdue::NOT_DONE;
+use crate::run::{Run, StepState, StepStatus};
+use crate::tool::{ErrorKind, ToolError};
+
+impl Run {
+    /// The calls with `reconcile` that may have had their effect, and the steps whose child runs have begun one.
+    pub(in crate::run) fn reconciling_steps(&self) -> impl Iterator<Item = StepIndex> {
+        let doubts = &self.facts.calls.doubts;
+        let has_begun = |state: &StepState| {
+            state.is_unanswered
+                || matches!(state.status, StepStatus::Running | StepStatus::Completed)
+        };
+        let calls = doubts.calls.keys();
+        let calls = calls.filter(move |step| self.step(**step).is_some_and(has_begun));
+        calls.chain(&doubts.reconciling_children).copied()
+    }
+
+    /// Whether this is the first step of a child run to reach a call with `reconcile`, so that the parent must be told.
+    pub fn begins_reconciling(&self, step: StepIndex) -> bool {
+        self.facts.calls.doubts.is_used()
+            && self.parent().is_some()
+            && self.reconciling_steps().next() == Some(step)
+    }
+
+    /// The steps whose child runs have ended with a call in doubt, and have not started again.
+    pub fn steps_with_unsettled_child(&self) -> impl Iterator<Item = StepIndex> {
+        let children = self.facts.calls.doubts.children_in_doubt.iter();
+        children
+            .filter(|(step, attempt)| self.last_attempt(**step) == **attempt)
+            .map(|(step, _)| *step)
+    }
+
+    /// Whether the run undoes nothing until a person asks for it, since a call was cut off before it was settled.
+    pub fn keeps_undos_back(&self) -> bool {
+        let doubts = &self.facts.calls.doubts;
+        let is_unsettled =
+            |step: &StepIndex| doubts.calls.contains_key(step) && self.is_outcome_unknown(*step);
+        doubts.is_used()
+            && self.facts.undos.work_round.is_none()
+            && (self.facts.calls.unanswered.iter().any(is_unsettled)
+                || self.steps_with_unsettled_child().next().is_some())
+    }
+}
+
+/// Changes the error of each function's call that a decision fails with a timeout, if a call with `reconcile` has begun
+/// inside of it. The function would take a timeout for a plain failure, and might try again.
+pub(super) fn mark_timeouts_as_unknown(run: &Run, cx: &mut Context<'_>) {
+    for fact in &mut cx.decision.events {
+        if let Some((step, _)) = fact.step
+            && let Event::StepFailed { error, .. } = &mut fact.event
+            && is_timeout_around_calls(run, step, error)
+            && run.recorded_call(step).is_some()
+            && run
+                .reconciling_steps()
+                .any(|inner| encloses(run, step, inner))
+        {
+            let message = format!(
+                "{}, and a call inside of it may have had its effect",
+                error.message
+            );
+            *error = ToolError::new(ErrorKind::OutcomeUnknown, message);
+        }
+    }
+}
+
+/// Whether an error is the timeout of a step that can have calls inside: a local call, or a step with steps of its own.
+fn is_timeout_around_calls(run: &Run, step: StepIndex, error: &ToolError) -> bool {
+    error.kind == ErrorKind::Timeout
+        && (run.executor(step).is_inline() || error.message.starts_with(NOT_DONE))
+}
+
+/// Whether `inner`, one of [`Run::reconciling_steps`], stands for a call inside of `step`.
+fn encloses(run: &Run, step: StepIndex, inner: StepIndex) -> bool {
+    if inner == step {
+        // The step is listed either as such a call itself, or for a call of its child run.
+        return !run.facts.calls.doubts.calls.contains_key(&step);
+    }
+    let mut around = run.outward_steps(inner).chain(run.awaited_by(inner));
+    around.any(|outer| outer == step)
+}
+
+/// The fold of `child_reconciles`. The child holds its call until it is told that this is recorded.
+pub(in crate::run) fn fold_child_reconciles(run: &mut Run, step: StepIndex) {
+    run.facts.calls.doubts.reconciling_children.insert(step);
+    run.send_confirmation(step);
+}
+
+/// The fold of `child_in_doubt`.
+pub(in crate::run) fn fold_child_in_doubt(run: &mut Run, step: StepIndex) {
+    let attempt = run.last_attempt(step);
+    let doubts = &mut *run.facts.calls.doubts;
+    doubts.children_in_doubt.insert(step, attempt);
+}

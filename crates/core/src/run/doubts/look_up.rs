@@ -1,0 +1,263 @@
+//! Stage 2 of a doubt: a worker runs the call's `reconcile` function, which asks the outside service what happened.
+//!
+//! A look-up is a task of the call's own step, in a queue of its own, so no worker can take it for the call. The step's
+//! deadline drives it: between two look-ups that is the start of the next one, and during one it is the time to give up.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Deserialize;
+
+use super::settle::{Verdict, settle};
+use super::state::set_deadline;
+use crate::event::{Addition, ErrorDetail, Fact, Reconcile, Settled};
+use crate::ids::{Attempt, StepIndex};
+use crate::json::Json;
+use crate::limits::{LOOK_UP_PAUSES, LOOK_UP_TIMEOUT, Limits};
+use crate::run::machine::context::Context;
+use crate::run::machine::report::bounded;
+use crate::run::{Effect, Outcome, Rejected, Run, StartStep, rewinds};
+use crate::time::Timestamp;
+use crate::tool::{NO_EFFECT, ToolError};
+
+const STILL_RUNNING: &str =
+    "the look-up has found no effect, but a worker was still running the call";
+const OTHER_REFERENCE: &str = "the look-up has found no effect, but before the store was rewound, the call may have \
+    been made under another reference; search for it by its arguments";
+
+/// What a task or a report of a step is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Execution {
+    /// An attempt of the call itself.
+    Attempt(Attempt),
+    /// A look-up of the call, which is in doubt.
+    LookUp(LookUpNumber),
+}
+
+/// The number of a look-up. It counts from 0, over all attempts of its call.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct LookUpNumber(pub(crate) u32);
+
+/// A look-up in progress.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct LookUp {
+    number: LookUpNumber,
+    /// Whether a worker was still running the call when the look-up began.
+    overlaps_call: bool,
+}
+
+/// The output of a look-up.
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Finding {
+    /// The call has had its effect, and this is its output.
+    Found(Json),
+    /// The service does not know the call. Its request may still be on the way.
+    Nothing(Arc<str>),
+    /// The function cannot tell.
+    Unclear(Arc<str>),
+    /// The service confirms that the call has had no effect, and can have none any more.
+    NoEffect(Arc<str>),
+    /// The call has failed for good.
+    Failed {
+        message: Arc<str>,
+        r#type: Option<Arc<str>>,
+        data: Option<Json>,
+    },
+}
+
+/// Why a look-up does not settle its call, in words for the person who may have to decide.
+type Problem = Arc<str>;
+
+impl Run {
+    /// The look-up that is in progress for a call.
+    pub(crate) fn look_up_in_progress(&self, step: StepIndex) -> Option<LookUpNumber> {
+        Some(self.doubt(step)?.look_up?.number)
+    }
+
+    /// The fact that makes the next look-up of a call due, if it is in doubt and has a function for that.
+    pub(in crate::run) fn look_up_request(&self, step: StepIndex) -> Option<Fact> {
+        self.doubt(step)?;
+        (self.reconcile(step)? == Reconcile::LookUp)
+            .then(|| self.added(step, Addition::LookUpRequested {}))
+    }
+}
+
+/// Decides what follows when the deadline of a call in doubt has passed: its next look-up starts, or the one in progress
+/// has taken too long.
+pub(in crate::run) fn look_up_is_due(run: &Run, cx: &mut Context<'_>, step: StepIndex) {
+    if run.look_up_in_progress(step).is_none()
+        && let Some(task) = next_task(run, step)
+    {
+        let overdue = run.is_body_running(step);
+        cx.note(run.added(step, Addition::LookUpStarted { overdue }));
+        cx.decision.effects.push(Effect::StartStep(task));
+    } else {
+        end_without_verdict(run, cx, step, "the look-up has not answered".into());
+    }
+}
+
+/// The task for the next look-up. It has the input of the call.
+fn next_task(run: &Run, step: StepIndex) -> Option<Box<StartStep>> {
+    let input = run.payload(run.step(step)?.input.as_ref()?)?;
+    let number = run.facts.calls.doubts.calls.get(&step)?.next_look_up;
+    // A local call has no tool of its own. The workers of its workflow have its `reconcile` function.
+    let served_step = if run.executor(step).is_inline() {
+        run.parent_of(step)?
+    } else {
+        step
+    };
+    let mut task = run.start_of(step, Execution::LookUp(number).pack(), input.clone())?;
+    task.tool = run.tool(served_step)?.look_up_queue();
+    Some(task)
+}
+
+/// Decides the report of a look-up, which either settles the call or counts as one more try.
+pub(in crate::run) fn look_up_reported(
+    run: &Run,
+    cx: &mut Context<'_>,
+    step: StepIndex,
+    number: LookUpNumber,
+    outcome: Outcome,
+) -> Result<(), Rejected> {
+    let in_progress = run.doubt(step).and_then(|doubt| doubt.look_up);
+    let Some(look_up) = in_progress.filter(|look_up| look_up.number == number) else {
+        let attempt = Execution::LookUp(number).pack();
+        return Err(Rejected::Stale { step, attempt });
+    };
+    if outcome == Outcome::Interrupted {
+        // It has ended with its node. A look-up only reads, so another one starts, and this one does not count.
+        cx.decision.events.extend(run.look_up_request(step));
+        return Ok(());
+    }
+    let verdict =
+        read_finding(outcome).and_then(|finding| judge(run, step, look_up, finding, cx.limits));
+    match verdict {
+        Ok(verdict) => settle(run, cx, step, verdict),
+        Err(problem) => end_without_verdict(run, cx, step, problem),
+    }
+    Ok(())
+}
+
+/// What a look-up has found. An error of the look-up itself says nothing about the call.
+fn read_finding(outcome: Outcome) -> Result<Finding, Problem> {
+    match outcome {
+        Outcome::Traced(outcome, _) => read_finding(*outcome),
+        Outcome::Completed(output) => serde_json::from_str(output.as_str())
+            .map_err(|error| format!("the output of the look-up is invalid: {error}").into()),
+        Outcome::Failed(error) | Outcome::Raised(error, _) => {
+            Err(format!("the look-up has failed: {error}").into())
+        }
+        _ => Err("the look-up was lost with its worker".into()),
+    }
+}
+
+/// The verdict that follows from a finding, if it is conclusive. "No effect" lets the call be made again, so that
+/// verdict needs the most evidence.
+fn judge(
+    run: &Run,
+    step: StepIndex,
+    look_up: LookUp,
+    finding: Finding,
+    limits: &Limits,
+) -> Result<Verdict, Problem> {
+    match finding {
+        Finding::Found(output) => match run.check_value("output", &output, limits) {
+            Ok(()) => Ok(Verdict::new(
+                Settled::Reconciled,
+                Outcome::Completed(output),
+            )),
+            Err(error) => Err(error.message),
+        },
+        Finding::Failed {
+            message,
+            r#type,
+            data,
+        } => {
+            let error = ToolError::permanent(message);
+            let outcome = match ErrorDetail::new(r#type, data) {
+                Some(detail) => Outcome::Raised(error, Box::new(detail)),
+                None => Outcome::Failed(error),
+            };
+            Ok(Verdict::new(Settled::Failed, outcome))
+        }
+        Finding::Unclear(problem) => Err(problem),
+        // "Not found" proves nothing, since the request may yet arrive. It is enough only for the precautionary
+        // look-up of a run that was sent again after a rewind.
+        Finding::Nothing(problem) if !rewinds::is_precaution(run, step) => Err(problem),
+        // A body that was still running may have had its effect just after the service was asked.
+        Finding::NoEffect(_) | Finding::Nothing(_)
+            if look_up.overlaps_call || run.is_body_running(step) =>
+        {
+            Err(STILL_RUNNING.into())
+        }
+        Finding::NoEffect(_) if rewinds::may_have_other_reference(run, step) => {
+            Err(OTHER_REFERENCE.into())
+        }
+        Finding::NoEffect(message) | Finding::Nothing(message) => {
+            let error = ToolError::transient(format!("{NO_EFFECT}{message}"));
+            Ok(Verdict::new(Settled::NoEffect, Outcome::Failed(error)))
+        }
+    }
+}
+
+/// Ends a look-up that has not settled its call. After the last one, a person is asked.
+fn end_without_verdict(run: &Run, cx: &mut Context<'_>, step: StepIndex, problem: Problem) {
+    let problem = bounded(ToolError::transient(problem)).message;
+    cx.note(run.added(step, Addition::LookUpEnded { problem }));
+    let Some(doubt) = run.doubt(step) else {
+        return;
+    };
+    // `looks` does not count this look-up yet. It is the last one if no pause is left to follow it.
+    let is_last = doubt.looks as usize >= LOOK_UP_PAUSES.len();
+    if is_last && doubt.asked_at.is_none() {
+        cx.note(run.added(step, Addition::OutcomeAsked {}));
+    }
+}
+
+/// The fold of `look_up_requested`. The next look-up is due at once, in place of any that is in progress.
+pub(in crate::run) fn fold_look_up_requested(run: &mut Run, step: StepIndex, at: Timestamp) {
+    let Some(doubt) = run.facts.calls.doubts.open.get_mut(&step) else {
+        return;
+    };
+    doubt.look_up = None;
+    set_deadline(run, step, Some(at));
+}
+
+/// The fold of `look_up_started`.
+pub(in crate::run) fn fold_look_up_started(
+    run: &mut Run,
+    step: StepIndex,
+    overlaps_call: bool,
+    at: Timestamp,
+) {
+    let doubts = &mut *run.facts.calls.doubts;
+    let Some((call, doubt)) = doubts.calls.get_mut(&step).zip(doubts.open.get_mut(&step)) else {
+        return;
+    };
+    doubt.look_up = Some(LookUp {
+        number: call.next_look_up,
+        overlaps_call,
+    });
+    call.next_look_up.0 += 1;
+    // The task ends before this, even if it waits for a worker, takes too long, and then loses that worker.
+    set_deadline(run, step, Some(at.after(3 * LOOK_UP_TIMEOUT)));
+}
+
+/// The fold of `look_up_ended`. The next look-up follows after a pause, unless this was the last.
+pub(in crate::run) fn fold_look_up_ended(
+    run: &mut Run,
+    step: StepIndex,
+    problem: Arc<str>,
+    at: Timestamp,
+) {
+    let Some(doubt) = run.facts.calls.doubts.open.get_mut(&step) else {
+        return;
+    };
+    let pause = LOOK_UP_PAUSES.get(doubt.looks as usize);
+    doubt.look_up = None;
+    doubt.problem = Some(problem);
+    doubt.looks += 1;
+    let next = pause.map(|seconds| at.after(Duration::from_secs(*seconds)));
+    set_deadline(run, step, next);
+}

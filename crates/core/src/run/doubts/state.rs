@@ -1,0 +1,203 @@
+//! What a run remembers of its calls with `reconcile` and of their doubts, and what others may ask about them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::look_up::{LookUp, LookUpNumber};
+use crate::event::{Reconcile, Settled};
+use crate::ids::{Attempt, StepIndex};
+use crate::retry::RetryPolicy;
+use crate::run::Run;
+use crate::run::state::children::Identity;
+use crate::run::state::storage::Unused;
+use crate::time::Timestamp;
+use crate::tool::ToolError;
+
+/// An attempt that has ended, and may or may not have had its effect.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Doubt {
+    /// The attempt.
+    pub attempt: Attempt,
+    /// When it ended.
+    pub since: Timestamp,
+    /// How it ended.
+    pub error: ToolError,
+    /// How many look-ups have not settled it.
+    pub looks: u32,
+    /// Why the last of them has not.
+    pub problem: Option<Arc<str>>,
+    /// Since when a person is asked.
+    pub asked_at: Option<Timestamp>,
+    /// Whether the attempt stands for those that a rewind of the store may have lost.
+    pub is_of_rewind: bool,
+    /// The look-up that is in progress.
+    pub(super) look_up: Option<LookUp>,
+}
+
+/// A call that has `reconcile`, or that a rewind has put in doubt. This record outlives each of its doubts.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct ReconciledCall {
+    /// Who settles it; `None` if it has no `reconcile`.
+    pub(super) how: Option<Reconcile>,
+    /// The retry policy of a local call, whose form cannot have one.
+    pub(super) retry: Option<RetryPolicy>,
+    /// The number that its next look-up gets.
+    pub(super) next_look_up: LookUpNumber,
+    /// The latest attempt in doubt, if its body has reported its own end.
+    pub(super) returned_attempt: Option<Attempt>,
+    /// The end of its latest doubt.
+    pub(super) settlement: Option<Settlement>,
+    /// Whether the run lacked its parent's confirmation when the call was last held.
+    was_unconfirmed: bool,
+}
+
+/// The end of a doubt.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Settlement {
+    pub(super) attempt: Attempt,
+    pub(super) how: Settled,
+    pub(super) by: Option<Arc<str>>,
+    pub(super) at: Timestamp,
+}
+
+/// All that a run knows for reconciling.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::run) struct Doubts {
+    /// The calls that have `reconcile`, or have ever been in doubt.
+    pub(super) calls: BTreeMap<StepIndex, ReconciledCall>,
+    /// The calls that are in doubt now.
+    pub(super) open: BTreeMap<StepIndex, Doubt>,
+    /// The attempts that were settled as having had no effect. A late result may contradict that.
+    pub(super) without_effect: BTreeSet<(StepIndex, Attempt)>,
+    /// The steps whose child runs have begun a call with `reconcile`.
+    pub(super) reconciling_children: BTreeSet<StepIndex>,
+    /// The steps whose child runs have ended with a call in doubt, each with its attempt at that time.
+    pub(super) children_in_doubt: BTreeMap<StepIndex, Attempt>,
+    /// How often a step has got a new reference, because it was undone or ordered again.
+    reference_changes: BTreeMap<Identity, u32>,
+}
+
+impl Unused for Doubts {
+    fn unused() -> &'static Self {
+        static UNUSED: Doubts = Doubts {
+            calls: BTreeMap::new(),
+            open: BTreeMap::new(),
+            without_effect: BTreeSet::new(),
+            reconciling_children: BTreeSet::new(),
+            children_in_doubt: BTreeMap::new(),
+            reference_changes: BTreeMap::new(),
+        };
+        &UNUSED
+    }
+}
+
+impl Doubts {
+    /// The calls that have `reconcile` or have ever been in doubt, in their order.
+    pub(in crate::run) fn calls(&self) -> impl Iterator<Item = StepIndex> {
+        self.calls.keys().copied()
+    }
+
+    /// The retry policy that a local call has brought along with its `reconcile`.
+    pub(in crate::run) fn retry_policy(&self, step: StepIndex) -> Option<&RetryPolicy> {
+        self.calls.get(&step)?.retry.as_ref()
+    }
+
+    /// Forgets the doubt of a step that stops waiting, because it is settled or cut off.
+    pub(in crate::run) fn close(&mut self, step: StepIndex) {
+        self.open.remove(&step);
+    }
+
+    /// The attempts of a call that were settled as having had no effect, in their order.
+    pub(in crate::run) fn attempts_without_effect(
+        &self,
+        step: StepIndex,
+    ) -> impl Iterator<Item = Attempt> {
+        let all = (step, Attempt(0))..=(step, Attempt(u32::MAX));
+        self.without_effect.range(all).map(|(_, attempt)| *attempt)
+    }
+
+    /// The steps whose child runs have begun a call with `reconcile`.
+    pub(in crate::run) fn reconciling_children(&self) -> &BTreeSet<StepIndex> {
+        &self.reconciling_children
+    }
+
+    /// Whether the run lacked its parent's confirmation when this call was last held.
+    pub(in crate::run) fn was_unconfirmed(&self, step: StepIndex) -> bool {
+        self.calls.get(&step).is_some_and(|it| it.was_unconfirmed)
+    }
+
+    /// Notes whether the run lacks its parent's confirmation now that this call is held.
+    pub(in crate::run) fn set_unconfirmed(&mut self, step: StepIndex, is_unconfirmed: bool) {
+        self.calls.entry(step).or_default().was_unconfirmed = is_unconfirmed;
+    }
+
+    /// How often the reference of a step has changed. Most runs change none, and then `identity` is not called.
+    pub(in crate::run) fn reference_changes(&self, identity: impl FnOnce() -> Identity) -> u32 {
+        if self.reference_changes.is_empty() {
+            return 0;
+        }
+        let changes = self.reference_changes.get(&identity());
+        changes.copied().unwrap_or(0)
+    }
+
+    /// Gives a step a new reference.
+    pub(in crate::run) fn change_reference(&mut self, identity: Identity) {
+        *self.reference_changes.entry(identity).or_default() += 1;
+    }
+
+    pub(super) fn latest_settlement(&self, step: StepIndex) -> Option<&Settlement> {
+        self.calls.get(&step)?.settlement.as_ref()
+    }
+
+    pub(super) fn is_or_was_in_doubt(&self, step: StepIndex) -> bool {
+        self.open.contains_key(&step) || self.latest_settlement(step).is_some()
+    }
+}
+
+impl Run {
+    /// Who settles the call if it is in doubt; `None` if it has no `reconcile`.
+    pub fn reconcile(&self, step: StepIndex) -> Option<Reconcile> {
+        self.facts.calls.doubts.calls.get(&step)?.how
+    }
+
+    /// The doubt about a call, until it is settled.
+    pub fn doubt(&self, step: StepIndex) -> Option<&Doubt> {
+        self.facts.calls.doubts.open.get(&step)
+    }
+
+    /// The calls that are in doubt, in their order.
+    pub fn calls_in_doubt(&self) -> impl Iterator<Item = StepIndex> {
+        self.facts.calls.doubts.open.keys().copied()
+    }
+
+    /// The calls in doubt about which a person is asked. They are not among [`Run::open_waits`].
+    pub fn outcome_questions(&self) -> impl Iterator<Item = StepIndex> {
+        let open = self.facts.calls.doubts.open.iter();
+        open.filter_map(|(step, doubt)| doubt.asked_at.and(Some(*step)))
+    }
+
+    /// What has settled the last attempt of a call, if that was in doubt.
+    pub fn settlement(&self, step: StepIndex) -> Option<Settled> {
+        let latest = self.facts.calls.doubts.latest_settlement(step)?;
+        (latest.attempt == self.last_attempt(step)).then_some(latest.how)
+    }
+
+    /// Whether the last attempt of a call was settled as having had no effect.
+    pub(in crate::run) fn was_settled_without_effect(&self, step: StepIndex) -> bool {
+        self.settlement(step).is_some_and(|how| !how.had_effect())
+    }
+}
+
+/// Replaces the deadline of a call in doubt. When it passes, the kernel calls [`look_up_is_due`](super::look_up_is_due).
+pub(super) fn set_deadline(run: &mut Run, step: StepIndex, deadline: Option<Timestamp>) {
+    let deadlines = &mut run.facts.agenda.deadlines;
+    if let Some(state) = run.steps.get_mut(step.position())
+        && let Some(before) = std::mem::replace(&mut state.until, deadline)
+    {
+        deadlines.remove(&(before, step));
+    }
+    if let Some(deadline) = deadline {
+        deadlines.insert((deadline, step));
+    }
+}

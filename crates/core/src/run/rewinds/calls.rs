@@ -1,0 +1,138 @@
+//! The calls that may have been made in the lost time. Each starts an attempt that calls nothing and is in doubt at once.
+//! The real call follows only if that doubt is settled as having had no effect.
+
+use super::Extent;
+use super::reach::{catch_up, has_caught_up, rewind_at};
+use crate::event::{Addition, Event, Reconcile, Settled};
+use crate::ids::{Attempt, StepIndex};
+use crate::plan::Delivery;
+use crate::run::machine::context::Context;
+use crate::run::{Run, RunKind};
+use crate::tool::{ErrorKind, ToolError};
+
+/// Crane's own tools are in no catalog. A bulk action is not among these, since it may order calls to be repeated.
+const REPEATABLE_TOOLS: [&str; 3] = [
+    crate::notify::TOOL,
+    RunKind::EVALUATION_TOOL,
+    RunKind::ERASURE_TOOL,
+];
+
+/// Whether a call must not be made before somebody has found out that it had no effect before the rewind.
+#[inline]
+pub(in crate::run) fn may_have_been_made(run: &Run, step: StepIndex) -> bool {
+    let Some(rewind) = run.rewind() else {
+        return false;
+    };
+    if rewind.checked.contains_key(&step) || has_caught_up(run, step) {
+        return false;
+    }
+    let Some(rewound) = rewind_at(run, step) else {
+        return false;
+    };
+    let reconcile = run.declared_reconcile(step).or(run.reconcile(step));
+    // If this is the undo of a call whose effect was found, then an earlier run did exist, and may have undone it too.
+    let undone = run.facts.graph.undone_by(step);
+    let settlement = undone.and_then(|call| run.settlement(call));
+    let undoes_found_effect = settlement.is_some_and(Settled::had_effect);
+    match rewound.extent {
+        // Most likely no run has had this key before, which is worth a look-up but no question to a person.
+        Extent::Resent if !undoes_found_effect => reconcile == Some(Reconcile::LookUp),
+        Extent::Possible => reconcile.is_some(),
+        Extent::Resent | Extent::Certain => reconcile.is_some() || will_be_at_most_once(run, step),
+    }
+}
+
+/// Whether a call is at most once, or will be when a worker takes it.
+fn will_be_at_most_once(run: &Run, step: StepIndex) -> bool {
+    let definition = run.definition(step);
+    let is_tool_call = definition.is_some_and(|it| it.is_call() && !it.is_model_call());
+    if !is_tool_call || run.executor(step).is_body_of_parent() {
+        return false;
+    }
+    if let Some(delivery) = run.new_delivery(step) {
+        return delivery == Delivery::AtMostOnce;
+    }
+    if run.delivery(step) == Delivery::AtMostOnce {
+        return true;
+    }
+    !run.executor(step).is_inline() && run.lacks_delivery(step) && is_tool_unsafe(run, step)
+}
+
+/// Whether the tool of a call, for all that the node knows, must not be called twice.
+fn is_tool_unsafe(run: &Run, step: StepIndex) -> bool {
+    let Some((catalog, tool)) = run.live.catalog.get().zip(run.tool(step)) else {
+        return false;
+    };
+    let tool = tool.as_str();
+    let is_served_by_workers = catalog.delivery_since(tool).is_some();
+    match catalog.spec(tool) {
+        Some(spec) => is_served_by_workers && !spec.idempotent,
+        // The rewind may have lost its declaration.
+        None => !REPEATABLE_TOOLS.contains(&tool),
+    }
+}
+
+/// Puts an attempt in doubt, in place of those that the rewind may have lost.
+pub(in crate::run) fn doubt_lost_attempt(
+    run: &Run,
+    cx: &mut Context<'_>,
+    step: StepIndex,
+    attempt: Attempt,
+) {
+    let mut note = |event: Event| cx.note(event.of(step, attempt));
+
+    // The attempt has not got its terms in the usual way, from a start or from a worker.
+    let delivery = Delivery::AtMostOnce;
+    if run.delivery(step) != delivery {
+        note(Event::DeliverySet { delivery });
+    }
+    let declared = run.declared_reconcile(step);
+    if let Some(how) = declared {
+        note(Addition::ReconcileSet { how, retry: None }.into());
+    }
+
+    let message = "the call may have been made before the store was rewound";
+    let doubt = Addition::CallInDoubt {
+        error: ToolError::new(ErrorKind::OutcomeUnknown, message),
+        lost: false,
+        rewound: true,
+    };
+    note(doubt.into());
+    if declared.or(run.reconcile(step)) != Some(Reconcile::LookUp) {
+        note(Addition::OutcomeAsked {}.into());
+    }
+}
+
+/// Whether a call is in doubt only because its run was sent with a key during a rewind. A look-up that finds nothing is
+/// then enough to let it go on.
+pub(in crate::run) fn is_precaution(run: &Run, step: StepIndex) -> bool {
+    run.doubt(step).is_some_and(|doubt| doubt.is_of_rewind)
+        && run.rewound().is_some_and(|it| it.extent == Extent::Resent)
+}
+
+/// Whether there is a sign that a call in doubt was made under another reference in the lost time, so that a look-up
+/// would not find it.
+pub(in crate::run) fn may_have_other_reference(run: &Run, step: StepIndex) -> bool {
+    let Some((doubt, rewound)) = run.doubt(step).zip(run.rewound()) else {
+        return false;
+    };
+    if !doubt.is_of_rewind || rewound.extent == Extent::Resent {
+        return false;
+    }
+    // The source of a fork has references of its own. And if a person was asked before the mark, a lost answer may have
+    // ordered the call again, which changes its reference.
+    let was_asked = doubt.asked_at.is_some_and(|at| at < rewound.marked_at);
+    rewound.is_forked || was_asked
+}
+
+/// The fold of a call that is settled as having had no effect. It is not checked again.
+pub(in crate::run) fn note_call_without_effect(run: &mut Run, step: StepIndex, is_of_rewind: bool) {
+    let Some(rewind) = &mut run.facts.rewind else {
+        return;
+    };
+    let call = rewind.checked.entry(step).or_default();
+    if is_of_rewind {
+        call.has_spent_attempt = true;
+    }
+    catch_up(run, step);
+}

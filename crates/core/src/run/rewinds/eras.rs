@@ -1,0 +1,74 @@
+//! Which attempts of a run began before which rewind, so that their workers can be told from those of the lost time.
+//!
+//! The lost time may have had an attempt with the same number as one that begins after the rewind. The token of a task
+//! therefore covers the mark under which its attempt began.
+
+use std::collections::BTreeMap;
+
+use crate::event::{Event, Record};
+use crate::ids::{Attempt, Seq, StepIndex};
+use crate::run::Run;
+use crate::run::doubts::Execution;
+use crate::time::Timestamp;
+
+/// The part of a journal that leads up to a `run_rewound`.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Era {
+    /// The mark with which it began; `None` for the first.
+    mark: Option<Timestamp>,
+    /// The last attempt of each step at its end.
+    attempts: Vec<Attempt>,
+    /// The functions that were with a worker at its end and have sent no entry since, each with the position of that
+    /// `run_rewound`.
+    silent_functions: BTreeMap<StepIndex, Seq>,
+}
+
+impl Era {
+    /// The era that the `run_rewound` at this position ends. That event is not applied yet.
+    pub(super) fn ending_at(run: &Run, seq: Seq) -> Self {
+        let steps = (0..run.steps.len()).map(StepIndex::from_position);
+        let functions =
+            steps.filter(|step| run.executor(*step).sends_entries() && run.is_with_worker(*step));
+        Self {
+            mark: run.rewound().map(|rewound| rewound.marked_at),
+            attempts: run.steps.iter().map(|state| state.attempt).collect(),
+            silent_functions: functions.map(|function| (function, seq)).collect(),
+        }
+    }
+}
+
+/// Notes that a function is no longer silent: its first entry after a rewind records its worker again, or its next
+/// attempt starts.
+pub(super) fn track(run: &mut Run, record: &Record) {
+    if let Event::StepTaken { .. } | Event::StepStarted { .. } = record.event
+        && let Some((step, _)) = record.step
+        && let Some(rewind) = &mut run.facts.rewind
+    {
+        for era in &mut rewind.eras {
+            era.silent_functions.remove(&step);
+        }
+    }
+}
+
+impl Run {
+    /// The latest mark that the run had recorded when it began this attempt.
+    pub fn mark_of(&self, step: StepIndex, attempt: Attempt) -> Option<Timestamp> {
+        let rewind = self.rewind()?;
+        let latest = Some(rewind.rewound.marked_at);
+        let attempt = match Execution::unpack(attempt) {
+            Execution::Attempt(attempt) => attempt,
+            // A rewind ends the look-ups that are in progress.
+            Execution::LookUp(_) => return latest,
+        };
+        let has_attempt = |era: &&Era| era.attempts.get(step.position()) >= Some(&attempt);
+        let era = rewind.eras.iter().find(has_attempt);
+        era.map_or(latest, |era| era.mark)
+    }
+
+    /// The position of the first `run_rewound` since which a function has sent no entry. The function cannot have read
+    /// this event or a later one. If it claims so, it has read events of the lost time.
+    pub(in crate::run) fn silent_since_rewind(&self, function: StepIndex) -> Option<Seq> {
+        let mut eras = self.rewind()?.eras.iter();
+        eras.find_map(|era| era.silent_functions.get(&function).copied())
+    }
+}
