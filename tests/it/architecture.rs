@@ -5,6 +5,7 @@
 mod bounds;
 mod circles;
 mod executors;
+mod hooks;
 mod kinds;
 mod layout;
 mod run_machine;

@@ -144,9 +144,11 @@ fn file(path: &[String]) -> Option<&[String]> {
     Some(path)
 }
 
-/// The top-level module. The root of the crate is in none.
+/// The top-level module. The root of the crate is in none, and neither is its boundary: `codec` and `compat` convert the
+/// types of all modules, and released paths lead into them.
 fn folder(path: &[String]) -> Option<&[String]> {
-    path.get(..1)
+    let top = path.get(..1)?;
+    (!["codec", "compat"].contains(&top[0].as_str())).then_some(top)
 }
 
 /// Each crate whose largest circle is above its limit, as a sentence.

@@ -1,5 +1,5 @@
-//! The layout of `crane-core`, read from the text of its source: the features of `run` do not know each other,
-//! and only the agent's own modules ask whether a step is an agent.
+//! The layout of `crane-core`, read from the text of its source: the features of `run` do not know each other, one file
+//! names the kernel's calls to them, and only the agent's own modules ask whether a step is an agent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -9,6 +9,8 @@ use super::circles::{Modules, imports, read};
 
 /// The modules of `run` that all features may use.
 const MACHINE: [&str; 4] = ["graph", "machine", "state", "values"];
+/// The features that all other features may use.
+const SHARED: [&str; 5] = ["approvals", "doubts", "replays", "rewinds", "threads"];
 /// The module of `run` that reads all features. Every other one is a feature.
 const VIEW: &str = "view";
 
@@ -29,7 +31,7 @@ pub(super) fn modules_of(folder: &str) -> Modules {
     modules
 }
 
-fn core() -> Modules {
+pub(super) fn core() -> Modules {
     modules_of("crates/core/src")
 }
 
@@ -44,7 +46,7 @@ pub(super) fn sample(files: &[(&str, &str)]) -> Modules {
 }
 
 /// The name with which a text begins.
-fn name(text: &str) -> &str {
+pub(super) fn name(text: &str) -> &str {
     text.split(|letter| !in_name(letter))
         .next()
         .unwrap_or_default()
@@ -59,7 +61,7 @@ fn bare(line: &str) -> &str {
 }
 
 /// Each block of a formatted file that begins with `head`: the rest of that line, and the lines directly inside.
-fn blocks<'t>(text: &'t str, head: &str) -> Vec<(&'t str, Vec<&'t str>)> {
+pub(super) fn blocks<'t>(text: &'t str, head: &str) -> Vec<(&'t str, Vec<&'t str>)> {
     let (mut found, mut lines) = (Vec::new(), text.lines());
     while let Some(line) = lines.next() {
         if let Some(rest) = bare(line)
@@ -80,7 +82,7 @@ fn blocks<'t>(text: &'t str, head: &str) -> Vec<(&'t str, Vec<&'t str>)> {
 }
 
 /// The feature or view of `run` that a module belongs to.
-fn feature(path: &[String]) -> Option<&str> {
+pub(super) fn feature(path: &[String]) -> Option<&str> {
     let folder = path.get(1).filter(|_| path[0] == "run")?;
     Some(folder.as_str()).filter(|folder| !MACHINE.contains(folder))
 }
@@ -91,7 +93,7 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// The methods that a file calls on a run.
-fn calls(text: &str) -> BTreeSet<&str> {
+pub(super) fn calls(text: &str) -> BTreeSet<&str> {
     let is_run = |before: &str| {
         matches!(
             before.trim_end().rsplit(|letter| !in_name(letter)).next(),
@@ -150,7 +152,7 @@ fn couplings(modules: &Modules) -> Vec<String> {
         let foreign = imported
             .chain(called)
             .chain(named)
-            .filter(|(_, owner)| *owner != user);
+            .filter(|(_, owner)| *owner != user && !SHARED.contains(owner));
         found.extend(
             foreign.map(|(what, owner)| format!("{} uses {what} of {owner}", path.join("::"))),
         );
@@ -187,12 +189,13 @@ fn each_kind_of_coupling_is_found() {
                 "run::state",
                 "impl Run {\n    pub fn step(&self) {\n        self.owe()\n    }\n}",
             ),
+            ("run::doubts", "pub struct Doubt;"),
             ("run::view", "use crate::run::undo::Counts;"),
             ("run::fork", fork),
         ]))
     };
     assert_eq!(
-        with("use super::state::Step; self.step(); other.owe();"),
+        with("use super::doubts::Doubt; use super::state::Step; self.step(); other.owe();"),
         [""; 0]
     );
     for (fork, what) in [
