@@ -8,16 +8,17 @@
 //!   Ended(Failed | Cancelled) ── Retry ──> Running (round + 1)
 //! ```
 //!
-//! Its folders are in three layers:
+//! Its folders are in four layers:
 //!
 //! ```text
-//!   readers    view
-//!   features   agent  budget  calls  child  fork  retry  undo  waits  workflow
-//!   machine    machine  state  graph  values
+//!   readers           view
+//!   features          agent  budget  calls  child  fork  retry  undo  waits  workflow
+//!   shared features   approvals  doubts  replays  rewinds  threads
+//!   kernel            machine  state  graph  values
 //! ```
 //!
-//! Architecture Invariant: a feature uses the machine and never another feature. What two features share belongs to the
-//! machine, which calls each feature where a plan uses it.
+//! Architecture Invariant: a feature uses the kernel and the shared features, and no other feature. The kernel calls
+//! features at the points that `machine/hooks.rs` names.
 
 mod abort;
 mod agent;
