@@ -70,7 +70,7 @@ def fields() -> Rows:
 
 
 def events() -> Rows:
-    added = members(declaration("Addition", CORE / "event/addition.rs"))
+    added = members(declaration("AddedEvent", CORE / "event/added.rs"))
     for head, variant, rest in [*members(declaration("Event", CORE / "event.rs")), *added]:
         if rest.startswith("("):
             structs = [*CORE.glob("event/*.rs"), CORE / "approvers.rs", CORE / "replay.rs", CORE / "model/grounds.rs"]

@@ -22,7 +22,7 @@ mod tests;
 mod text;
 mod workflows;
 
-use crane_core::event::{Addition, Event};
+use crane_core::event::{AddedEvent, Event};
 use crane_core::{Address, Record, Run, RunId, StepIndex};
 
 use crate::output::{self, Paint};
@@ -285,8 +285,11 @@ impl Live {
         ) && record
             .step
             .is_some_and(|(step, _)| loops::asks_a_person(run, step));
-        let is_question =
-            is_question || matches!(record.event.addition(), Some(Addition::ApprovalAsked(_)));
+        let is_question = is_question
+            || matches!(
+                record.event.added_event(),
+                Some(AddedEvent::ApprovalAsked(_))
+            );
         if has_bar || (is_question && self.asks) || workflows::is_routine(run, record) {
             return None;
         }

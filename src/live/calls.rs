@@ -1,7 +1,7 @@
 //! Calls as text for the person who decides about them: those to approve, and those in doubt.
 
 use crane_api_types::OutcomeQuestion;
-use crane_core::event::{Addition, Settled};
+use crane_core::event::{AddedEvent, Settled};
 use crane_core::run::view::outcome_question_view;
 use crane_core::run::{Extent, Rewound};
 use crane_core::tool::CallToApprove;
@@ -104,8 +104,8 @@ pub(crate) fn settled(how: Settled) -> &'static str {
 /// Whether an event is needed to answer a question, so that it has a line also inside of loops and long workflows.
 pub(super) fn is_for_people(record: &Record) -> bool {
     matches!(
-        record.event.addition(),
-        Some(Addition::OutcomeAsked {} | Addition::ApprovalAsked(_))
+        record.event.added_event(),
+        Some(AddedEvent::OutcomeAsked {} | AddedEvent::ApprovalAsked(_))
     )
 }
 
@@ -117,23 +117,23 @@ pub(super) fn sentence(
     paint: Paint,
 ) -> Option<String> {
     let cut = |text: &str| one_line(text, ERROR_CHARS);
-    Some(match record.event.addition()? {
-        Addition::CallInDoubt { error, .. } => {
+    Some(match record.event.added_event()? {
+        AddedEvent::CallInDoubt { error, .. } => {
             format!("{}: {}", paint.warn("in doubt"), cut(&error.message))
         }
-        Addition::LookUpStarted { .. } => "is being looked up".to_owned(),
-        Addition::LookUpEnded { problem } => format!("still in doubt: {}", cut(&problem)),
-        Addition::OutcomeAsked {} => {
+        AddedEvent::LookUpStarted { .. } => "is being looked up".to_owned(),
+        AddedEvent::LookUpEnded { problem } => format!("still in doubt: {}", cut(&problem)),
+        AddedEvent::OutcomeAsked {} => {
             format!("waiting for its outcome: {}", outcome_question(run, step)?)
         }
-        Addition::CallSettled { how, .. } => match &record.by {
+        AddedEvent::CallSettled { how, .. } => match &record.by {
             Some(by) => format!("{} by {}", settled(how), cut(by)),
             None => settled(how).to_owned(),
         },
-        Addition::ChildInDoubt {} => {
+        AddedEvent::ChildInDoubt {} => {
             "its child run has ended with a call in doubt, so the undos are kept back".to_owned()
         }
-        Addition::ApprovalAsked(_) => {
+        AddedEvent::ApprovalAsked(_) => {
             let call = run.call_to_approve(step)?;
             format!(
                 "would call {}{}",

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crane_core::concurrency::thread::Thread;
-use crane_core::event::{Addition, Divergence, Event, WaitKind};
+use crane_core::event::{AddedEvent, Divergence, Event, WaitKind};
 use crane_core::plan::WaitFor;
 use crane_core::run::view::without_credentials;
 use crane_core::tool::{ErrorKind, ToolError};
@@ -133,11 +133,11 @@ fn of_run(run: &Run, record: &Record, paint: Paint) -> Option<String> {
         }
         Event::SignalReceived { name, data, .. } => received(run, record, name, data),
         Event::BudgetSet { budget, .. } => format!("the budget is {}", spending::limits(budget)),
-        event => match (event.addition()?, run.shown_rewind()?) {
-            (Addition::RunRewound(_), it) => {
+        event => match (event.added_event()?, run.shown_rewind()?) {
+            (AddedEvent::RunRewound(_), it) => {
                 format!("run {id} is rewound: {}", calls::rewound(run, it))
             }
-            (Addition::RewindCleared {}, _) => format!("the rewind of run {id} is cleared"),
+            (AddedEvent::RewindCleared {}, _) => format!("the rewind of run {id} is cleared"),
             _ => return None,
         },
     })

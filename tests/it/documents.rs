@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crane_core::event::{Addition, Event};
+use crane_core::event::{AddedEvent, Event};
 use crane_core::tool::ErrorKind;
 use serde_json::{Map, Value, json};
 
@@ -131,7 +131,7 @@ fn every_type_of_event_is_documented() {
     let documented: BTreeSet<&str> = rows.filter_map(|row| row.split('`').next()).collect();
     let known: BTreeSet<&str> = Event::NAMES
         .iter()
-        .chain(Addition::NAMES)
+        .chain(AddedEvent::NAMES)
         .copied()
         .collect();
     assert_eq!(documented, known);

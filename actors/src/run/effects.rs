@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use crane_core::event::{Addition, Event};
+use crane_core::event::{AddedEvent, Event};
 use crane_core::plan::Step;
 use crane_core::run::{Command, Effect, Outcome, PlannerCall, Rejected, StartStep};
 use crane_core::tool::{ErrorKind, ToolError};
@@ -199,8 +199,8 @@ impl RunState {
         if self.run.begins_reconciling(step)
             && (matches!(record.event, Event::StepStarted { .. })
                 || matches!(
-                    record.event.addition(),
-                    Some(Addition::ReconcileSet { .. } | Addition::ChildReconciles {})
+                    record.event.added_event(),
+                    Some(AddedEvent::ReconcileSet { .. } | AddedEvent::ChildReconciles {})
                 ))
         {
             self.notify_parent();

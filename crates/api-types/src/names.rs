@@ -102,6 +102,6 @@ names!(
     "The types of events. More may come: ignore those that you do not know.",
     Event::NAMES
         .iter()
-        .chain(crane_core::event::Addition::NAMES)
+        .chain(crane_core::event::AddedEvent::NAMES)
         .copied()
 );

@@ -2,6 +2,8 @@
 //!
 //! Architecture Invariant: an adapter converts and delegates. It decides nothing.
 
+mod additions;
+mod children;
 mod commands;
 mod grounds;
 pub(crate) mod reasoning;

@@ -10,7 +10,8 @@
 //!
 //! The declaration is a stored format, and stored formats only grow:
 //!
-//! * The place of an event in [`Event`] is its number on disk. That type is released, so a new event is an [`Addition`].
+//! * The place of an event in [`Event`] is its number on disk. That type is released, so a new event is a variant of
+//!   `AddedEvent` (`event/added.rs`). The run machine sees both kinds as a `JournalEvent` (`event/journal.rs`).
 //! * A new field goes to the end of its event, with `#[serde(default)]`: events that were stored
 //!   before it have its default value.
 //! * A field whose name outside begins with `_` is stored and never shown to users.
@@ -19,14 +20,17 @@
 //! * A step is named by its index in the plan, so that an event stays small; users see its id.
 
 mod accepted;
+mod added;
 mod addition;
 mod child;
 mod class;
 mod failure;
 mod fork;
 mod form;
+mod journal;
 mod lease;
 mod model;
+mod note;
 mod proxy;
 mod reconcile;
 mod replay;
@@ -53,14 +57,20 @@ use crate::time::{Timestamp, as_milliseconds};
 use crate::tool::ToolError;
 use crate::warning::Warning;
 pub use accepted::{Accepted, Labels};
+pub(crate) use accepted::{RequestCheck, RequestIdentity};
+#[doc(hidden)]
+pub use added::AddedEvent;
+pub(crate) use added::read_variant;
 pub use addition::Addition;
 pub use child::{ChildEnd, Command, FailedItem, ParentOrder, Restart, Restarts};
 pub(crate) use class::Class;
 pub use failure::FailureReason;
 pub use fork::{Remembered, RememberedItems, TakenItems};
+pub(crate) use journal::{JournalEvent, StoredNote};
 pub(crate) use lease::Taken;
 pub use lease::TaskLease;
 pub use model::{AddedCall, AgentCall, Purpose, Reservation, Settlement};
+pub(crate) use note::{FollowedError, Note};
 pub use proxy::{ProxySession, RequestMatch, RequestTerms, Stamp};
 pub use reconcile::{Reconcile, Settled};
 pub use replay::{ReplayTerms, SourceCall};
@@ -100,7 +110,7 @@ pub struct Fact {
 }
 
 impl Fact {
-    /// The same, caused by this person or client.
+    /// The fact, caused by this person or client.
     #[must_use]
     pub fn by(self, by: Option<Arc<str>>) -> Self {
         Self { by, ..self }
@@ -339,7 +349,7 @@ pub enum Event {
     RunUndoing {
         /// Why it fails; `None` if it is cancelled.
         reason: Option<FailureReason>,
-        /// The same in words.
+        /// Why it fails, in words.
         error: Option<Arc<str>>,
     },
     /// The step's undo was added to the run as `ADDRESS:undo`.
@@ -610,7 +620,8 @@ impl Event {
 
     /// The type as users read it.
     pub fn name(&self) -> &'static str {
-        self.added().map_or_else(|| self.into(), |(name, _)| name)
+        self.added_name_and_data()
+            .map_or_else(|| self.into(), |(name, _)| name)
     }
 
     /// Whether this event ends a round of its run.

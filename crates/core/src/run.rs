@@ -65,6 +65,7 @@ pub(crate) use doubts::{Execution, LookUpNumber};
 pub use doubts::{Precondition, Uncertainty};
 pub use fork::{ChildRecord, Forgotten, Inheritance, Preview, Unsettled};
 pub use machine::check::FoldError;
+pub(crate) use machine::messages::child::{CallerWait, EndDetail, Order, Report, ReportedEnd};
 pub use machine::messages::child::{
     ChildOrder, ChildOutcome, ChildReport, ChildRetry, ChildSource, NewChild,
 };
@@ -84,6 +85,7 @@ pub use machine::sequence_check;
 pub use machine::sequence_check as order;
 pub(crate) use machine::waiting::WaitingFor;
 pub use rewinds::{Extent, Rewind, Rewinds, Rewound};
+pub(crate) use state::children::HeldFor;
 pub use state::kind::{RunKind, SlotRule, Traits, Unlisted};
 pub use state::ledger::Spent;
 pub use state::status::{Phase, RunStatus};

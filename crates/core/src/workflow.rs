@@ -10,6 +10,7 @@
 mod answer;
 mod call;
 mod entry;
+mod value_id;
 mod version;
 
 use serde::{Deserialize, Deserializer};
@@ -23,6 +24,7 @@ pub(crate) use call::{IfChanged, Options, ReplayMode, UndoOptions, UndoWord};
 pub use entry::{
     CallResult, End, Entry, EntryInput, Missed, RaisedError, RaisedKind, RecordedValue, Rehearsing,
 };
+pub(crate) use value_id::ValueId;
 pub(crate) use version::{Caller, Version};
 pub use version::{ServedVersion, VersionWish};
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crane_core::event::{Addition, WaitKind};
+use crane_core::event::{AddedEvent, WaitKind};
 use crane_core::plan::WaitFor;
 use crane_core::run::{Hold, OpenWaits};
 use crane_core::{Address, Event, Record, Run, RunId, StepIndex, StepStatus, Timestamp};
@@ -276,7 +276,7 @@ impl Questions {
             }
             // The end of the wait is an event of its own.
             Event::SignalReceived { .. } | Event::ApproversNamed(_) => {}
-            event if event.addition().is_some() => self.added(run, step, event),
+            event if event.added_event().is_some() => self.added(run, step, event),
             _ => {
                 let key = (run.id, step);
                 self.0
@@ -287,7 +287,8 @@ impl Questions {
 
     /// An addition closes no question. It may ask one, or bring the arguments of a call that has just asked.
     fn added(&self, run: &Run, step: StepIndex, event: &Event) {
-        if let Some(Addition::OutcomeAsked {} | Addition::ApprovalAsked(_)) = event.addition()
+        if let Some(AddedEvent::OutcomeAsked {} | AddedEvent::ApprovalAsked(_)) =
+            event.added_event()
             && let Some(question) = Question::of(run, step)
         {
             self.0.send_modify(|open| {

@@ -1,6 +1,6 @@
 //! The events that are orders of people. The API, links, MCP and the command line all lead to them.
 
-use crane_core::event::{Addition, Settled};
+use crane_core::event::{AddedEvent, Settled};
 use crane_core::plan::WaitFor;
 use crane_core::run::SignalTo;
 use crane_core::{Event, Json, Record, Run, RunCommand};
@@ -46,7 +46,7 @@ pub(super) fn of(run: &Run, record: &Record, batch: &[Record]) -> Option<AuditNo
             };
             (action, format!("step {address} was {done}"))
         }
-        event if event.addition().is_some() => (ANSWER, settlement(run, record)?),
+        event if event.added_event().is_some() => (ANSWER, settlement(run, record)?),
         _ => {
             let (command, detail) = RunCommand::recorded_in(run, record)?;
             (command.name(), detail)
@@ -67,7 +67,7 @@ pub(super) fn of(run: &Run, record: &Record, batch: &[Record]) -> Option<AuditNo
 
 /// A person's answer about a call in doubt. A look-up can fail a call too, so that counts only with a name.
 fn settlement(run: &Run, record: &Record) -> Option<String> {
-    let Addition::CallSettled { how, .. } = record.event.addition()? else {
+    let AddedEvent::CallSettled { how, .. } = record.event.added_event()? else {
         return None;
     };
     let step = run.address(record.step?.0)?;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_core::breaker::CallOutcome;
-use crane_core::event::{Addition, Labels, TaskLease};
+use crane_core::event::{AddedEvent, Labels, TaskLease};
 use crane_core::run::StartStep;
 use crane_core::tenant::Share;
 use crane_core::tool::{ErrorKind, ToolError};
@@ -385,11 +385,11 @@ impl AttemptEnd {
                 };
                 (outcome, Some(error.clone()))
             }
-            other => match other.addition()? {
-                Addition::CallInDoubt { lost, rewound, .. } if lost || rewound => {
+            other => match other.added_event()? {
+                AddedEvent::CallInDoubt { lost, rewound, .. } if lost || rewound => {
                     (TaskOutcome::Lost, None)
                 }
-                Addition::CallInDoubt { error, .. } => {
+                AddedEvent::CallInDoubt { error, .. } => {
                     let duration_us = 0;
                     return Self::of(&Event::StepFailed { error, duration_us });
                 }

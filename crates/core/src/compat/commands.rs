@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::command::RunCommand;
 use crate::delta::{Channel, reasoning_index};
-use crate::event::Addition;
+use crate::event::AddedEvent;
 use crate::ids::{Address, Attempt, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
@@ -20,7 +20,7 @@ use crate::time::Timestamp;
 const GUARDED: &str = ":guarded";
 
 /// The data of the signal that stops a turn, once [`Run::add_streamed`] has filled it.
-type StreamedInSignal = Vec<(StepIndex, Attempt, Addition)>;
+type StreamedInSignal = Vec<(StepIndex, Attempt, AddedEvent)>;
 
 impl From<Input> for Command {
     #[expect(clippy::too_many_lines, reason = "one arm for each input")]

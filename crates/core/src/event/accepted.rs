@@ -56,37 +56,54 @@ pub struct Accepted {
     pub priority: Priority,
 }
 
-// This type cannot get a field, and earlier releases cannot load a run with a new event. So a seed takes the upper 72
-// bits of `request_hash`. The next 40 bits say so, and the last 16 stay those of the request.
-const SEED_BITS: u128 = u128::MAX << 56;
-const SEED_TAG: u128 = 0x00c5_eedc_5eed << 16;
-const REQUEST_BITS: u128 = 0xffff;
+/// What a run keeps to recognize a repeat of its request, and to make the references that a lost twin of it has made.
+///
+/// The two parts are independent. It is only `codec/request_hash.rs` that shortens the check of a run with a seed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct RequestIdentity {
+    pub(crate) check: RequestCheck,
+    /// What the run's references are made from in place of its id, if another run has caused it.
+    pub(crate) seed: Option<RunId>,
+}
+
+/// What tells a repeated request from another one that reuses its idempotency key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RequestCheck {
+    /// The hash of the request; `None` if that came without a key.
+    Whole(Option<u128>),
+    /// A short checksum of that hash, which misses one reused key in 65,536.
+    Short(u16),
+}
+
+impl RequestCheck {
+    /// Whether a request with this hash passes for the one that created the run.
+    fn accepts(self, hash: Option<u128>) -> bool {
+        match self {
+            Self::Whole(own) => own == hash,
+            Self::Short(own) => own == Self::Whole(hash).checksum(),
+        }
+    }
+}
 
 impl Accepted {
     /// What the run's references are made from in place of its id, if another run has caused it.
     pub fn reference_seed(&self) -> Option<RunId> {
-        let seed = self.request_hash? & !REQUEST_BITS;
-        (seed & !SEED_BITS == SEED_TAG).then(|| RunId::from_bytes(seed.to_be_bytes()))
+        self.identity().seed
     }
 
     /// Makes that seed from a text. The text of a seed gives that seed itself.
     pub fn seed_references(&mut self, text: &str) {
-        let request = self.request_hash.unwrap_or(0) & REQUEST_BITS;
-        let digest = Sha256::digest(text);
-        let seed = digest.first_chunk().copied().map(u128::from_be_bytes);
-        let same = text
-            .parse::<RunId>()
-            .ok()
-            .map(|it| u128::from_be_bytes(it.to_bytes()));
-        self.request_hash = same
-            .or(seed)
-            .map(|seed| (seed & SEED_BITS) | SEED_TAG | request);
+        let digest = || Sha256::digest(text).first_chunk().copied();
+        let bytes = text.parse().ok().map(RunId::to_bytes).or_else(digest);
+        self.set_identity(RequestIdentity {
+            seed: bytes.map(RequestIdentity::seed_from),
+            ..self.identity()
+        });
     }
 
     /// Whether the run was created by a request with this hash.
     pub fn is_of_request(&self, hash: Option<u128>) -> bool {
-        let [own, other] = [self.request_hash, hash].map(|it| it.unwrap_or(0) & REQUEST_BITS);
-        self.request_hash == hash || self.reference_seed().is_some() && own == other
+        self.identity().check.accepts(hash)
     }
 
     /// Reads the JSON that users see, which has the seed without the hash.
@@ -97,7 +114,10 @@ impl Accepted {
         }
         let seed = serde_json::from_str::<Seeded>(data)?.reference_seed;
         let mut accepted: Self = serde_json::from_str(data)?;
-        accepted.request_hash = seed.map(|seed| u128::from_be_bytes(seed.to_bytes()));
+        accepted.set_identity(RequestIdentity {
+            check: RequestCheck::Whole(None),
+            seed,
+        });
         Ok(accepted)
     }
 }

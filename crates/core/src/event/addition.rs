@@ -1,7 +1,5 @@
-//! Events that were added after [`Event`] was released, and so could not become variants of it.
-//!
-//! One is stored inside a `value_recorded`, and shown under a type of its own. Released clients skip such types, so the
-//! other events of a run must fold without them. A node of an earlier release cannot load a run that has one.
+//! The released form of the added events. It does not grow, and Crane itself works with those of `added.rs`.
+//! `compat/additions.rs` converts it from and to an event.
 
 use std::ops::Not;
 use std::sync::Arc;
@@ -12,17 +10,11 @@ use strum::{IntoStaticStr, VariantNames};
 
 use super::reconcile::{Reconcile, Settled};
 use super::rewind::Rewound;
-use super::{Event, Fact};
 use crate::approvers::People;
-use crate::json::Json;
 use crate::model::Grounds;
 use crate::tool::{ApprovalTerms, ToolError};
 
-/// How the id of such a value begins. The type follows.
-const ADDED: &str = ":note.";
-
-/// What happened. It is stored as JSON, so each variant has braces, and a new field has a default. The first paragraph
-/// of each variant is its row in `docs/events.md`.
+/// An event that is no variant of [`Event`](super::Event). Get it with [`Event::addition`](super::Event::addition).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, IntoStaticStr, VariantNames)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
@@ -95,46 +87,4 @@ pub enum Addition {
 impl Addition {
     /// The types of all additions as users read them.
     pub const NAMES: &[&str] = <Self as VariantNames>::VARIANTS;
-
-    /// The addition of this type with this data.
-    pub(crate) fn read(r#type: &str, data: &str) -> serde_json::Result<Self> {
-        serde_json::from_str(&format!(r#"{{"{type}":{data}}}"#))
-    }
-}
-
-impl From<Addition> for Event {
-    fn from(addition: Addition) -> Self {
-        let name: &str = (&addition).into();
-        Self::ValueRecorded {
-            id: format!("{ADDED}{name}").into(),
-            parent: None,
-            value: Json::from_value(&serde_json::json!(addition)[name]),
-        }
-    }
-}
-
-impl From<Addition> for Fact {
-    /// An addition about the run as a whole.
-    fn from(addition: Addition) -> Self {
-        Event::from(addition).into()
-    }
-}
-
-impl Event {
-    /// The addition that it stores, if any.
-    #[inline]
-    pub fn addition(&self) -> Option<Addition> {
-        let (name, data) = self.added()?;
-        Addition::read(name, data.as_str()).ok()
-    }
-
-    /// The type and the data of that addition.
-    #[inline]
-    pub(super) fn added(&self) -> Option<(&'static str, &Json)> {
-        let Self::ValueRecorded { id, value, .. } = self else {
-            return None;
-        };
-        let name = id.strip_prefix(ADDED)?;
-        Some((Addition::NAMES.iter().find(|known| **known == name)?, value))
-    }
 }

@@ -1,6 +1,6 @@
 //! What an event ends. Readers that only need to know that much ask for its class, and do not list the events.
 
-use super::{Addition, Event};
+use super::{AddedEvent, Event};
 
 /// The largest thing in progress that an event ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,11 +19,37 @@ pub(crate) enum Class {
     Other,
 }
 
+impl AddedEvent {
+    #[deny(clippy::wildcard_enum_match_arm)]
+    fn class(&self) -> Class {
+        match self {
+            Self::CallInDoubt { .. } => Class::EndsAttempt,
+            Self::ApprovalAsked(_)
+            | Self::ReconcileSet { .. }
+            | Self::LookUpRequested {}
+            | Self::LookUpStarted { .. }
+            | Self::LookUpEnded { .. }
+            | Self::OutcomeAsked {}
+            | Self::CallSettled { .. }
+            | Self::ChildReconciles {}
+            | Self::ChildInDoubt {}
+            | Self::PeopleNamed(_)
+            | Self::RunRewound(_)
+            | Self::RewindCleared {}
+            | Self::TextStopped { .. }
+            | Self::GroundsNoted(_) => Class::Other,
+        }
+    }
+}
+
 impl Event {
     #[inline]
     #[deny(clippy::wildcard_enum_match_arm)]
     #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     pub(crate) fn class(&self) -> Class {
+        if let Some(added) = self.added_event() {
+            return added.class();
+        }
         match self {
             Self::RunCompleted { .. } | Self::RunFailed { .. } | Self::RunCancelled => {
                 Class::EndsRound
@@ -35,11 +61,6 @@ impl Event {
             | Self::StepAttemptLost { .. }
             | Self::CodeSuspended { .. }
             | Self::CodeDiverged(_) => Class::EndsAttempt,
-            Self::ValueRecorded { .. }
-                if matches!(self.addition(), Some(Addition::CallInDoubt { .. })) =>
-            {
-                Class::EndsAttempt
-            }
             Self::StepRepeats { .. } => Class::EndsTurn,
             Self::StepStarted { .. }
             | Self::StepReleased { .. }

@@ -37,7 +37,7 @@ struct Data<'a>(&'a Event);
 
 impl Serialize for Data<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if let Some((_, data)) = self.0.added() {
+        if let Some((_, data)) = self.0.added_name_and_data() {
             return data.serialize(serializer);
         }
         let Event::StepTaken {

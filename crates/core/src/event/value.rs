@@ -102,14 +102,14 @@ impl Event {
 
     /// As [`Event::value`], to exchange a value for its reference or the reverse.
     pub fn value_mut(&mut self) -> Option<&mut Json> {
-        // The fold reads an addition, so that is never stored apart.
-        if self.added().is_some() {
+        // The fold reads an added event, so that is never stored apart.
+        if self.added_name_and_data().is_some() {
             return None;
         }
         value_of!(self, Arc::make_mut, mut)
     }
 
-    /// The same unless users never see it, so that nobody loads it for them.
+    /// The value to exchange, unless users never see it, so that nobody loads it for them.
     pub fn shown_value_mut(&mut self) -> Option<&mut Json> {
         let is_hidden = matches!(
             self,

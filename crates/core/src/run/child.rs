@@ -150,7 +150,7 @@ impl Run {
         }
     }
 
-    /// The same for all children.
+    /// Notes what is wanted of each open child now.
     pub(super) fn update_commands(&mut self) {
         for step in self.facts.children.open.clone() {
             self.update_command(step);

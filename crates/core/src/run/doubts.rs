@@ -34,7 +34,7 @@
 //! The kernel's part in the last column is one call each, with no logic about doubts. A cancel, or the timeout of a step
 //! around the call, ends a doubt without a settlement. The call then has an [unknown outcome](unknown).
 //!
-//! The events of a doubt are [additions](crate::event::Addition). A released client skips them, and sees one slow attempt.
+//! The events of a doubt are [additions](crate::event::AddedEvent). A released client skips them, and sees one slow attempt.
 //!
 //! # The rest of the folder
 //!

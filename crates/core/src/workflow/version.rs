@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::ids::{Seq, ToolName};
 
@@ -64,33 +63,4 @@ pub(crate) struct Caller {
     pub(crate) version: Version,
     /// The event with which it has made the call again, or else 0.
     pub(crate) renewed: Seq,
-}
-
-/// The words of the `reasoning` with which the plan of a child names its caller. Earlier releases accept that field.
-const BY: &str = "called by ";
-const IN: &str = " in the code version ";
-const AGAIN: &str = " again at event ";
-
-impl Caller {
-    /// Names the caller in the plan of a child run.
-    pub(crate) fn write(&self, plan: &mut Value) {
-        let mut text = format!("{BY}{}", self.workflow);
-        text.extend(self.version.iter().map(|version| format!("{IN}{version}")));
-        text.extend((self.renewed.0 > 0).then(|| format!("{AGAIN}{}", self.renewed.0)));
-        if let Some(Value::Object(step)) = plan.pointer_mut("/steps/0") {
-            step.insert("reasoning".into(), text.into());
-        }
-    }
-
-    /// The caller that the plan of a child run names.
-    pub(crate) fn read(plan: &Value) -> Option<Self> {
-        let text = plan["steps"][0]["reasoning"].as_str()?.strip_prefix(BY)?;
-        let (text, renewed) = text.split_once(AGAIN).unwrap_or((text, "0"));
-        let (workflow, version) = text.split_once(IN).unzip();
-        Some(Self {
-            workflow: ToolName::new(workflow.unwrap_or(text)),
-            version: version.map(Into::into),
-            renewed: Seq(renewed.parse().ok()?),
-        })
-    }
 }

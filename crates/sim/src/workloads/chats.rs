@@ -1,7 +1,7 @@
 //! A chat page that speaks the protocol of the AI SDK. However often it resumes, it ends with the recorded answer, also
 //! if it has stopped that.
 
-use crane_core::event::Addition;
+use crane_core::event::AddedEvent;
 use crane_core::{Event, RunId};
 use serde_json::{Value, json};
 
@@ -77,7 +77,7 @@ async fn stopped_answer(run: RunId, seen: &str) -> Value {
     });
     let mut answer = json!("");
     for record in records {
-        if let Some(Addition::TextStopped { text: kept }) = record.event.addition() {
+        if let Some(AddedEvent::TextStopped { text: kept }) = record.event.added_event() {
             Situation::ChatStopped.count();
             // An answer begins with its number, and the page may have seen that of a lost attempt.
             let is_same = kept.split(' ').next() == seen.split(' ').next();

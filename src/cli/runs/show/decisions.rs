@@ -1,6 +1,6 @@
 //! Who has decided what in a run: its approvals and rejections, and the ends of its doubts.
 
-use crane_core::event::Addition;
+use crane_core::event::AddedEvent;
 use crane_core::plan::WaitFor;
 use crane_core::{Event, Record, Run, StepIndex};
 
@@ -39,8 +39,8 @@ impl Decisions {
 fn line(run: &Run, record: &Record) -> Option<String> {
     let step = record.step.map(|(step, _)| step);
     let address = step.and_then(|step| Some(run.address(step)?.to_string()));
-    let (subject, what, comment) = match (&record.event, record.event.addition()) {
-        (_, Some(Addition::CallSettled { how, comment })) => {
+    let (subject, what, comment) = match (&record.event, record.event.added_event()) {
+        (_, Some(AddedEvent::CallSettled { how, comment })) => {
             (address?, calls::settled(how), comment)
         }
         (Event::SignalReceived { name, data, .. }, _) if record.by.is_some() => {

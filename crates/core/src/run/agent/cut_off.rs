@@ -20,10 +20,7 @@ use crate::model::grant::wire_name;
 use crate::model::{CallResult, Message, state};
 use crate::run::{Run, RunStatus, StepStatus};
 use crate::tool::ErrorKind;
-
-/// The id of the value that is true if a function leaves the interrupted turns to its agents. An SDK that records none
-/// cannot tell whether the function has read them.
-const LEFT_TO_AGENTS: &str = ":interrupted";
+use crate::workflow::ValueId;
 
 /// What one agent had. It is stored as it stands here.
 #[derive(Serialize, Deserialize)]
@@ -135,7 +132,9 @@ impl Run {
     /// Whether the turn adds what interrupted ones had to the conversation.
     pub(super) fn continues_cut_off(&self) -> bool {
         let record = self.facts.workflows.all.get(&StepIndex(0));
-        let said = record.and_then(|it| it.values.iter().find(|it| *it.id == *LEFT_TO_AGENTS));
+        // An SDK that records no such value cannot tell whether the function has read those turns itself.
+        let id = ValueId::InterruptedTurns.pack();
+        let said = record.and_then(|it| it.values.iter().find(|it| *it.id == *id));
         said.and_then(|said| self.payload(&said.value))
             .is_some_and(|value| value.as_str() == "true")
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::event::Addition;
+use crate::event::AddedEvent;
 use crate::ids::StepIndex;
 use crate::limits::TURN_GROUNDS_BYTES;
 use crate::run::machine::context::Context;
@@ -24,7 +24,7 @@ impl Run {
             && self.phase != Phase::Cancelling
             && self.grounds_bytes() < TURN_GROUNDS_BYTES
         {
-            cx.note(self.added(step, Addition::GroundsNoted(grounds)));
+            cx.note(self.added(step, AddedEvent::GroundsNoted(grounds)));
         }
         Some(outcome)
     }

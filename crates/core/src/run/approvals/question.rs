@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::arguments::recorded_arguments;
 use super::state::Consent;
-use crate::event::{Addition, Event, WaitKind};
+use crate::event::{AddedEvent, Event, WaitKind};
 use crate::ids::{StepIndex, ToolName};
 use crate::json::Json;
 use crate::limits::{QUESTION_BYTES, SHOWN_INPUT_BYTES};
@@ -92,7 +92,7 @@ impl Run {
             events.push(Event::ApproversNamed(approvers.into()));
         }
         if !terms.is_short {
-            events.push(Addition::ApprovalAsked(Arc::new(terms)).into());
+            events.push(AddedEvent::ApprovalAsked(Arc::new(terms)).into());
         }
         // Either all of the events are recorded, or none.
         for event in &events {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::ids::StepIndex;
 use crate::run::machine::context::Context;
 use crate::run::state::ledger::BudgetOwner;
-use crate::run::{Hold, Run};
+use crate::run::{HeldFor, Run};
 
 impl Run {
     /// Starts the calls that have room in their budgets by now. Under the same budgets they keep their order.
@@ -16,10 +16,12 @@ impl Run {
                 .budget_owners(step)
                 .filter(|owner| self.budget(*owner).is_some())
                 .collect();
-            if self.has_place(cx.limits, &cx.turn)
-                && self.hold(step) == Some(Hold::Room)
-                && (!full.contains(&owners) || self.is_held_for_parent(step))
-            {
+            let is_next = match self.reason_of_hold(step) {
+                Some(HeldFor::Room) => !full.contains(&owners),
+                Some(HeldFor::Confirmation) => true,
+                None => false,
+            };
+            if self.has_place(cx.limits, &cx.turn) && is_next {
                 self.try_start(cx, step);
                 full.extend(self.hold(step).map(|_| owners));
             }
@@ -32,8 +34,11 @@ impl Run {
             .held
             .iter()
             .copied()
-            .filter(|step| self.hold(*step) == Some(Hold::Room))
-            .filter(|step| !(self.is_held_for_parent(*step) && self.lacks_confirmation()))
+            .filter(|step| match self.reason_of_hold(*step) {
+                Some(HeldFor::Room) => true,
+                Some(HeldFor::Confirmation) => !self.lacks_confirmation(),
+                None => false,
+            })
     }
 
     /// Whether a held call may get room in its budgets without a person or a child run.
@@ -41,7 +46,7 @@ impl Run {
         if self.facts.agenda.held.is_empty() {
             return false;
         } else if self.facts.children.are_open() {
-            return self.parent().is_some_and(|it| self.is_confirmed_by(it))
+            return self.is_confirmed()
                 && self.held_for_room().any(|it| self.is_held_for_parent(it));
         }
         let asked: BTreeSet<BudgetOwner> =

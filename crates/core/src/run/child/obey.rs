@@ -3,23 +3,23 @@
 use std::collections::BTreeSet;
 
 use crate::budget::Budget;
-use crate::event::{
-    ChildEnd, Command, ErrorDetail, Event, FailedItem, FailureReason, ParentOrder, Restart,
-};
+use crate::event::{ChildEnd, Command, Event, FailedItem, FailureReason, ParentOrder, Restart};
 use crate::ids::{Address, PartIndex, StepIndex};
 use crate::limits::{FAILED_ITEM_CHARS, LISTED_FAILED_ITEMS};
 use crate::plan::{Delivery, Step};
 use crate::run::machine::context::Context;
 use crate::run::machine::round::with_advice_for;
-use crate::run::state::notes::{HAS_ASKED, HAS_DOUBT, RECONCILES};
-use crate::run::{ChildOutcome, ChildReport, ChildRetry, Phase, Repetition, Run, StepStatus};
+use crate::run::state::children::LastOrder;
+use crate::run::{
+    ChildRetry, EndDetail, Order, Phase, Repetition, Report, ReportedEnd, Run, StepStatus,
+};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
-    /// Whether an order changes this run. Otherwise [`Run::report`] answers it without an actor.
-    pub fn is_changed_by(&self, order: &ParentOrder) -> bool {
-        let Some(last) = self.parent() else {
+    /// Whether an order changes this run. Otherwise it is answered without an actor.
+    pub(crate) fn is_affected_by(&self, order: &Order) -> bool {
+        let Some(last) = self.last_order() else {
             return self.phase == Phase::Pending;
         };
         let is_newer = order.seq > last.seq;
@@ -34,15 +34,15 @@ impl Run {
             && self.unknown_outcome(order).is_none()
     }
 
-    fn must_restart(&self, order: &ParentOrder) -> bool {
+    fn must_restart(&self, order: &Order) -> bool {
         order.command != Command::Undo
-            && self.parent().is_some_and(|last| {
+            && self.last_order().is_some_and(|last| {
                 order.seq >= last.seq && order.restarts.total > last.restarts.total
             })
     }
 
     /// A step that the order would repeat, and that a person must decide on first.
-    fn unknown_outcome(&self, order: &ParentOrder) -> Option<Address> {
+    fn unknown_outcome(&self, order: &Order) -> Option<Address> {
         let is_disputed = |step: StepIndex| {
             self.was_settled_without_effect(step)
                 && (self.is_contradicted(step) || self.is_body_running(step))
@@ -72,14 +72,16 @@ impl Run {
     pub(in crate::run) fn ordered(
         &self,
         cx: &mut Context<'_>,
-        mut order: Box<ParentOrder>,
+        mut order: Order,
         retry: Option<ChildRetry>,
     ) {
-        if !self.is_changed_by(&order) {
+        if !self.is_affected_by(&order) {
             return;
         }
         let has_ended = self.status().is_ended();
-        let restarts = self.parent().map_or(order.restarts, |last| last.restarts);
+        let restarts = self
+            .last_order()
+            .map_or(order.restarts, |last| last.restarts);
         let may_repeat = retry.as_ref().is_some_and(|retry| retry.may_repeat);
         let restart = retry
             .filter(|_| has_ended && self.must_restart(&order))
@@ -111,16 +113,18 @@ impl Run {
             cx.decision.events.extend(warnings.into_iter().flatten());
         }
         let is_retry = self
-            .parent()
+            .last_order()
             .is_some_and(|last| order.attempt > last.attempt);
         if is_retry && !order.budget.is_unlimited() && self.phase != Phase::Cancelling {
             cx.note(self.budget_set(None, order.budget, cx.limits));
         }
         let command = order.command;
+        // An order that only brings the confirmation must not end or begin a pause against a person's will.
+        let last = self.last_order();
         let only_confirms = !is_retry
-            && self.is_confirmed_by(&order)
-            && (self.parent()).is_some_and(|it| it.command == command && !self.is_confirmed_by(it));
-        cx.note(Event::ParentOrdered(order));
+            && order.confirms_reconcile
+            && last.is_some_and(|last| last.command == command && !last.confirms_reconcile);
+        cx.note(Event::ParentOrdered(Box::new(order.pack(self.id))));
         match command {
             _ if self.phase == Phase::Cancelling => {}
             Command::Undo => {}
@@ -134,7 +138,7 @@ impl Run {
     /// The fold of `parent_ordered`.
     pub(in crate::run) fn take_order(&mut self, order: &ParentOrder, at: Timestamp) {
         let was_unconfirmed = self.lacks_confirmation();
-        self.facts.origin.parent = Some(Box::new(order.clone()));
+        self.facts.origin.parent = Some(Box::new(LastOrder::new(order, self.id)));
         self.facts.origin.ordered_in = Some(self.round);
         if was_unconfirmed {
             for step in self.facts.calls.doubts.reconciling_children().clone() {
@@ -157,11 +161,10 @@ impl Run {
     }
 
     /// The response to an order that does not change the run, or has changed it.
-    pub fn report(&self, order: &ParentOrder) -> ChildReport {
-        if !self.status().is_ended() || self.is_changed_by(order) {
-            return match self.reconciles() {
-                true => ChildReport::Refused(RECONCILES.into()),
-                false => ChildReport::Unfinished,
+    pub(crate) fn report_to_parent(&self, order: &Order) -> Report {
+        if !self.status().is_ended() || self.is_affected_by(order) {
+            return Report::Unfinished {
+                reconciles: self.reconciles(),
             };
         }
         let mut failures = if self.plan.as_ref().is_some_and(|plan| plan.slice.is_some()) {
@@ -179,15 +182,16 @@ impl Run {
         if result.is_none() && self.record(StepIndex(0)).is_some() && self.has_acted() {
             failures.push(FailedItem::after_effect());
         }
-        let detail = match result {
-            Some(_) => ErrorDetail::new(self.has_questions().then(|| HAS_ASKED.into()), None),
-            None if self.keeps_undos_back() => ErrorDetail::new(Some(HAS_DOUBT.into()), None),
-            None => self
-                .first_failure()
-                .and_then(|step| self.error_detail(step))
-                .cloned(),
+        let detail = if result.is_some() {
+            self.has_questions().then_some(EndDetail::AskedPerson)
+        } else if self.keeps_undos_back() {
+            Some(EndDetail::InDoubt)
+        } else {
+            let failed = self.first_failure();
+            let exception = failed.and_then(|step| self.error_detail(step));
+            exception.cloned().map(EndDetail::Exception)
         };
-        ChildReport::Ended(Box::new(ChildOutcome {
+        Report::Ended(Box::new(ReportedEnd {
             end: ChildEnd {
                 is_done: result.is_some(),
                 not_undone: self.facts.undos.standing(),
@@ -209,7 +213,7 @@ impl Run {
             || (self.facts.children.all.values()).any(|child| child.end.has_acted())
     }
 
-    fn error_for_parent(&self, order: &ParentOrder) -> ToolError {
+    fn error_for_parent(&self, order: &Order) -> ToolError {
         let cause = self
             .first_failure()
             .and_then(|step| self.step(step)?.error.as_ref());

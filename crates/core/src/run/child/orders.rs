@@ -1,7 +1,7 @@
 //! When a parent sends an order to a child, and what the order says.
 
 use crate::concurrency::Claim;
-use crate::event::{CallKind, Command, ParentOrder};
+use crate::event::{CallKind, Command};
 use crate::ids::{Address, StepIndex};
 use crate::limits::{
     CHILD_CREATION_WINDOW, CHILD_ORDER_PAUSE, FIRST_CHILD_CHECK, LAST_CHILD_CHECK,
@@ -9,7 +9,7 @@ use crate::limits::{
 use crate::plan::Delivery;
 use crate::run::machine::context::Context;
 use crate::run::state::children::Child;
-use crate::run::{ChildOrder, ChildReport, Effect, NewChild, Run};
+use crate::run::{ChildOrder, Effect, NewChild, Order, Report, Run};
 use crate::time::Timestamp;
 use crate::trace::SpanKey;
 use crate::workflow::Caller;
@@ -23,15 +23,10 @@ impl Run {
     }
 
     /// Plans the next order to a child that the last one has not reached.
-    pub(in crate::run) fn order_again(
-        &mut self,
-        step: StepIndex,
-        report: &ChildReport,
-        now: Timestamp,
-    ) {
-        if matches!(report, ChildReport::Missing) {
+    pub(in crate::run) fn order_again(&mut self, step: StepIndex, report: &Report, now: Timestamp) {
+        if matches!(report, Report::Missing) {
             self.live.due_children.insert(step, true);
-        } else if matches!(report, ChildReport::Unreached) {
+        } else if matches!(report, Report::Unreached) {
             self.check_children_by(now.after(CHILD_ORDER_PAUSE));
         }
     }
@@ -97,29 +92,24 @@ impl Run {
         let is_renewed = self
             .calling_function(step)
             .is_some_and(|by| by.renewed.0 > 0);
-        let above = self
-            .parent()
-            .into_iter()
-            .flat_map(|order| &order.held_lines);
+        let own_lines = self.claims(self.round).map(Claim::line);
+        let lines_above = self.last_order().into_iter().flat_map(|it| &it.held_lines);
+        let order = Order {
+            parent: self.id,
+            step: self.address(step)?,
+            attempt: self.last_attempt(step),
+            seq,
+            command,
+            restarts: child.restarts,
+            budget: child.grant.budget,
+            is_planned: !self.is_written(),
+            is_at_most_once: self.delivery(step) == Delivery::AtMostOnce,
+            held_lines: own_lines.chain(lines_above.copied()).collect(),
+            confirms_reconcile: self.confirms(step),
+        };
         Some(ChildOrder {
             run: child.run,
-            order: ParentOrder {
-                parent: self.id,
-                step: self.address(step)?,
-                attempt: self.last_attempt(step),
-                seq,
-                command,
-                restarts: child.restarts,
-                budget: child.grant.budget,
-                is_planned: !self.is_written(),
-                is_at_most_once: self.delivery(step) == Delivery::AtMostOnce,
-                held_lines: self
-                    .claims(self.round)
-                    .map(Claim::line)
-                    .chain(above.copied())
-                    .chain(self.confirms(step).then_some(child.run))
-                    .collect(),
-            },
+            order: order.pack(child.run),
             may_have_run,
             new: if may_start && (may_create && !may_have_run || may_restart || is_renewed) {
                 Some(self.new_child(step, child, may_create && now <= child.requested_at)?)
@@ -140,15 +130,9 @@ impl Run {
         let written = self
             .plan_of_slice(step)
             .or_else(|| plan.written_plan(self.definition(step)?))?;
-        let mut plan = plan.with_used_plans(self.definition(step)?, written);
-        if let Some(caller) = self.calling_function(step) {
-            caller.write(&mut plan);
-        }
+        let plan = plan.with_used_plans(self.definition(step)?, written);
         Some(NewChild {
-            plan: match self.replay_options() {
-                Some(options) => serde_json::json!({ "replay": options, "of": plan }),
-                None => plan,
-            },
+            plan: NewChild::pack_plan(plan, self.calling_function(step), self.replay_options()),
             input: child.input.clone(),
             source: match &*child.sources {
                 [only] if only.items.is_none() && only.from.is_empty() => Some(only.run),

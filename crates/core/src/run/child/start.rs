@@ -2,7 +2,7 @@
 
 use crate::budget::Budget;
 use crate::event::{
-    Addition, CallKind, ChildEnd, Command, ErrorDetail, Event, Fact, RecordedCall, TakenItems,
+    AddedEvent, CallKind, ChildEnd, Command, ErrorDetail, Event, RecordedCall, TakenItems,
 };
 use crate::ids::{RunId, Seq, StepIndex};
 use crate::json::Json;
@@ -11,8 +11,7 @@ use crate::run::machine::context::Context;
 use crate::run::machine::report::cancelled;
 use crate::run::machine::spending::Shortfall;
 use crate::run::state::children::Child;
-use crate::run::state::notes::{HAS_ASKED, HAS_DOUBT, RECONCILES};
-use crate::run::{ChildOutcome, ChildReport, Run};
+use crate::run::{EndDetail, Report, ReportedEnd, Run};
 use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
@@ -91,7 +90,7 @@ impl Run {
         cx: &mut Context<'_>,
         step: StepIndex,
         order: Seq,
-        report: ChildReport,
+        report: Report,
     ) {
         let is_current = self.facts.children.open.contains(&step) && !self.status().is_ended();
         let Some(child) = self
@@ -103,26 +102,27 @@ impl Run {
         else {
             return;
         };
-        let report = self.take_reconciling(cx, step, report);
-        if !child.exists
-            && matches!(
-                report,
-                ChildReport::Unfinished | ChildReport::Ended(_) | ChildReport::Removed
-            )
-        {
+        if matches!(report, Report::Unfinished { reconciles: true }) {
+            self.take_reconciling(cx, step);
+        }
+        let was_created = matches!(
+            report,
+            Report::Unfinished { .. } | Report::Ended(_) | Report::Removed
+        );
+        if was_created && !child.exists {
             cx.note(self.about(step, Event::ChildAccepted));
         }
-        let Some(ChildOutcome {
+        let Some(ReportedEnd {
             mut end,
             result,
-            mut detail,
+            detail,
             approvers,
             miss,
         }) = outcome_of(child, report)
         else {
             return;
         };
-        cx.decision.events.extend(self.take_mark(step, &mut detail));
+        let exception = detail.and_then(|detail| self.take_end_detail(cx, step, detail));
         let tolerated = self.tolerate_items(step, &mut end);
         let result = result.and_then(|output| {
             tolerated
@@ -151,26 +151,18 @@ impl Run {
                     .events
                     .extend(exhausted.filter(|_| error.kind == ErrorKind::Budget));
                 let is_workflow = |call: &RecordedCall| call.kind == CallKind::Workflow;
-                if let Some(detail) =
-                    detail.filter(|_| self.recorded_call(step).is_some_and(is_workflow))
+                if let Some(exception) =
+                    exception.filter(|_| self.recorded_call(step).is_some_and(is_workflow))
                 {
-                    cx.note(self.about(step, Event::ErrorRaised(Box::new(detail))));
+                    cx.note(self.about(step, Event::ErrorRaised(Box::new(exception))));
                 }
                 cx.note(self.failure(step, error));
             }
         }
     }
 
-    /// Notes that an unfinished child has reached a call with `reconcile`, if its report says so.
-    fn take_reconciling(
-        &self,
-        cx: &mut Context<'_>,
-        step: StepIndex,
-        report: ChildReport,
-    ) -> ChildReport {
-        if !matches!(&report, ChildReport::Refused(text) if &**text == RECONCILES) {
-            return report;
-        }
+    /// Records that an unfinished child has reached a call with `reconcile`, unless that is known.
+    fn take_reconciling(&self, cx: &mut Context<'_>, step: StepIndex) {
         let is_news = !self
             .facts
             .calls
@@ -178,31 +170,40 @@ impl Run {
             .reconciling_children()
             .contains(&step);
         if is_news && self.awaits_child(step) {
-            cx.note(self.added(step, Addition::ChildReconciles {}));
+            cx.note(self.added(step, AddedEvent::ChildReconciles {}));
         }
-        ChildReport::Unfinished
     }
 
-    /// The fact for what a child reports in place of an exception.
-    fn take_mark(&self, step: StepIndex, detail: &mut Option<ErrorDetail>) -> Option<Fact> {
-        let mark = detail.take_if(|it| matches!(it.r#type.as_deref(), Some(HAS_ASKED | HAS_DOUBT)));
-        match &*mark?.r#type? {
-            HAS_DOUBT => Some(self.added(step, Addition::ChildInDoubt {})),
-            _ => self.noted_asking(step).filter(|_| self.awaits_child(step)),
+    /// Records what a child has reported beside its result. Returns the exception, which counts only if the step fails.
+    fn take_end_detail(
+        &self,
+        cx: &mut Context<'_>,
+        step: StepIndex,
+        detail: EndDetail,
+    ) -> Option<ErrorDetail> {
+        match detail {
+            EndDetail::Exception(exception) => return Some(exception),
+            // The doubt keeps the undos of this run back, also if the step has given its child up.
+            EndDetail::InDoubt => cx.note(self.added(step, AddedEvent::ChildInDoubt {})),
+            EndDetail::AskedPerson if self.awaits_child(step) => {
+                cx.decision.events.extend(self.noted_asking(step));
+            }
+            EndDetail::AskedPerson => {}
         }
+        None
     }
 }
 
 /// How a child has ended by this report; `None` if it has not, or if that is unknown.
-fn outcome_of(child: &Child, report: ChildReport) -> Option<ChildOutcome> {
+fn outcome_of(child: &Child, report: Report) -> Option<ReportedEnd> {
     Some(match report {
-        ChildReport::Ended(outcome) => *outcome,
-        ChildReport::Removed => {
+        Report::Ended(outcome) => *outcome,
+        Report::Removed => {
             let problem = format!(
                 "child run {} was removed before its end was known, and is not repeated; fork the run to repeat it",
                 child.run
             );
-            ChildOutcome {
+            ReportedEnd {
                 end: ChildEnd {
                     is_done: true,
                     // Its undos are gone with it.
@@ -215,7 +216,7 @@ fn outcome_of(child: &Child, report: ChildReport) -> Option<ChildOutcome> {
                 miss: None,
             }
         }
-        ChildReport::Refused(problem) if !child.exists => ChildOutcome {
+        Report::Refused(problem) if !child.exists => ReportedEnd {
             end: ChildEnd {
                 spent: Budget::of(|_| Some(0), None),
                 ..ChildEnd::default()
@@ -227,9 +228,10 @@ fn outcome_of(child: &Child, report: ChildReport) -> Option<ChildOutcome> {
             approvers: None,
             miss: None,
         },
-        ChildReport::Refused(_)
-        | ChildReport::Unreached
-        | ChildReport::Missing
-        | ChildReport::Unfinished => return None,
+        Report::Refused(_)
+        | Report::Unreached
+        | Report::Missing
+        | Report::Unfinished { .. }
+        | Report::AwaitsCaller(_) => return None,
     })
 }

@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use super::settle::{Verdict, settle};
 use super::state::set_deadline;
-use crate::event::{Addition, ErrorDetail, Fact, Reconcile, Settled};
+use crate::event::{AddedEvent, ErrorDetail, Fact, Reconcile, Settled};
 use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
 use crate::limits::{LOOK_UP_PAUSES, LOOK_UP_TIMEOUT, Limits};
@@ -79,7 +79,7 @@ impl Run {
     pub(in crate::run) fn look_up_request(&self, step: StepIndex) -> Option<Fact> {
         self.doubt(step)?;
         (self.reconcile(step)? == Reconcile::LookUp)
-            .then(|| self.added(step, Addition::LookUpRequested {}))
+            .then(|| self.added(step, AddedEvent::LookUpRequested {}))
     }
 }
 
@@ -90,7 +90,7 @@ pub(in crate::run) fn look_up_is_due(run: &Run, cx: &mut Context<'_>, step: Step
         && let Some(task) = next_task(run, step)
     {
         let overdue = run.is_body_running(step);
-        cx.note(run.added(step, Addition::LookUpStarted { overdue }));
+        cx.note(run.added(step, AddedEvent::LookUpStarted { overdue }));
         cx.decision.effects.push(Effect::StartStep(task));
     } else {
         end_without_verdict(run, cx, step, "the look-up has not answered".into());
@@ -204,14 +204,14 @@ fn judge(
 /// Ends a look-up that has not settled its call. After the last one, a person is asked.
 fn end_without_verdict(run: &Run, cx: &mut Context<'_>, step: StepIndex, problem: Problem) {
     let problem = bounded(ToolError::transient(problem)).message;
-    cx.note(run.added(step, Addition::LookUpEnded { problem }));
+    cx.note(run.added(step, AddedEvent::LookUpEnded { problem }));
     let Some(doubt) = run.doubt(step) else {
         return;
     };
     // `looks` does not count this look-up yet. It is the last one if no pause is left to follow it.
     let is_last = doubt.looks as usize >= LOOK_UP_PAUSES.len();
     if is_last && doubt.asked_at.is_none() {
-        cx.note(run.added(step, Addition::OutcomeAsked {}));
+        cx.note(run.added(step, AddedEvent::OutcomeAsked {}));
     }
 }
 

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use super::enclosing;
 use super::state::{Doubt, set_deadline};
-use crate::event::{Addition, Event, Fact, Reconcile};
+use crate::event::{AddedEvent, Event, Fact, Reconcile};
 use crate::ids::StepIndex;
 use crate::retry::RetryPolicy;
 use crate::run::machine::context::Context;
@@ -69,14 +69,14 @@ fn replace_failures(run: &Run, cx: &mut Context<'_>) {
             // The exception is for the function that has made the call, and that function sees no failure.
             Event::ErrorRaised(_) => {}
             Event::StepFailed { error, .. } => {
-                let doubt = Addition::CallInDoubt {
+                let doubt = AddedEvent::CallInDoubt {
                     error: error.clone(),
                     lost: lost.contains(&step),
                     rewound: false,
                 };
                 cx.note(run.added(step, doubt));
                 if run.reconcile(step) == Some(Reconcile::Ask) {
-                    cx.note(run.added(step, Addition::OutcomeAsked {}));
+                    cx.note(run.added(step, AddedEvent::OutcomeAsked {}));
                 }
             }
             _ => cx.note(fact),

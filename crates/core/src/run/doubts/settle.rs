@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use super::state::Settlement;
-use crate::event::{Addition, Event, Record, Settled};
+use crate::event::{AddedEvent, Event, Record, Settled};
 use crate::ids::StepIndex;
 use crate::run::machine::context::Context;
 use crate::run::{Outcome, Run, rewinds};
@@ -43,7 +43,7 @@ pub(super) fn settle(run: &Run, cx: &mut Context<'_>, step: StepIndex, verdict: 
         outcome,
         comment,
     } = verdict;
-    cx.note(run.added(step, Addition::CallSettled { how, comment }));
+    cx.note(run.added(step, AddedEvent::CallSettled { how, comment }));
 
     // The attempt has lasted until now.
     let began = run.step(step).map_or(cx.now, |state| state.attempted_at);

@@ -7,24 +7,21 @@
 //!   (waits in the same way for its own parent)
 //!   confirms ────────────── order ────────────> parent_ordered, step_started
 //! ```
-//!
-//! Released types cannot grow. An order therefore confirms by naming the child among its `held_lines`, and the call is
-//! held as for room in a budget.
 
-use crate::event::{Addition, Command, Event, ParentOrder, WaitKind};
+use crate::event::{AddedEvent, Command, Event};
 use crate::ids::StepIndex;
 use crate::run::machine::context::Context;
-use crate::run::{Hold, Run};
+use crate::run::{HeldFor, Run};
 
 impl Run {
-    /// Whether this order lets the run make calls with `reconcile`.
-    pub(in crate::run) fn is_confirmed_by(&self, order: &ParentOrder) -> bool {
-        order.held_lines.contains(&self.id)
+    /// Whether the last order of its parent lets the run make calls with `reconcile`.
+    pub(in crate::run) fn is_confirmed(&self) -> bool {
+        self.last_order().is_some_and(|it| it.confirms_reconcile)
     }
 
     /// Whether calls with `reconcile` have to wait. Nobody would confirm in a round that a person has begun.
     pub(in crate::run) fn lacks_confirmation(&self) -> bool {
-        self.parent().is_some_and(|it| !self.is_confirmed_by(it))
+        self.last_order().is_some_and(|it| !it.confirms_reconcile)
             && self.facts.origin.ordered_in == Some(self.round)
             && !self.is_undoing()
             && self.mode().has_effects()
@@ -35,16 +32,11 @@ impl Run {
         if !self.lacks_confirmation() {
             return false;
         } else if let Some(how) = self.declared_reconcile(step) {
-            cx.note(self.added(step, Addition::ReconcileSet { how, retry: None }));
+            cx.note(self.added(step, AddedEvent::ReconcileSet { how, retry: None }));
         } else if self.reconcile(step).is_none() {
             return false;
         }
-        let wait = Event::StepWaiting {
-            kind: WaitKind::Budget,
-            text: None,
-            until: None,
-        };
-        cx.note(self.about(step, wait));
+        cx.note(self.about(step, Event::waiting_for_confirmation()));
         true
     }
 
@@ -59,9 +51,16 @@ impl Run {
         }
     }
 
+    /// What a held call waits for, unless that is a person.
+    pub(in crate::run) fn reason_of_hold(&self, step: StepIndex) -> Option<HeldFor> {
+        let hold = self.hold(step)?;
+        let was_unconfirmed = self.facts.calls.doubts.was_unconfirmed(step);
+        HeldFor::unpack(hold, was_unconfirmed)
+    }
+
     /// Whether a call with `reconcile` is held until the parent run has heard of it.
     pub fn is_held_for_parent(&self, step: StepIndex) -> bool {
-        self.facts.calls.doubts.was_unconfirmed(step) && self.hold(step) == Some(Hold::Room)
+        self.reason_of_hold(step) == Some(HeldFor::Confirmation)
     }
 
     /// Whether the run, or one below it, has reached a call with `reconcile`.

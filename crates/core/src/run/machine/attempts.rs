@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::advance::failed;
-use crate::event::{Addition, Event, Fact};
+use crate::event::{AddedEvent, Event, Fact};
 use crate::ids::{Attempt, StepIndex};
 use crate::limits::LONGEST_DURATION;
 use crate::plan::{Delivery, Step};
@@ -127,7 +127,7 @@ impl Run {
     }
 
     /// This addition about the step's last attempt.
-    pub(in crate::run) fn added(&self, step: StepIndex, addition: Addition) -> Fact {
+    pub(in crate::run) fn added(&self, step: StepIndex, addition: AddedEvent) -> Fact {
         self.about(step, addition.into())
     }
 

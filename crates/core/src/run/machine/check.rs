@@ -3,7 +3,7 @@
 
 use super::messages::first_finding;
 use super::waiting::WaitingFor;
-use crate::event::{Event, Record};
+use crate::event::{Event, JournalEvent, Record};
 use crate::ids::{Attempt, PartIndex, Seq, StepIndex};
 use crate::plan::{Finding, Step};
 use crate::run::replays::{self, ReplayEvent};
@@ -84,37 +84,62 @@ impl Standing {
 }
 
 impl Run {
-    /// Whether the record may follow.
-    pub(super) fn check(&self, record: &Record) -> Result<(), FoldError> {
+    /// Whether the record may follow. `event` is its event, unpacked.
+    pub(super) fn check(&self, record: &Record, event: &JournalEvent<'_>) -> Result<(), FoldError> {
         if record.seq != self.seq.next() {
             return Err(FoldError::OutOfSequence {
                 last: self.seq,
                 found: record.seq,
             });
         }
-        let illegal = |detail| FoldError::Illegal {
+        let verdict = match (event, record.step) {
+            (JournalEvent::Plain(event), None) => self.check_of_run(self.may_follow(event)),
+            (JournalEvent::Plain(event), Some((step, attempt))) => {
+                self.check_of_step(step, attempt, |step| self.may_follow_step(event, step))
+            }
+            (JournalEvent::Added(added), about) => {
+                let step = about.map(|(step, _)| step);
+                self.check_of_run(self.may_add(added, step))
+            }
+            (JournalEvent::Note(_), None) => Err(self.standing()),
+            (JournalEvent::Note(_), Some((step, attempt))) => {
+                self.check_of_step(step, attempt, |step| self.may_note(step))
+            }
+        };
+        verdict.map_err(|detail| FoldError::Illegal {
             seq: record.seq,
             event: record.event.name(),
             detail,
-        };
-        if let Some(addition) = record.event.addition() {
-            let fits = self.may_add(&addition, record.step.map(|(step, _)| step));
-            return fits.then_some(()).ok_or_else(|| illegal(self.standing()));
-        }
-        let Some((step, attempt)) = record.step else {
-            return match self.may_follow(&record.event) {
-                true => Ok(()),
-                false => Err(illegal(self.standing())),
-            };
-        };
+        })
+    }
+
+    /// Refuses an event that does not fit, and says where the run stands.
+    fn check_of_run(&self, fits: bool) -> Result<(), String> {
+        if fits { Ok(()) } else { Err(self.standing()) }
+    }
+
+    /// Refuses an event that does not fit its step, and says where that stands.
+    fn check_of_step(
+        &self,
+        step: StepIndex,
+        attempt: Attempt,
+        fits: impl FnOnce(Standing) -> bool,
+    ) -> Result<(), String> {
         let Some(state) = self.step(step) else {
-            return Err(illegal(format!("there is no step {step}")));
+            return Err(format!("there is no step {step}"));
         };
         let is_call = self.definition(step).is_some_and(Step::is_call);
-        match self.may_follow_step(&record.event, Standing::of(step, state, attempt, is_call)) {
-            true => Ok(()),
-            false => Err(illegal(self.standing_of(step, state, attempt))),
+        if fits(Standing::of(step, state, attempt, is_call)) {
+            Ok(())
+        } else {
+            Err(self.standing_of(step, state, attempt))
         }
+    }
+
+    /// Whether a note may be put into the record of this step, which takes a running workflow.
+    fn may_note(&self, step: Standing) -> bool {
+        let open = matches!(self.phase, Phase::Running | Phase::Failing);
+        open && step.running && self.record(step.index).is_some()
     }
 
     /// Whether this event may happen to the run as it is.
@@ -224,7 +249,7 @@ impl Run {
         }
     }
 
-    /// The same for an event of a step.
+    /// Whether this event may happen to a step as it stands.
     #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     fn may_follow_step(&self, event: &Event, step: Standing) -> bool {
         let executor = || self.executor(step.index);
@@ -363,7 +388,7 @@ impl Run {
         }
     }
 
-    /// The same for a step that begins to wait.
+    /// Whether a step may begin to wait for this.
     fn may_wait(&self, waiting_for: WaitingFor, step: Standing) -> bool {
         let open = matches!(self.phase, Phase::Running | Phase::Failing);
         match waiting_for {

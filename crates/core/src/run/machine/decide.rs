@@ -14,7 +14,7 @@ use crate::plan::Plan;
 use crate::run::Phase::{
     Cancelled, Cancelling, Completed, Empty, Failed, Failing, Pending, Running,
 };
-use crate::run::{Command, Execution, Retry, Run, Signal, doubts, rewinds};
+use crate::run::{Command, Execution, Order, Report, Retry, Run, Signal, doubts, rewinds};
 
 impl Run {
     /// Decides a command. A refused one leaves the decision empty.
@@ -98,14 +98,17 @@ impl Run {
             (_, Command::StopTurn { by, streamed }) => self.stop_turn(cx, by.as_ref(), streamed)?,
 
             // Its parent and its children.
-            (_, Command::Order(order, retry)) => self.ordered(cx, order, retry),
+            (_, Command::Order(order, retry)) => {
+                self.ordered(cx, Order::unpack(*order, self.id), retry)
+            }
             (_, Command::ChildChanged(child)) => self.child_changed(&child),
-            (_, Command::ChildReported(step, order, report)) => {
-                self.order_again(step, &report, cx.now);
-                if !self.follow_awaiting(cx, step, &report) {
+            (_, Command::ChildReported(step, order, report)) => match Report::unpack(report) {
+                Report::AwaitsCaller(wait) => self.follow_awaiting(cx, step, wait),
+                report => {
+                    self.order_again(step, &report, cx.now);
                     self.child_reported(cx, step, order, report);
                 }
-            }
+            },
 
             // What people ask of it.
             (_, Command::Signal(signal)) => self.route_signal(cx, *signal)?,

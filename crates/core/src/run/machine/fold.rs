@@ -1,7 +1,7 @@
 //! The fold: how each event changes a run, the same live and on replay.
 //!
 //! ```text
-//!   apply(record) = check (may refuse, changes nothing)  then  absorb (cannot fail)
+//!   apply(record) = unpack  then  check (may refuse, changes nothing)  then  absorb (cannot fail)
 //! ```
 //!
 //! Nothing is decided here and nothing is evaluated: what a template came to is in the event. When an
@@ -14,7 +14,7 @@ use std::borrow::Borrow;
 use std::sync::Arc;
 
 use super::check::FoldError;
-use crate::event::{Accepted, Event, Record};
+use crate::event::{Accepted, Event, JournalEvent, Record};
 use crate::ids::{PartIndex, RunId};
 use crate::json::Json;
 use crate::plan::Plan;
@@ -67,7 +67,8 @@ impl Run {
     /// When the record is out of sequence, cannot happen to the run as it is, or brings a plan that
     /// does not load. The run is then as it was.
     pub fn apply(&mut self, record: &Record) -> Result<(), FoldError> {
-        self.check(record)?;
+        let event = record.event.unpack();
+        self.check(record, &event)?;
         let form = if let Event::FormAdded { form } = &record.event {
             Some(form)
         } else {
@@ -82,7 +83,7 @@ impl Run {
             })?;
             self.live.attached = Some(Arc::new(plan));
         }
-        self.absorb(record);
+        self.absorb_unpacked(record, event);
         Ok(())
     }
 
@@ -94,8 +95,13 @@ impl Run {
             .is_some_and(|plan| plan.source == *text)
     }
 
-    /// Changes the run by a record that was checked, or that was decided on this very state.
+    /// Changes the run by a record that was decided on this very state, and so needs no check.
     pub(in crate::run) fn absorb(&mut self, record: &Record) {
+        self.absorb_unpacked(record, record.event.unpack());
+    }
+
+    /// Changes the run by a record that fits it. `event` is its event, unpacked.
+    fn absorb_unpacked(&mut self, record: &Record, event: JournalEvent<'_>) {
         self.seq = record.seq;
         let bytes = if matches!(record.event, Event::ErrorTraced(_)) {
             &mut self.facts.calls.trace_bytes
@@ -106,15 +112,20 @@ impl Run {
         };
         *bytes += EVENT_BYTES + record.event.content_bytes();
         self.facts.payloads.absorb(record);
-        if let Some(addition) = record.event.addition() {
-            return self.absorb_addition(addition, record);
+        if let JournalEvent::Added(added) = event {
+            return self.absorb_addition(added, record);
         }
         if self.rewound().is_some() {
             rewinds::track(self, record);
         }
-        match record.step {
-            Some((step, attempt)) => self.absorb_of_step(step, attempt, record),
-            None => self.absorb_of_run(record),
+        let Some((step, attempt)) = record.step else {
+            return self.absorb_of_run(record);
+        };
+        if let JournalEvent::Note(note) = event {
+            self.absorb_note(step, note, record.at);
+            self.take_inherited(step);
+        } else {
+            self.absorb_of_step(step, attempt, record);
         }
     }
 

@@ -3,13 +3,13 @@
 use super::messages::Decision;
 use crate::approvers::People;
 use crate::concurrency::thread::Opening;
-use crate::event::{Addition, Event};
+use crate::event::{AddedEvent, Event};
 
 impl Decision {
     /// Adds what a new run has beside its request.
     pub(super) fn open(&mut self, opening: Opening) {
         if let Some(rewound) = opening.rewound {
-            self.note(Addition::RunRewound(rewound));
+            self.note(AddedEvent::RunRewound(rewound));
         }
         self.name_people(opening.people.unwrap_or_default());
         if let Some(until) = opening.at {
@@ -23,7 +23,7 @@ impl Decision {
     /// Records that these people have asked for the run too.
     pub(in crate::run) fn name_people(&mut self, people: People) {
         if !people.is_empty() {
-            self.note(Addition::PeopleNamed(people));
+            self.note(AddedEvent::PeopleNamed(people));
         }
     }
 }

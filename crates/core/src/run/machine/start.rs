@@ -13,7 +13,7 @@
 use super::advance::failed;
 use super::messages::{Effect, StartStep, Turn};
 use super::spending::Shortfall;
-use crate::event::{Addition, Event, FailureReason};
+use crate::event::{AddedEvent, Event, FailureReason};
 use crate::ids::{Address, Attempt, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
@@ -137,7 +137,7 @@ impl Run {
     /// Starts a call with the terms that its tool or its agent has for it.
     fn start_tool(&self, cx: &mut Context<'_>, step: StepIndex, input: Json) {
         let declared = self.declared_reconcile(step);
-        let set = declared.map(|how| Addition::ReconcileSet { how, retry: None });
+        let set = declared.map(|how| AddedEvent::ReconcileSet { how, retry: None });
         cx.decision
             .events
             .extend(set.map(|set| self.added(step, set)));

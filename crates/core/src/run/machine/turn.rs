@@ -125,7 +125,11 @@ impl Run {
         by: Option<&Arc<str>>,
         command: Command,
     ) -> Result<(), Rejected> {
-        let proxied = self.note_proxied_report(&command);
+        let mut proxied = None;
+        if let Some((step, outcome)) = self.proxied_report(&command) {
+            self.remember_response(step, outcome);
+            proxied = Some(step);
+        }
         self.dispatch(cx, command)?;
         if by.is_some() {
             cx.attribute_to(by);
@@ -242,7 +246,7 @@ impl Run {
             let inline_bytes = self.inline_bytes(&record, cx.limits);
             self.live.payloads.set_apart(&mut record, inline_bytes);
             // What is decided on a state always fits it; the tests hold this for every event.
-            debug_assert_eq!(self.check(&record), Ok(()));
+            debug_assert_eq!(self.check(&record, &record.event.unpack()), Ok(()));
             match self.durability(&record) {
                 Durability::Eager => cx.turn.eager = true,
                 Durability::BeforeEffects => self.live.unsaved = record.seq,

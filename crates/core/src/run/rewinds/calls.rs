@@ -3,7 +3,7 @@
 
 use super::Extent;
 use super::reach::{catch_up, has_caught_up, rewind_at};
-use crate::event::{Addition, Event, Reconcile, Settled};
+use crate::event::{AddedEvent, Event, Reconcile, Settled};
 use crate::ids::{Attempt, StepIndex};
 use crate::plan::Delivery;
 use crate::run::machine::context::Context;
@@ -88,18 +88,18 @@ pub(in crate::run) fn doubt_lost_attempt(
     }
     let declared = run.declared_reconcile(step);
     if let Some(how) = declared {
-        note(Addition::ReconcileSet { how, retry: None }.into());
+        note(AddedEvent::ReconcileSet { how, retry: None }.into());
     }
 
     let message = "the call may have been made before the store was rewound";
-    let doubt = Addition::CallInDoubt {
+    let doubt = AddedEvent::CallInDoubt {
         error: ToolError::new(ErrorKind::OutcomeUnknown, message),
         lost: false,
         rewound: true,
     };
     note(doubt.into());
     if declared.or(run.reconcile(step)) != Some(Reconcile::LookUp) {
-        note(Addition::OutcomeAsked {}.into());
+        note(AddedEvent::OutcomeAsked {}.into());
     }
 }
 

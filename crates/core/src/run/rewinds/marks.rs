@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::calls::{doubt_lost_attempt, may_have_been_made};
 use super::{Extent, Rewinds, Rewound};
-use crate::event::{Addition, Fact};
+use crate::event::{AddedEvent, Fact};
 use crate::ids::StepIndex;
 use crate::run::machine::context::Context;
 use crate::run::{Effect, Outcome, Phase, Run, StepStatus};
@@ -60,7 +60,7 @@ pub(in crate::run) fn follow_marks(run: &mut Run, cx: &mut Context<'_>) {
         return;
     };
     if let Some(mark) = mark_to_record(run, &marks) {
-        cx.note(Addition::RunRewound(mark));
+        cx.note(AddedEvent::RunRewound(mark));
         run.commit(cx);
         // Go backwards, so that local calls come before their functions: whether a function is interrupted depends on
         // whether one of its calls is in doubt.
@@ -84,7 +84,7 @@ pub(in crate::run) fn clear(run: &Run, cx: &mut Context<'_>, by: Option<Arc<str>
     if is_open && records_marks(run) {
         cx.note(Fact {
             by,
-            ..Addition::RewindCleared {}.into()
+            ..AddedEvent::RewindCleared {}.into()
         });
     }
 }

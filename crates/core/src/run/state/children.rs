@@ -8,7 +8,7 @@ use crate::budget::{Amounts, Budget};
 use crate::event::{ChildEnd, Command, ParentOrder, Restarts};
 use crate::ids::{RunId, Seq, StepIndex};
 use crate::json::Json;
-use crate::run::{ChildSource, Run};
+use crate::run::{ChildSource, Order, Run};
 use crate::time::Timestamp;
 
 /// A workflow and the id of one of its calls, or any other step.
@@ -18,9 +18,9 @@ pub(in crate::run) type Identity = (StepIndex, Option<Arc<str>>);
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct Children {
     pub(in crate::run) all: BTreeMap<StepIndex, Child>,
-    /// Those that are not known to have ended.
+    /// The steps whose children are not known to have ended.
     pub(in crate::run) open: BTreeSet<StepIndex>,
-    /// Those that functions have called, by their calls.
+    /// The steps whose children a function has called, by their calls.
     pub(in crate::run) by_call: BTreeSet<(Identity, StepIndex)>,
 }
 
@@ -124,6 +124,33 @@ pub(in crate::run) struct Grant {
     pub(in crate::run) clocks: Vec<u64>,
 }
 
+/// The last order that a child run has from its parent.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::run) struct LastOrder {
+    order: Order,
+    /// The order as the journal has it, which [`Run::parent`] lends.
+    recorded: ParentOrder,
+}
+
+impl LastOrder {
+    /// The order that this child has recorded.
+    pub(in crate::run) fn new(recorded: &ParentOrder, child: RunId) -> Self {
+        Self {
+            order: Order::unpack(recorded.clone(), child),
+            recorded: recorded.clone(),
+        }
+    }
+}
+
+/// What a held call waits for, if no person has to answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum HeldFor {
+    /// Room in its budgets, which other calls make when they settle.
+    Room,
+    /// The confirmation of the run's parent that it may make calls with `reconcile`.
+    Confirmation,
+}
+
 impl Run {
     /// The child run of a step, once it was requested.
     pub fn child(&self, step: StepIndex) -> Option<RunId> {
@@ -142,7 +169,12 @@ impl Run {
 
     /// The last order of its parent, if this is a child run.
     pub fn parent(&self) -> Option<&ParentOrder> {
-        self.facts.origin.parent.as_deref()
+        Some(&self.facts.origin.parent.as_ref()?.recorded)
+    }
+
+    /// The last order of the run's parent, as the run machine reads it.
+    pub(in crate::run) fn last_order(&self) -> Option<&Order> {
+        Some(&self.facts.origin.parent.as_ref()?.order)
     }
 
     /// Opens a child that has ended, so that it runs its undos.

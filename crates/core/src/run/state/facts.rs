@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use super::children::Children;
+use super::children::{Children, LastOrder};
 use super::ledger::Ledger;
 use super::part::{Group, Progress};
 use super::queuing::Queuing;
@@ -12,7 +12,7 @@ use super::storage::Sparse;
 use super::undos::Undos;
 use super::warnings::Warnings;
 use super::workflows::Workflows;
-use crate::event::{ParentOrder, WaitKind};
+use crate::event::WaitKind;
 use crate::ids::StepIndex;
 use crate::run::agent::state::ModelCalls;
 use crate::run::approvals::Approvals;
@@ -68,7 +68,7 @@ pub(in crate::run) struct RunFacts {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct Origin {
     /// The last order that a child run has from its parent.
-    pub(in crate::run) parent: Option<Box<ParentOrder>>,
+    pub(in crate::run) parent: Option<Box<LastOrder>>,
     /// The round in which it has come.
     pub(in crate::run) ordered_in: Option<crate::ids::Round>,
     /// The person or client that has submitted the run, if it has a name.

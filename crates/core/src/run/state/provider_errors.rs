@@ -8,9 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
 use super::proxy::{Occasion, RecordedRequest};
+use crate::event::FollowedError;
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::proxy::StoredAnswer;
@@ -28,22 +27,6 @@ pub(in crate::run) struct ProviderErrors {
     /// When an outage first hit each request that is neither answered nor followed, by the
     /// [identity](super::proxy::RecordedRequest::identity) of that request.
     pub(in crate::run) failing_since: BTreeMap<u128, Timestamp>,
-}
-
-/// An error after which its caller went on. It is stored in a note as it stands here.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(in crate::run) struct FollowedError {
-    /// The id of the failed call.
-    pub(in crate::run) call: Arc<str>,
-    /// How many times in a row the client sent the request.
-    pub(in crate::run) tries: u32,
-    /// What a replay gets.
-    pub(in crate::run) response: StoredAnswer,
-    /// Whether the provider began a response that `response` does not have. A stream is then replayed as broken.
-    #[serde(default)]
-    pub(in crate::run) is_broken_off: bool,
-    /// Whether another model answered in its place, which proves that the caller handled the error.
-    pub(in crate::run) has_stand_in: bool,
 }
 
 /// A followed error in the fold.

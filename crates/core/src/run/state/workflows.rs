@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
-use super::notes::NOTE;
 use super::proxy::Proxy;
 use super::storage::Unused;
 use super::subjects::Subjects;
@@ -54,6 +53,8 @@ pub(in crate::run) struct Workflow {
     pub(in crate::run) ids: HashMap<Arc<str>, Slot>,
     pub(in crate::run) calls: BTreeMap<StepIndex, CallState>,
     pub(in crate::run) values: Vec<DrawnValue>,
+    /// The notes that a fork takes over, in the form in which it copies them.
+    pub(in crate::run) notes: Vec<DrawnValue>,
     /// Each call and value by its latest change, so that an answer looks only at what it shows.
     pub(in crate::run) changes: BTreeSet<(Seq, Slot)>,
     /// The highest number behind each beginning of an address.
@@ -238,10 +239,11 @@ impl Workflow {
     /// The values that are not forgotten, with the notes that a fork needs.
     pub(in crate::run) fn standing_values(&self) -> impl Iterator<Item = &DrawnValue> {
         let stands = |(position, drawn): &(usize, &DrawnValue)| {
-            drawn.id.starts_with(NOTE) || self.ids.get(&drawn.id) == Some(&Slot::Value(*position))
+            self.ids.get(&drawn.id) == Some(&Slot::Value(*position))
         };
         let values = self.values.iter().enumerate();
-        values.filter(stands).map(|(_, drawn)| drawn)
+        let values = values.filter(stands).map(|(_, drawn)| drawn);
+        values.chain(&self.notes)
     }
 
     /// The calls and values whose latest change is behind this event, in the order of those changes.

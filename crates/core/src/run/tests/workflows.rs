@@ -234,10 +234,10 @@ impl Flow {
         let statuses = |run: &Run| Vec::from_iter(run.steps.iter().map(|state| state.status));
         assert_eq!(statuses(&reader), statuses(run));
         // A released client skips the additions.
-        if records.iter().any(|it| it.event.addition().is_some()) {
+        if records.iter().any(|it| it.event.added_event().is_some()) {
             let mut released = Run::empty(run.id);
             for record in records {
-                match record.event.addition() {
+                match record.event.added_event() {
                     Some(_) => released.skip(record.seq),
                     None => released.apply(record).unwrap(),
                 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::delta::Channel;
-use crate::event::Addition;
+use crate::event::AddedEvent;
 use crate::ids::{Attempt, StepIndex};
 use crate::limits::STOPPED_TEXT_BYTES;
 use crate::model::Grounds;
@@ -27,8 +27,8 @@ impl Run {
                 };
                 room -= text.len();
                 let addition = match channel {
-                    Channel::Text => Addition::TextStopped { text: text.into() },
-                    Channel::Reasoning => Addition::GroundsNoted(Arc::new(Grounds {
+                    Channel::Text => AddedEvent::TextStopped { text: text.into() },
+                    Channel::Reasoning => AddedEvent::GroundsNoted(Arc::new(Grounds {
                         reasoning: text,
                         ..Grounds::default()
                     })),

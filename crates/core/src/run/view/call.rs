@@ -16,11 +16,9 @@ use crate::run::approvals::{by_name, opening};
 use crate::run::state::workflows::Slot;
 use crate::run::{Hold, Run};
 use crate::tool::{CallToApprove, cut_names, file_values, listed};
+use crate::workflow::ValueId;
 
 type Arguments = Map<String, Value>;
-
-/// How the id of the value begins in which an SDK names the positional arguments of a call. The call's id follows.
-const PARAMETERS: &str = "parameters:";
 
 impl Run {
     /// The call of a step, while it waits for its approval. It needs no payloads, so the arguments that only a payload
@@ -132,9 +130,10 @@ impl Run {
     /// Gives positional arguments the names that the SDK has recorded for them, if it has.
     fn with_parameters(&self, step: StepIndex, arguments: Arguments) -> Arguments {
         let names = || {
-            let id = format!("{PARAMETERS}{}", self.recorded_call(step)?.id);
+            let call = &self.recorded_call(step)?.id;
+            let id = ValueId::Parameters { call }.pack();
             let record = self.record_around(step)?;
-            let Slot::Value(position) = record.ids.get(id.as_str())? else {
+            let Slot::Value(position) = record.ids.get(&*id)? else {
                 return None;
             };
             serde_json::from_str(record.values.get(*position)?.value.as_str()).ok()

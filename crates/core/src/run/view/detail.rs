@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 use super::Rounds;
 use super::outline::{called_plan, dependencies};
 use super::step::{StepView, any_step_view};
-use crate::event::{Addition, Class, Event, Record};
+use crate::event::{AddedEvent, Class, Event, Record};
 use crate::ids::{Address, Attempt, Round, Seq, StepIndex};
 use crate::limits;
 use crate::plan::BodyKind;
@@ -91,7 +91,9 @@ impl<'a> AttemptView<'a> {
             Event::CodeDiverged(_) => ("diverged", None),
             Event::StepAttemptLost { .. } => ("lost", None),
             Event::StepCancelled { .. } => ("cancelled", None),
-            other if let Some(Addition::CallInDoubt { error, lost, .. }) = other.addition() => {
+            other
+                if let Some(AddedEvent::CallInDoubt { error, lost, .. }) = other.added_event() =>
+            {
                 let failed = self.fail(&error);
                 (if lost { "lost" } else { failed }, None)
             }

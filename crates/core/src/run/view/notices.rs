@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::doubt::question_text;
-use crate::event::{Addition, Event, Labels, Record, WaitKind};
+use crate::event::{AddedEvent, Event, Labels, Record, WaitKind};
 use crate::ids::{Round, RunId, StepIndex};
 use crate::limits;
 use crate::notify::{Message, MessageData, OUTCOME_KIND, Topic, type_name};
@@ -134,7 +134,7 @@ fn ends_wait(event: &Event) -> bool {
             | Event::StepCancelled { .. }
             | Event::StepReleased { .. }
             | Event::DivergenceResolved { .. }
-    ) || matches!(event.addition(), Some(Addition::CallSettled { .. }))
+    ) || matches!(event.added_event(), Some(AddedEvent::CallSettled { .. }))
 }
 
 /// What a record reports, apart from the end of a wait. A question that its own turn has answered concerns nobody.
@@ -151,7 +151,7 @@ fn topic(run: &Run, record: &Record) -> Option<Topic> {
             (Topic::WaitOpened, question(run, step?).is_some())
         }
         Event::CodeDiverged(_) => (Topic::WaitOpened, question(run, step?).is_some()),
-        event if event.addition() == Some(Addition::OutcomeAsked {}) => {
+        event if event.added_event() == Some(AddedEvent::OutcomeAsked {}) => {
             (Topic::WaitOpened, question(run, step?).is_some())
         }
         _ => return None,
@@ -279,8 +279,8 @@ impl Notice<'_> {
 
     /// How a question about an outcome has ended.
     fn settlement(&self) -> &'static str {
-        match self.record.event.addition() {
-            Some(Addition::CallSettled { how, .. }) => how.as_str(),
+        match self.record.event.added_event() {
+            Some(AddedEvent::CallSettled { how, .. }) => how.as_str(),
             _ => "cancelled",
         }
     }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use crate::event::{Accepted, Addition, Event, Record, Taken};
+use crate::event::{Accepted, AddedEvent, Event, Record, Taken, read_variant};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::run::Run;
 use crate::time::Timestamp;
@@ -67,7 +67,7 @@ struct Read<'a> {
 /// When the text is not an event, or not one of this run.
 pub fn record_of(run: &Run, text: &str) -> Result<Record, Unreadable> {
     let read: Read<'_> = serde_json::from_str(text)?;
-    let is_added = Addition::NAMES.contains(&&*read.r#type);
+    let is_added = AddedEvent::NAMES.contains(&&*read.r#type);
     if !is_added && !Event::NAMES.contains(&&*read.r#type) {
         return Err(Unreadable::Type {
             seq: read.seq,
@@ -85,7 +85,7 @@ pub fn record_of(run: &Run, text: &str) -> Result<Record, Unreadable> {
     let event = match &*read.r#type {
         "step_taken" => Taken::deserialize(&mut data)?.into_event(read.at),
         "run_accepted" => Event::RunAccepted(Box::new(Accepted::read_shown(read.data.get())?)),
-        added if is_added => Addition::read(added, read.data.get())?.into(),
+        added if is_added => read_variant::<AddedEvent>(added, read.data.get())?.into(),
         other => Event::from_parts(other, &mut data)?,
     };
     Ok(Record {

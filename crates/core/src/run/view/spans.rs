@@ -2,7 +2,7 @@
 //! and the node that ends one need not be the node that began it.
 
 use crate::budget::BudgetKind;
-use crate::event::{Class, Event, Record, Settlement, WaitKind};
+use crate::event::{AddedEvent, Class, Event, Record, Settlement, WaitKind};
 use crate::ids::{Round, StepIndex};
 use crate::money::Usd;
 use crate::run::{Run, StepState, StepStatus, WaitReason};
@@ -181,10 +181,11 @@ fn outcome(event: &Event) -> SpanOutcome {
             Failed(error.kind.as_str())
         }
         Event::StepAttemptLost { .. } => Failed("lost"),
-        // Of the additions, only `call_in_doubt` ends a span.
-        Event::ValueRecorded { .. } => Failed(ErrorKind::OutcomeUnknown.as_str()),
         Event::CodeDiverged(_) => Failed(WaitKind::Diverged.as_str()),
         Event::RunCancelled | Event::StepCancelled { .. } => Cancelled,
+        _ if matches!(event.added_event(), Some(AddedEvent::CallInDoubt { .. })) => {
+            Failed(ErrorKind::OutcomeUnknown.as_str())
+        }
         _ => Completed,
     }
 }

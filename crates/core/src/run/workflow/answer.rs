@@ -8,7 +8,7 @@ use crate::run::machine::context::Context;
 use crate::run::state::workflows::{CallState, Slot, Stage, Unanswered, Workflow};
 use crate::run::{Hold, Run, StepStatus, WaitReason};
 use crate::tool::ErrorKind;
-use crate::workflow::{Answer, AnswerStatus, Item, ItemError, LocalStart, OverReason};
+use crate::workflow::{Answer, AnswerStatus, Item, ItemError, LocalStart, OverReason, ValueId};
 
 /// About what an item takes in an answer beside its value or error, in bytes.
 const ITEM_BYTES: usize = 200;
@@ -216,8 +216,9 @@ impl Run {
             (repeats, None) => json!({ "repeats": repeats }),
             (repeats, Some(approval)) => json!({ "repeats": repeats, "approval": approval }),
         };
+        let call = &self.recorded_call(step)?.id;
         Some(Item {
-            id: format!(":start.{}", self.recorded_call(step)?.id).into(),
+            id: ValueId::StartTerms { call }.pack().into(),
             value: Some(Json::from_value(&terms)),
             ..Item::default()
         })
@@ -229,7 +230,7 @@ impl Run {
             || self.last_attempt(step).0 > 1 && self.reconcile(step).is_some();
         let call = self.recorded_call(step).filter(|_| is_bound)?;
         Some(Item {
-            id: format!(":input.{}", call.id).into(),
+            id: ValueId::StartInput { call: &call.id }.pack().into(),
             value: Some(call.input.clone()),
             ..Item::default()
         })

@@ -13,29 +13,17 @@
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
 use super::entry::{Deciding, Dropped};
-use crate::event::{CallKind, Divergence, Event, Fact, Unmet};
-use crate::ids::{Seq, StepIndex, ToolName};
+use crate::event::{CallKind, Divergence, Event, Fact, Note, Unmet};
+use crate::ids::{StepIndex, ToolName};
 use crate::run::machine::context::Context;
 use crate::run::machine::round;
-use crate::run::state::notes::Note;
 use crate::run::state::workflows::{Stage, Workflow};
-use crate::run::{ChildOrder, ChildReport, Run, StepStatus, WaitReason};
+use crate::run::{CallerWait, ChildOrder, Report, Run, StepStatus, WaitReason};
 use crate::workflow::{Call, Caller, IfChanged, ServedVersion, Version};
 
 /// The workflow of a child run.
 const OF_CHILD: StepIndex = StepIndex(0);
-
-/// What a child reports while it waits for its caller. It travels as a refusal, which earlier releases ignore once the
-/// child exists.
-#[derive(Serialize, Deserialize)]
-struct Awaiting {
-    version: Version,
-    /// As [`Caller::renewed`], by what the child knows.
-    renewed: Seq,
-}
 
 impl Run {
     /// Learns whether the code that is about to begin a function `has` the workflow of its caller too.
@@ -55,7 +43,7 @@ impl Run {
     /// The version with which the parent of this child run has made its call again, if the order has that news.
     #[doc(hidden)]
     pub fn renewed_call(&self, order: &ChildOrder) -> Option<Arc<[ServedVersion]>> {
-        let caller = Caller::read(&order.new.as_ref()?.plan).filter(|it| self.is_news(it))?;
+        let caller = Caller::unpack(&order.new.as_ref()?.plan).filter(|it| self.is_news(it))?;
         let version = caller.version.clone().unwrap_or_default();
         let mut served = ServedVersion::new(caller.workflow.clone(), None, version);
         served.caller = Some(caller);
@@ -63,31 +51,27 @@ impl Run {
     }
 
     /// The response to an order while the child [waits for its parent](Run::awaits_parent).
-    pub fn report_of_wait(&self, order: &ChildOrder) -> Option<ChildReport> {
-        let awaiting = serde_json::json!(Awaiting {
+    pub(crate) fn report_caller_wait(&self, order: &ChildOrder) -> Option<Report> {
+        let wait = CallerWait {
             version: self.awaited_version(OF_CHILD)?.clone(),
             renewed: self.caller_of(OF_CHILD)?.renewed,
-        });
-        (order.may_have_run).then(|| ChildReport::Refused(awaiting.to_string().into()))
+        };
+        // The parent first has to learn from an ordinary report that the child exists.
+        order.may_have_run.then_some(Report::AwaitsCaller(wait))
     }
 
-    /// Follows the report of a child that waits for its call. Returns whether the report is such a one.
+    /// Lets a function run again whose child waits for its call.
     pub(in crate::run) fn follow_awaiting(
         &self,
         cx: &mut Context<'_>,
         call: StepIndex,
-        report: &ChildReport,
-    ) -> bool {
-        let ChildReport::Refused(report) = report else {
-            return false;
-        };
-        let Ok(Awaiting { version, renewed }) = serde_json::from_str(report) else {
-            return false;
-        };
-        if self.maker_of(call).is_some_and(|by| by.renewed == renewed) {
-            self.ask_for_call(cx, call, version);
+        wait: CallerWait,
+    ) {
+        // The report is outdated if the function has made the call again since the child last heard of it.
+        let maker = self.maker_of(call);
+        if maker.is_some_and(|maker| maker.renewed == wait.renewed) {
+            self.ask_for_call(cx, call, wait.version);
         }
-        true
     }
 
     /// Lets a child go on whose parent has made its call again.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::proxy::Serving;
 use super::request::check_depth;
-use crate::event::{Event, Fact};
+use crate::event::{Event, Fact, Note};
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits::{self};
@@ -15,17 +15,13 @@ use crate::plan::Delivery;
 use crate::run::machine::advance::failed;
 use crate::run::machine::context::Context;
 use crate::run::machine::report::cancelled;
-use crate::run::state::notes::{NOTE, Note};
 use crate::run::state::workflows::{Slot, Stage, Unanswered, Workflow};
 use crate::run::{Outcome, Phase, Run, StepStatus};
 use crate::tool::ToolError;
 use crate::warning::WarningKind;
 use crate::workflow::{
-    AnswerStatus, Call, CallResult, End, Entry, EntryInput, RaisedError, RecordedValue,
+    AnswerStatus, Call, CallResult, End, Entry, EntryInput, RaisedError, RecordedValue, ValueId,
 };
-
-/// The id of the value with which an SDK lists waits that its replay has passed. It is not stored.
-const PASSED: &str = ":passed";
 
 /// An entry while it is decided.
 pub(super) struct Deciding<'t, 'l> {
@@ -95,19 +91,16 @@ impl Run {
 }
 
 impl<'l> Deciding<'_, 'l> {
+    /// Decides the parts of an entry in the order in which they may depend on each other: results, values, cancels,
+    /// calls, and the end of the attempt.
     fn decide(&mut self, input: &EntryInput) -> Result<(), Dropped> {
-        let (entry, code) = (&input.entry, input.step);
+        let entry = &input.entry;
+        let code = input.step;
         let is_cancelled = self.run.phase == Phase::Cancelling;
-        let is_first_since_rewind = self.run.silent_since_rewind(code).is_some();
-        if !is_cancelled && (is_first_since_rewind || !self.run.is_held_under(code, &input.lease)) {
-            let taken = Event::StepTaken {
-                until: self.cx.now.after(limits::LONGEST_DURATION),
-                worker: input.worker.clone(),
-                lease: Some(input.lease.clone()),
-                code_version: input.code_version.clone(),
-            };
-            self.apply(taken.of(code, input.attempt))?;
+        if !is_cancelled {
+            self.record_worker(input)?;
         }
+        // The function has read nothing yet, so its replay begins.
         if !is_cancelled && entry.after.0 == 0 {
             self.run.live.functions.passed.remove(&self.workflow);
             self.run.live.functions.unreplaced.remove(&self.workflow);
@@ -121,9 +114,15 @@ impl<'l> Deciding<'_, 'l> {
             entry.proxy.iter().for_each(|opening| serving.open(opening));
             serving.list_unrecorded(entry.unrecorded.clone());
         }
-        let mut has_run_astray = false;
+        // Results count even in a run that is being cancelled, since their calls have had their effects.
+        let mut must_replay = false;
         for result in &entry.results {
-            has_run_astray |= !self.take_result(result)? && result.ahead;
+            let is_stored_as_sent = self.take_result(result)?;
+            // The function has gone on with an output that the record does not have, so the rest of the entry
+            // rests on a false result.
+            if result.ahead && !is_stored_as_sent {
+                must_replay = true;
+            }
         }
         if is_cancelled {
             return self.apply(cancelled(code, input.attempt));
@@ -131,7 +130,7 @@ impl<'l> Deciding<'_, 'l> {
             self.serving()
                 .end_closed(entry.suspend || entry.end.is_some());
             return Err(Dropped);
-        } else if has_run_astray {
+        } else if must_replay {
             self.reply.status = AnswerStatus::Replay;
             return Err(Dropped);
         }
@@ -163,6 +162,22 @@ impl<'l> Deciding<'_, 'l> {
             None if entry.suspend && !self.has_requests(entry) => self.suspend(entry),
             None => Ok(()),
         }
+    }
+
+    /// Records which worker has the attempt, unless the journal has that lease and no rewind has come since.
+    fn record_worker(&mut self, input: &EntryInput) -> Result<(), Dropped> {
+        let code = input.step;
+        let is_first_since_rewind = self.run.silent_since_rewind(code).is_some();
+        if !is_first_since_rewind && self.run.is_held_under(code, &input.lease) {
+            return Ok(());
+        }
+        let taken = Event::StepTaken {
+            until: self.cx.now.after(limits::LONGEST_DURATION),
+            worker: input.worker.clone(),
+            lease: Some(input.lease.clone()),
+            code_version: input.code_version.clone(),
+        };
+        self.apply(taken.of(code, input.attempt))
     }
 
     pub(super) fn serving(&mut self) -> Serving<'_, 'l> {
@@ -238,7 +253,7 @@ impl<'l> Deciding<'_, 'l> {
         self.report(step, outcome(output, error))
     }
 
-    /// Returns whether the call has the very output that was sent.
+    /// Ends the attempt of a local call with its result. Returns whether the record has the very output that was sent.
     fn take_result(&mut self, result: &CallResult) -> Result<bool, Dropped> {
         let record = self.record()?;
         let Some((step, _)) = record
@@ -269,16 +284,21 @@ impl<'l> Deciding<'_, 'l> {
         Ok(is_same)
     }
 
+    /// Records a value of the function, unless the record has it already.
     fn take_value(&mut self, drawn: &RecordedValue) -> Result<(), Dropped> {
         let record = self.record()?;
-        if *drawn.id == *PASSED {
-            let ids: Vec<String> = serde_json::from_str(drawn.value.as_str()).unwrap_or_default();
-            let waits = Vec::from_iter(ids.iter().filter_map(|id| Some(record.find(id)?.0)));
-            let passed = self.run.live.functions.passed.entry(self.workflow);
-            passed.or_default().extend(waits);
-            return Ok(());
-        } else if record.ids.contains_key(&drawn.id) || drawn.id.starts_with(NOTE) {
-            return Ok(());
+        match ValueId::unpack(&drawn.id) {
+            ValueId::PassedWaits => {
+                let ids: Vec<String> =
+                    serde_json::from_str(drawn.value.as_str()).unwrap_or_default();
+                let waits = Vec::from_iter(ids.iter().filter_map(|id| Some(record.find(id)?.0)));
+                let passed = self.run.live.functions.passed.entry(self.workflow);
+                passed.or_default().extend(waits);
+                return Ok(());
+            }
+            ValueId::Reserved(_) => return Ok(()),
+            _ if record.ids.contains_key(&drawn.id) => return Ok(()),
+            _ => {}
         }
         if let Err(error) = self.run.check_value("value", &drawn.value, self.cx.limits) {
             return self.fail(error);

@@ -9,11 +9,10 @@
 use std::time::Duration;
 
 use super::entry::{Deciding, Dropped};
-use crate::event::{Event, Fact, Guard, WaitKind};
+use crate::event::{Event, Fact, Guard, Note, WaitKind};
 use crate::ids::StepIndex;
 use crate::plan::Delivery;
 use crate::run::machine::report::bounded;
-use crate::run::state::notes::Note;
 use crate::run::{Phase, Run, StepStatus};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};

@@ -17,11 +17,10 @@ use std::sync::Arc;
 
 use super::entry::{Deciding, Dropped};
 use super::request::Request;
-use crate::event::{Divergence, Event, RecordedCall, Resolution, Unmet};
+use crate::event::{Divergence, Event, Note, RecordedCall, Resolution, Unmet};
 use crate::ids::StepIndex;
 use crate::replay::rehearsal::{Forecast, Verdict};
 use crate::run::Run;
-use crate::run::state::notes::Note;
 use crate::run::state::workflows::{Stage, Workflow};
 use crate::warning::WarningKind;
 use crate::workflow::{AnswerStatus, Entry};

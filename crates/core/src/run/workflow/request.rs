@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::form::{PURE, form, local, word};
 use crate::approvers::Approvers;
-use crate::event::{APPROVAL, ASK, Addition, CallKind, CallSite, Event, Guard, INBOX, SLEEP};
+use crate::event::{APPROVAL, ASK, AddedEvent, CallKind, CallSite, Event, Guard, INBOX, SLEEP};
 use crate::expr::depth;
 use crate::ids::ToolName;
 use crate::json::Json;
@@ -236,7 +236,7 @@ impl Reader<'_> {
         options.idempotent = false;
         let retry = options.retry.take();
         RetryPolicy::read(retry.as_ref(), self.limits.attempts)?;
-        Ok(Some(Addition::ReconcileSet { how, retry }.into()))
+        Ok(Some(AddedEvent::ReconcileSet { how, retry }.into()))
     }
 
     /// The declaration of a tool that is not a workflow.

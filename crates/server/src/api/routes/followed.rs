@@ -87,7 +87,7 @@ impl Followed {
     /// value that it does need.
     fn without_large_value(&self, mut record: Record) -> Option<Record> {
         // The fold itself reads an addition.
-        let is_needed = (self.needs)(&self.run, &record) || record.event.addition().is_some();
+        let is_needed = (self.needs)(&self.run, &record) || record.event.added_event().is_some();
         match record.event.value_mut() {
             Some(value) if is_needed && is_left_out(value) => return None,
             Some(value) if !is_needed && value.size() > limits::FOLLOWED_VALUE_BYTES => {

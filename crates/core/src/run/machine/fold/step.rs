@@ -187,7 +187,7 @@ impl Run {
                 self.repeat_call(step, *after, at);
             }
             Event::ValueRecorded { id, parent, value } => {
-                self.add_value(step, id, parent.as_ref(), value, at);
+                self.add_value(step, id, parent.as_ref(), value);
                 self.take_inherited(step);
             }
             Event::RecordInherited { source } => self.inherit_record(step, *source),
@@ -277,7 +277,7 @@ impl Run {
         self.move_without_work(step, at, arrive);
     }
 
-    /// The same for a step that is kept or skipped: a fork has not done it anew.
+    /// Moves a step that is kept or skipped, which a fork has not done anew.
     fn move_without_work(
         &mut self,
         step: StepIndex,

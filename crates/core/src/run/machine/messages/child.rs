@@ -1,4 +1,7 @@
 //! The order that a parent sends to a child run, and the report that it gets.
+//!
+//! The run machine works with [`Order`] and [`Report`]. [`ParentOrder`] and [`ChildReport`] are the forms in which these
+//! are sent and stored; `codec/children.rs` packs and unpacks them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,14 +11,96 @@ use serde_json::Value;
 
 use super::command::Command;
 use crate::approvers::Approvers;
-use crate::event::{ChildEnd, ErrorDetail, Labels, ParentOrder};
-use crate::ids::RunId;
+use crate::budget::Budget;
+use crate::event::{self, ChildEnd, ErrorDetail, Labels, ParentOrder, Restarts};
+use crate::ids::{Address, Attempt, RunId, Seq};
 use crate::json::Json;
-use crate::replay::{Miss, Options};
+use crate::replay::Miss;
 use crate::run::Lineage;
 use crate::tenant::Priority;
 use crate::tool::ToolError;
 use crate::trace::TraceContext;
+use crate::workflow::Version;
+
+/// The state that a parent wants its child to be in. It may arrive late, and any number of times.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Order {
+    pub(crate) parent: RunId,
+    /// The parent's step.
+    pub(crate) step: Address,
+    /// The attempt of that step; a further one retries the child.
+    pub(crate) attempt: Attempt,
+    /// The event of the parent that has caused the order. An earlier order has no effect after a later one.
+    pub(crate) seq: Seq,
+    pub(crate) command: event::Command,
+    /// A higher count than the last restarts the child.
+    pub(crate) restarts: Restarts,
+    /// What the child may spend in all of its rounds.
+    pub(crate) budget: Budget,
+    /// Whether a planner has made the plan, so that it gets no secrets.
+    pub(crate) is_planned: bool,
+    /// Whether a loop around the step is `at_most_once`.
+    pub(crate) is_at_most_once: bool,
+    /// The lines of the concurrency keys that the parent and the runs above it hold. A child hands them all down.
+    pub(crate) held_lines: Vec<RunId>,
+    /// Whether every run above the child has recorded that it has calls with `reconcile`, so that it may make them.
+    pub(crate) confirms_reconcile: bool,
+}
+
+/// What a parent learns in response to an order.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Report {
+    /// No response came.
+    Unreached,
+    /// The child was not created yet.
+    Missing,
+    /// Retention has removed the child.
+    Removed,
+    /// The child cannot be created, for this reason.
+    Refused(Arc<str>),
+    /// The child has the order, and has not ended.
+    Unfinished {
+        /// Whether it, or a run below it, has reached a call with `reconcile`.
+        reconciles: bool,
+    },
+    /// The child is a workflow, and waits until the parent's function has made its call again.
+    AwaitsCaller(CallerWait),
+    /// The child has ended.
+    Ended(Box<ReportedEnd>),
+}
+
+/// What a child that waits for its caller needs. It is sent as it stands here.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CallerWait {
+    /// The code version that has to make the call.
+    pub(crate) version: Version,
+    /// The event with which the parent has last made the call again, as far as the child knows; or else 0.
+    pub(crate) renewed: Seq,
+}
+
+/// How a child run has ended.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct ReportedEnd {
+    /// What the parent records.
+    pub(crate) end: ChildEnd,
+    pub(crate) result: Result<Json, ToolError>,
+    pub(crate) detail: Option<EndDetail>,
+    /// Approvers whose decision the result may depend on, so that no fork keeps the child as a whole.
+    pub(crate) approvers: Option<Arc<Approvers>>,
+    /// Where the child of a replay has diverged.
+    pub(crate) miss: Option<Arc<Miss>>,
+}
+
+/// What a parent has to know beside the result or the error of its child.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum EndDetail {
+    /// The child has completed, and one of its functions has asked a person.
+    AskedPerson,
+    /// The child has ended with a call in doubt, and keeps its undos back.
+    InDoubt,
+    /// The child's workflow has failed with this exception.
+    Exception(ErrorDetail),
+}
 
 /// An order on its way to a child.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -72,13 +157,6 @@ pub struct ChildRetry {
 }
 
 impl NewChild {
-    /// If the parent is a replay: the options and the plan of the child. Both stand in place of the plan, so that a node
-    /// of an earlier version refuses the child instead of making its calls.
-    pub fn replay(&self) -> Option<(Options, &Value)> {
-        let options = Options::deserialize(self.plan.get("replay")?).ok()?;
-        Some((options, self.plan.get("of")?))
-    }
-
     /// If the parent is a fork: the child runs of its source that did the same work.
     pub fn sources(&self) -> Arc<[ChildSource]> {
         match self.source.filter(|_| self.sources.is_empty()) {

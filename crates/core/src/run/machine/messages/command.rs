@@ -6,7 +6,7 @@ use super::child::{ChildReport, ChildRetry};
 use super::inbox::Gathered;
 use super::{Control, Outcome, PlannerCall, RetryOptions, Signal, Submission};
 use crate::concurrency::thread::{Handover, JoinEnd, Opening};
-use crate::event::{Addition, ParentOrder, TaskLease, WaitKind};
+use crate::event::{AddedEvent, ParentOrder, TaskLease, WaitKind};
 use crate::ids::{Address, Attempt, Round, Seq, StepIndex};
 use crate::json::Json;
 use crate::model::History;
@@ -203,7 +203,7 @@ pub struct Streamed {
     /// The attempt.
     pub attempt: Attempt,
     /// The event that records the text.
-    pub addition: Addition,
+    pub addition: AddedEvent,
 }
 
 /// What is sent to a run from another node, beside a [`RunCommand`](crate::RunCommand). The router and the runtime pass

@@ -33,7 +33,7 @@ impl Run {
             && self.step(StepIndex(0)).is_some()
             && self.is_workflow(StepIndex(0));
         let plan = self.plan.as_ref().filter(|_| is_due);
-        if let Some(caller) = plan.and_then(|plan| Caller::read(&plan.source.to_value())) {
+        if let Some(caller) = plan.and_then(|plan| Caller::unpack(&plan.source.to_value())) {
             self.facts.workflows.caller = Some(caller);
         }
     }

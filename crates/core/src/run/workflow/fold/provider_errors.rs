@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use crate::event::FollowedError;
 use crate::ids::{Seq, StepIndex};
-use crate::run::state::provider_errors::{Followed, FollowedError, ProviderErrors};
+use crate::run::state::provider_errors::{Followed, ProviderErrors};
 use crate::run::state::proxy::Caller;
 use crate::run::state::workflows::Stage;
 use crate::run::{Run, StepStatus};

@@ -2,56 +2,77 @@
 
 use std::sync::Arc;
 
+use crate::event::{Note, StoredNote};
 use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
-use crate::run::state::notes::{NOTE, Note};
 use crate::run::state::workflows::{CallState, DrawnValue, Slot, Stage, Workflow};
 use crate::run::{Run, StepStatus};
 use crate::time::Timestamp;
-
-/// An SDK says with the id `:clock.START` that the function's own times have ids which begin with `START`.
-const CLOCK: &str = ":clock.";
+use crate::workflow::ValueId;
 
 impl Run {
-    /// The fold of `value_recorded`.
+    /// The fold of a value that the function has drawn.
     pub(in crate::run) fn add_value(
         &mut self,
         workflow: StepIndex,
         id: &Arc<str>,
         parent: Option<&Arc<str>>,
         value: &Json,
-        at: Timestamp,
     ) {
         let seq = self.seq;
         let Some(record) = self.record_mut(workflow) else {
             return;
         };
-        let note = id
-            .starts_with(NOTE)
-            .then(|| serde_json::from_str(value.as_str()));
-        // A fork takes over the values, and so the notes about results.
+        let slot = Slot::Value(record.values.len());
+        record.ids.insert(id.clone(), slot);
+        record.changes.insert((seq, slot));
+        record.values.push(DrawnValue {
+            id: id.clone(),
+            parent: parent.cloned(),
+            value: value.clone(),
+            seq,
+        });
+    }
+
+    /// The fold of a note.
+    pub(in crate::run) fn absorb_note(
+        &mut self,
+        workflow: StepIndex,
+        stored: StoredNote,
+        at: Timestamp,
+    ) {
+        let StoredNote { note, copy } = stored;
+        let seq = self.seq;
+        let Some(record) = self.record_mut(workflow) else {
+            return;
+        };
         match note {
-            Some(Ok(Note::Ahead { call, question })) => {
+            Some(Note::Ahead { call, question }) => {
                 record.subjects.usage.entry(call).or_default().ahead_of = Some(question);
             }
-            Some(Ok(ref note @ (Note::Used(ref call) | Note::Unused(ref call)))) => {
-                let usage = record.subjects.usage.entry(call.clone()).or_default();
-                usage.changes.push((seq, matches!(note, Note::Used(_))));
+            Some(Note::Used(call)) => {
+                let usage = record.subjects.usage.entry(call).or_default();
+                usage.changes.push((seq, true));
             }
-            Some(Ok(Note::Asks(call))) => _ = record.subjects.asking.insert(call),
-            Some(Ok(Note::ErrorFollowed(error))) => _ = self.follow_error(workflow, error),
-            Some(Ok(note)) => return self.follow_note(workflow, note, at).unwrap_or_default(),
-            Some(Err(_)) | None => {
-                let slot = Slot::Value(record.values.len());
-                record.ids.insert(id.clone(), slot);
-                record.changes.insert((seq, slot));
+            Some(Note::Unused(call)) => {
+                let usage = record.subjects.usage.entry(call).or_default();
+                usage.changes.push((seq, false));
             }
+            Some(Note::Asks(call)) => _ = record.subjects.asking.insert(call),
+            Some(Note::ErrorFollowed(error)) => _ = self.follow_error(workflow, error),
+            Some(note) => {
+                self.follow_note(workflow, note, at);
+                return;
+            }
+            // A release without notes folds each as a value, and so does this one with a note that it does not know.
+            None => self.add_value(workflow, &copy.id, copy.parent.as_ref(), &copy.value),
         }
+        // A fork takes over the results of calls, so it needs the notes about them too.
         if let Some(record) = self.record_mut(workflow) {
-            record.values.push(DrawnValue {
-                id: id.clone(),
-                parent: parent.cloned(),
-                value: value.clone(),
+            record.notes.push(DrawnValue {
+                id: copy.id,
+                parent: copy.parent,
+                value: copy.value,
                 seq,
             });
         }
@@ -140,13 +161,19 @@ impl Workflow {
 
     /// Forgets the times that the function itself has read with these events. A step may have sent its own anywhere.
     fn forget_times(&mut self, is_meant: impl Fn(Seq) -> bool) {
-        let mut ids = self.values.iter().map(|drawn| &drawn.id);
-        let Some(start) = ids.find_map(|id| id.strip_prefix(CLOCK)) else {
+        let clock_prefix = self
+            .values
+            .iter()
+            .find_map(|drawn| match ValueId::unpack(&drawn.id) {
+                ValueId::Clock { prefix } => Some(prefix),
+                _ => None,
+            });
+        let Some(prefix) = clock_prefix else {
             return;
         };
         for (position, drawn) in self.values.iter().enumerate() {
             if is_meant(drawn.seq)
-                && drawn.id.starts_with(start)
+                && drawn.id.starts_with(prefix)
                 && self.changes.remove(&(drawn.seq, Slot::Value(position)))
             {
                 self.ids.remove(&drawn.id);

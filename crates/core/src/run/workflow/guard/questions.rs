@@ -16,14 +16,12 @@ use crate::run::Run;
 use crate::run::state::workflows::{Slot, Stage, Workflow};
 use crate::run::workflow::request::Request;
 use crate::tool::ErrorKind;
-
-/// The id of the value with which an SDK notes that it follows the second rules or later ones.
-const RULES_VALUE: &str = "rules";
+use crate::workflow::ValueId;
 
 /// Unreached questions with their scopes, oldest first.
 type Questions = BTreeMap<StepIndex, Scope>;
 
-/// Those of them that count for a call in these scopes.
+/// The questions that count for a call in these scopes.
 fn within(questions: &Questions, scopes: &[Scope]) -> Vec<StepIndex> {
     let found = questions.iter().filter(|(_, scope)| scopes.contains(scope));
     found.map(|(step, _)| *step).collect()
@@ -100,7 +98,7 @@ impl Run {
         record: &Workflow,
         step: StepIndex,
     ) -> impl Iterator<Item = StepIndex> {
-        let noted = match record.ids.get(RULES_VALUE) {
+        let noted = match record.ids.get(&*ValueId::Rules.pack()) {
             Some(Slot::Value(position)) => record.values.get(*position).map(|value| value.seq),
             Some(Slot::Call(_)) | None => None,
         };

@@ -105,22 +105,27 @@ impl Run {
         (Some(end), Ok(Outcome::Completed(answer.to_json())))
     }
 
-    /// The proxied call that an input reports on. What only the live actor keeps of its answer is noted.
-    pub(in crate::run) fn note_proxied_report(&mut self, command: &Command) -> Option<StepIndex> {
+    /// The step and its outcome, if the command reports on a proxied call.
+    pub(in crate::run) fn proxied_report<'c>(
+        &self,
+        command: &'c Command,
+    ) -> Option<(StepIndex, &'c Outcome)> {
         let Command::StepReported { step, outcome, .. } = command else {
             return None;
         };
-        if !self.is_proxied(*step) {
-            return None;
-        }
+        self.is_proxied(*step).then_some((*step, outcome))
+    }
+
+    /// Remembers the parts of a provider's response that no event has: the tool calls in an answer, or an error.
+    pub(in crate::run) fn remember_response(&mut self, step: StepIndex, outcome: &Outcome) {
         if let Outcome::Forwarded(forwarded) = outcome
             && let Ok(answer) = &forwarded.result
             && !answer.reply.calls.is_empty()
         {
             let calls = answer.reply.calls.clone();
-            self.live.requests.tool_calls.insert(*step, calls);
+            self.live.requests.tool_calls.insert(step, calls);
         }
-        if let Some(sent) = self.live.requests.sent.get_mut(step) {
+        if let Some(sent) = self.live.requests.sent.get_mut(&step) {
             match outcome {
                 Outcome::Forwarded(forwarded) if forwarded.result.is_err() => {
                     let answer = &forwarded.answer;
@@ -135,7 +140,6 @@ impl Run {
                 _ => {}
             }
         }
-        Some(*step)
     }
 
     /// What follows from the end of a call. An answer follows the errors before it. If a budget has failed the call, the

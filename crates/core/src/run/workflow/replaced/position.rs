@@ -6,11 +6,10 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::event::{CallSite, RecordedCall};
+use crate::event::{CallSite, Note, RecordedCall};
 use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
 use crate::proxy::StoredAnswer;
-use crate::run::state::notes::Note;
 use crate::run::state::subjects::Asked;
 use crate::run::state::workflows::{Stage, Workflow};
 use crate::run::{Run, StepStatus};

@@ -1,0 +1,267 @@
+//! The [`Order`] of a parent and the [`Report`] of its child, in the released types that nodes send and journals hold.
+//!
+//! | fact | packed form |
+//! |---|---|
+//! | an order confirms calls with `reconcile` | the child's own id at the end of `held_lines` |
+//! | a call waits for that confirmation | `step_waiting` for `budget`, and [`Hold::Room`] |
+//! | a child has reached such a call | the refusal `:reconciles` |
+//! | a child waits for its caller | a refusal whose text is a [`CallerWait`] as JSON |
+//! | a child has asked a person | an exception of the class `:asked` |
+//! | a child has ended in doubt | an exception of the class `:in_doubt` |
+//!
+//! A parent and its child may be on nodes of different releases. A parent that does not know one of these refusals
+//! ignores it, as it does any refusal by a child that exists.
+
+use std::sync::Arc;
+
+use serde_json::json;
+
+use crate::event::{ErrorDetail, Event, ParentOrder, WaitKind};
+use crate::ids::RunId;
+use crate::run::{
+    CallerWait, ChildOutcome, ChildReport, EndDetail, HeldFor, Hold, Order, Report, ReportedEnd,
+};
+
+const RECONCILES: &str = ":reconciles";
+const ASKED_PERSON: &str = ":asked";
+const IN_DOUBT: &str = ":in_doubt";
+
+impl Order {
+    /// The order as it is sent to this child, and as the child records it.
+    pub(crate) fn pack(self, child: RunId) -> ParentOrder {
+        let mut held_lines = self.held_lines;
+        if self.confirms_reconcile && !held_lines.contains(&child) {
+            held_lines.push(child);
+        }
+        ParentOrder {
+            parent: self.parent,
+            step: self.step,
+            attempt: self.attempt,
+            seq: self.seq,
+            command: self.command,
+            restarts: self.restarts,
+            budget: self.budget,
+            is_planned: self.is_planned,
+            is_at_most_once: self.is_at_most_once,
+            held_lines,
+        }
+    }
+
+    /// The order that this child has received.
+    pub(crate) fn unpack(packed: ParentOrder, child: RunId) -> Self {
+        Self {
+            parent: packed.parent,
+            step: packed.step,
+            attempt: packed.attempt,
+            seq: packed.seq,
+            command: packed.command,
+            restarts: packed.restarts,
+            budget: packed.budget,
+            is_planned: packed.is_planned,
+            is_at_most_once: packed.is_at_most_once,
+            confirms_reconcile: packed.held_lines.contains(&child),
+            // The id stays in the list, since every release hands the whole list down. It is the line of no key.
+            held_lines: packed.held_lines,
+        }
+    }
+}
+
+impl Event {
+    /// The event with which a call begins to wait for the confirmation of the run's parent.
+    pub(crate) fn waiting_for_confirmation() -> Self {
+        Self::StepWaiting {
+            kind: WaitKind::Budget,
+            text: None,
+            until: None,
+        }
+    }
+}
+
+impl HeldFor {
+    /// What a held call waits for, unless that is a person. The hold does not tell, so the fold remembers whether
+    /// the call `was_unconfirmed` when its wait began.
+    pub(crate) fn unpack(hold: Hold, was_unconfirmed: bool) -> Option<Self> {
+        match hold {
+            Hold::Room if was_unconfirmed => Some(Self::Confirmation),
+            Hold::Room => Some(Self::Room),
+            Hold::Approval | Hold::Raise(..) | Hold::Diverged => None,
+        }
+    }
+}
+
+impl Report {
+    /// The report as it is sent to the parent.
+    pub(crate) fn pack(self) -> ChildReport {
+        match self {
+            Self::Unreached => ChildReport::Unreached,
+            Self::Missing => ChildReport::Missing,
+            Self::Removed => ChildReport::Removed,
+            Self::Refused(reason) => ChildReport::Refused(reason),
+            Self::Unfinished { reconciles: false } => ChildReport::Unfinished,
+            Self::Unfinished { reconciles: true } => ChildReport::Refused(RECONCILES.into()),
+            Self::AwaitsCaller(wait) => ChildReport::Refused(json!(wait).to_string().into()),
+            Self::Ended(ended) => ChildReport::Ended(Box::new(ChildOutcome {
+                end: ended.end,
+                result: ended.result,
+                detail: ended.detail.map(pack_detail),
+                approvers: ended.approvers,
+                miss: ended.miss,
+            })),
+        }
+    }
+
+    /// The report that a parent has received.
+    pub(crate) fn unpack(packed: ChildReport) -> Self {
+        match packed {
+            ChildReport::Unreached => Self::Unreached,
+            ChildReport::Missing => Self::Missing,
+            ChildReport::Removed => Self::Removed,
+            ChildReport::Refused(text) => unpack_refusal(text),
+            ChildReport::Unfinished => Self::Unfinished { reconciles: false },
+            ChildReport::Ended(outcome) => Self::Ended(Box::new(ReportedEnd {
+                end: outcome.end,
+                result: outcome.result,
+                detail: outcome.detail.map(unpack_detail),
+                approvers: outcome.approvers,
+                miss: outcome.miss,
+            })),
+        }
+    }
+}
+
+fn unpack_refusal(text: Arc<str>) -> Report {
+    if *text == *RECONCILES {
+        return Report::Unfinished { reconciles: true };
+    }
+    match serde_json::from_str::<CallerWait>(&text) {
+        Ok(wait) => Report::AwaitsCaller(wait),
+        Err(_) => Report::Refused(text),
+    }
+}
+
+fn pack_detail(detail: EndDetail) -> ErrorDetail {
+    let class = match detail {
+        EndDetail::AskedPerson => ASKED_PERSON,
+        EndDetail::InDoubt => IN_DOUBT,
+        EndDetail::Exception(exception) => return exception,
+    };
+    ErrorDetail {
+        r#type: Some(class.into()),
+        data: None,
+    }
+}
+
+fn unpack_detail(exception: ErrorDetail) -> EndDetail {
+    match exception.r#type.as_deref() {
+        Some(ASKED_PERSON) => EndDetail::AskedPerson,
+        Some(IN_DOUBT) => EndDetail::InDoubt,
+        _ => EndDetail::Exception(exception),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::budget::Budget;
+    use crate::event::{ChildEnd, Command, Restarts};
+    use crate::ids::{Address, Attempt, Seq};
+    use crate::json::Json;
+
+    const LINE: [u8; 16] = [1; 16];
+    const CHILD: [u8; 16] = [2; 16];
+
+    fn order(confirms_reconcile: bool) -> Order {
+        Order {
+            parent: RunId::from_bytes([3; 16]),
+            step: Address::new("pay"),
+            attempt: Attempt(1),
+            seq: Seq(4),
+            command: Command::Run,
+            restarts: Restarts::default(),
+            budget: Budget::default(),
+            is_planned: false,
+            is_at_most_once: true,
+            held_lines: vec![RunId::from_bytes(LINE)],
+            confirms_reconcile,
+        }
+    }
+
+    #[test]
+    fn an_order_confirms_with_the_id_of_its_child() {
+        let child = RunId::from_bytes(CHILD);
+        for (confirms, lines) in [(false, vec![LINE]), (true, vec![LINE, CHILD])] {
+            let packed = order(confirms).pack(child);
+            let ids = packed.held_lines.iter().map(|line| line.to_bytes());
+            assert_eq!(Vec::from_iter(ids), lines);
+            let received = Order::unpack(packed.clone(), child);
+            assert_eq!(received.confirms_reconcile, confirms);
+            assert_eq!(received.pack(child), packed);
+        }
+    }
+
+    #[test]
+    fn the_confirmation_of_a_run_above_does_not_count() {
+        let packed = order(true).pack(RunId::from_bytes(CHILD));
+        let below = Order::unpack(packed, RunId::from_bytes([5; 16]));
+        assert!(!below.confirms_reconcile);
+    }
+
+    #[test]
+    fn a_call_waits_for_its_confirmation_as_for_a_budget() {
+        assert_eq!(
+            json!(Event::waiting_for_confirmation()),
+            json!({"step_waiting": {"kind": "budget", "text": null, "until": null}})
+        );
+    }
+
+    #[test]
+    fn an_unfinished_child_reports_its_news_as_a_refusal() {
+        let wait = CallerWait {
+            version: Some("v2".into()),
+            renewed: Seq(9),
+        };
+        for (report, packed) in [
+            (Report::Unfinished { reconciles: false }, r#""unfinished""#),
+            (
+                Report::Unfinished { reconciles: true },
+                r#"{"refused":":reconciles"}"#,
+            ),
+            (
+                Report::AwaitsCaller(wait),
+                r#"{"refused":"{\"version\":\"v2\",\"renewed\":9}"}"#,
+            ),
+            (
+                Report::Refused("no plan".into()),
+                r#"{"refused":"no plan"}"#,
+            ),
+        ] {
+            let sent = report.clone().pack();
+            assert_eq!(serde_json::to_string(&sent).unwrap(), packed);
+            assert_eq!(Report::unpack(sent), report);
+        }
+    }
+
+    #[test]
+    fn an_ended_child_reports_its_news_as_an_exception() {
+        let exception = ErrorDetail::new(Some("KeyError".into()), None).unwrap();
+        for (detail, class) in [
+            (EndDetail::AskedPerson, ":asked"),
+            (EndDetail::InDoubt, ":in_doubt"),
+            (EndDetail::Exception(exception), "KeyError"),
+        ] {
+            let report = Report::Ended(Box::new(ReportedEnd {
+                end: ChildEnd::default(),
+                result: Ok(Json::null()),
+                detail: Some(detail),
+                approvers: None,
+                miss: None,
+            }));
+            let sent = report.clone().pack();
+            assert_eq!(
+                json!(sent)["ended"]["detail"],
+                json!({"type": class, "data": null})
+            );
+            assert_eq!(Report::unpack(sent), report);
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! Added events and notes in the journal. [`Event`] cannot get a variant, so both are stored as a `value_recorded`.
+//!
+//! | fact | id | value |
+//! |---|---|---|
+//! | an [`AddedEvent`] | `:note.TYPE` | its data |
+//! | a [`Note`] | `:note.SEQ`, with the run's last event at that time | the note, as an object with one member |
+//!
+//! A fork copies a note as it does any value of a record, so a `call_remembered` may have one too. The stores hold these
+//! bytes, and nodes of earlier releases fold a note as a value that no function asks for.
+
+use std::sync::Arc;
+
+use serde::Serialize;
+use serde_json::json;
+
+use crate::event::{AddedEvent, Event, Fact, JournalEvent, Note, StoredNote, read_variant};
+use crate::ids::Seq;
+use crate::json::Json;
+use crate::workflow::RecordedValue;
+
+/// How the id of such a value begins.
+pub(super) const PREFIX: &str = ":note.";
+
+impl From<AddedEvent> for Event {
+    fn from(added: AddedEvent) -> Self {
+        Self::pack_variant((&added).into(), &added)
+    }
+}
+
+impl From<AddedEvent> for Fact {
+    /// An added event about the run as a whole.
+    fn from(added: AddedEvent) -> Self {
+        Event::from(added).into()
+    }
+}
+
+impl Note {
+    /// The event that stores the note in a run whose last event is `last`.
+    pub(crate) fn pack(&self, last: Seq) -> Event {
+        Event::ValueRecorded {
+            id: format!("{PREFIX}{last}").into(),
+            parent: None,
+            value: Json::from_value(&json!(self)),
+        }
+    }
+}
+
+impl Event {
+    /// The event that stores an added one. `variant` serializes as an object whose only member is `name`.
+    pub(crate) fn pack_variant(name: &str, variant: &impl Serialize) -> Self {
+        Self::ValueRecorded {
+            id: format!("{PREFIX}{name}").into(),
+            parent: None,
+            value: Json::from_value(&json!(variant)[name]),
+        }
+    }
+
+    /// What the event means to the run machine.
+    #[inline]
+    pub(crate) fn unpack(&self) -> JournalEvent<'_> {
+        match self {
+            Self::ValueRecorded { id, parent, value } if id.starts_with(PREFIX) => {
+                self.unpack_value(id, parent.as_ref(), value)
+            }
+            _ => JournalEvent::Plain(self),
+        }
+    }
+
+    /// The added event or the note in this `value_recorded`. It is apart, so that [`Event::unpack`] stays small.
+    fn unpack_value(
+        &self,
+        id: &Arc<str>,
+        parent: Option<&Arc<str>>,
+        value: &Json,
+    ) -> JournalEvent<'_> {
+        if let Some(added) = self.added_event() {
+            return JournalEvent::Added(added);
+        }
+        JournalEvent::Note(StoredNote {
+            note: serde_json::from_str(value.as_str()).ok(),
+            copy: RecordedValue {
+                id: id.clone(),
+                parent: parent.cloned(),
+                value: value.clone(),
+            },
+        })
+    }
+
+    /// The added event that this one stores, if any.
+    #[doc(hidden)]
+    #[inline]
+    pub fn added_event(&self) -> Option<AddedEvent> {
+        let (name, data) = self.added_name_and_data()?;
+        read_variant(name, data.as_str()).ok()
+    }
+
+    /// The type and the data of the added event that this one stores. The data is not parsed.
+    #[inline]
+    pub(crate) fn added_name_and_data(&self) -> Option<(&'static str, &Json)> {
+        let Self::ValueRecorded { id, value, .. } = self else {
+            return None;
+        };
+        let name = id.strip_prefix(PREFIX)?;
+        let known = AddedEvent::NAMES.iter().find(|known| **known == name)?;
+        Some((known, value))
+    }
+
+    /// Whether the event has a note, or a fork's copy of one. The fold reads those, so they are never stored apart.
+    #[inline]
+    pub(crate) fn has_note(&self) -> bool {
+        match self {
+            Self::ValueRecorded { id, .. } => id.starts_with(PREFIX),
+            Self::CallRemembered(value) => value.is_value && value.call.id.starts_with(PREFIX),
+            _ => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn value(id: &str, value: &str) -> Event {
+        Event::ValueRecorded {
+            id: id.into(),
+            parent: None,
+            value: Json::from_trusted(value),
+        }
+    }
+
+    #[track_caller]
+    fn note_in(event: &Event) -> Option<Note> {
+        match event.unpack() {
+            JournalEvent::Note(stored) => stored.note,
+            other => panic!("{other:?} is no note"),
+        }
+    }
+
+    #[test]
+    fn an_added_event_is_stored_under_its_type() {
+        let added = AddedEvent::LookUpEnded {
+            problem: "down".into(),
+        };
+        let packed = value(":note.look_up_ended", r#"{"problem":"down"}"#);
+        assert_eq!(Event::from(added.clone()), packed);
+        assert_eq!(packed.unpack(), JournalEvent::Added(added));
+        assert_eq!(packed.name(), "look_up_ended");
+    }
+
+    #[test]
+    fn a_note_is_stored_under_the_number_of_the_last_event() {
+        let note = Note::Asks("inner.1".into());
+        let packed = value(":note.7", r#"{"asks":"inner.1"}"#);
+        assert_eq!(note.pack(Seq(7)), packed);
+        assert_eq!(note_in(&packed), Some(note));
+        assert_eq!(packed.name(), "value_recorded");
+    }
+
+    #[test]
+    fn a_note_of_a_later_release_is_unreadable() {
+        assert_eq!(note_in(&value(":note.7", r#"{"unknown":1}"#)), None);
+    }
+
+    #[test]
+    fn a_value_of_a_function_is_plain_whatever_it_holds() {
+        let drawn = value("random.1", r#"{"asks":"inner.1"}"#);
+        assert_eq!(drawn.unpack(), JournalEvent::Plain(&drawn));
+        assert!(!drawn.has_note());
+    }
+}

@@ -1,0 +1,73 @@
+//! The ids of the values through which an SDK and the node tell each other more than the protocol has members for.
+//!
+//! Released SDKs send and expect these texts, and records hold them. `sdks/workflow-replay.md` and
+//! `sdks/workflow-protocol.md` describe them for the authors of SDKs.
+
+use std::borrow::Cow;
+
+use super::journal;
+use crate::workflow::ValueId;
+
+const PASSED_WAITS: &str = ":passed";
+const INTERRUPTED_TURNS: &str = ":interrupted";
+const RULES: &str = "rules";
+
+// The rest of the id follows each of these.
+const CLOCK: &str = ":clock.";
+const PARAMETERS: &str = "parameters:";
+const START_TERMS: &str = ":start.";
+const START_INPUT: &str = ":input.";
+
+impl<'a> ValueId<'a> {
+    /// The id as text.
+    pub(crate) fn pack(self) -> Cow<'a, str> {
+        match self {
+            Self::Drawn(id) | Self::Reserved(id) => id.into(),
+            Self::PassedWaits => PASSED_WAITS.into(),
+            Self::InterruptedTurns => INTERRUPTED_TURNS.into(),
+            Self::Rules => RULES.into(),
+            Self::Clock { prefix } => format!("{CLOCK}{prefix}").into(),
+            Self::Parameters { call } => format!("{PARAMETERS}{call}").into(),
+            Self::StartTerms { call } => format!("{START_TERMS}{call}").into(),
+            Self::StartInput { call } => format!("{START_INPUT}{call}").into(),
+        }
+    }
+
+    /// What an id says about its value.
+    pub(crate) fn unpack(id: &'a str) -> Self {
+        match id {
+            PASSED_WAITS => Self::PassedWaits,
+            INTERRUPTED_TURNS => Self::InterruptedTurns,
+            RULES => Self::Rules,
+            _ if let Some(prefix) = id.strip_prefix(CLOCK) => Self::Clock { prefix },
+            _ if let Some(call) = id.strip_prefix(PARAMETERS) => Self::Parameters { call },
+            _ if let Some(call) = id.strip_prefix(START_TERMS) => Self::StartTerms { call },
+            _ if let Some(call) = id.strip_prefix(START_INPUT) => Self::StartInput { call },
+            _ if id.starts_with(journal::PREFIX) => Self::Reserved(id),
+            _ => Self::Drawn(id),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ids_are_the_texts_of_released_sdks() {
+        for (id, packed) in [
+            (ValueId::PassedWaits, ":passed"),
+            (ValueId::InterruptedTurns, ":interrupted"),
+            (ValueId::Rules, "rules"),
+            (ValueId::Clock { prefix: "t" }, ":clock.t"),
+            (ValueId::Parameters { call: "a.1" }, "parameters:a.1"),
+            (ValueId::StartTerms { call: "a.1" }, ":start.a.1"),
+            (ValueId::StartInput { call: "a.1" }, ":input.a.1"),
+            (ValueId::Reserved(":note.7"), ":note.7"),
+            (ValueId::Drawn("t.1"), "t.1"),
+        ] {
+            assert_eq!(id.pack(), packed);
+            assert_eq!(ValueId::unpack(packed), id);
+        }
+    }
+}

@@ -1,0 +1,22 @@
+//! The released functions that take a [`ParentOrder`] or return a [`ChildReport`].
+
+use crate::event::ParentOrder;
+use crate::run::{ChildOrder, ChildReport, Order, Report, Run};
+
+impl Run {
+    /// Whether an order changes this run. Otherwise [`Run::report`] answers it without an actor.
+    pub fn is_changed_by(&self, order: &ParentOrder) -> bool {
+        self.is_affected_by(&Order::unpack(order.clone(), self.id))
+    }
+
+    /// The response to an order that does not change the run, or has changed it.
+    pub fn report(&self, order: &ParentOrder) -> ChildReport {
+        let order = Order::unpack(order.clone(), self.id);
+        self.report_to_parent(&order).pack()
+    }
+
+    /// The response to an order while the child [waits for its parent](Run::awaits_parent).
+    pub fn report_of_wait(&self, order: &ChildOrder) -> Option<ChildReport> {
+        self.report_caller_wait(order).map(Report::pack)
+    }
+}

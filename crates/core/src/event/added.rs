@@ -1,0 +1,99 @@
+//! The events that were added after [`Event`](super::Event) was released. A new event goes here.
+//!
+//! Users see each under a type of its own. Released clients skip such types, so the other events of a run must fold
+//! without them. A node of an earlier release cannot load a run that has one. `codec/journal.rs` stores them.
+
+use std::ops::Not;
+use std::sync::Arc;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use strum::{IntoStaticStr, VariantNames};
+
+use super::reconcile::{Reconcile, Settled};
+use super::rewind::Rewound;
+use crate::approvers::People;
+use crate::model::Grounds;
+use crate::tool::{ApprovalTerms, ToolError};
+
+/// What happened. It is stored as JSON, so each variant has braces, and a new field has a default. The first paragraph
+/// of each variant is its row in `docs/events.md`.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, IntoStaticStr, VariantNames)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum AddedEvent {
+    /// The call that has just asked for approval has these terms; with `declared`, its tool demands them.
+    /// With `validated_from`, the arguments are those that a worker's validation has made of the input.
+    ApprovalAsked(Arc<ApprovalTerms>),
+    /// The call has the option `reconcile`, and keeps it whatever its code says later.
+    ReconcileSet {
+        /// Who settles it if it is in doubt.
+        how: Reconcile,
+        /// The `retry` of a local call.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        retry: Option<Value>,
+    },
+    /// The attempt ended and may have had its effect, so the call waits until it is settled.
+    CallInDoubt {
+        /// How it ended.
+        error: ToolError,
+        /// Whether it was lost with its worker or its node.
+        #[serde(default, skip_serializing_if = "Not::not")]
+        lost: bool,
+        /// Whether it stands for an attempt that a rewind of the store may have lost.
+        #[serde(default, skip_serializing_if = "Not::not")]
+        rewound: bool,
+    },
+    /// The next look-up of a call in doubt is due now.
+    LookUpRequested {},
+    /// A look-up began; with `overdue`, a worker was still running the call.
+    LookUpStarted {
+        /// Whether a worker reported the body of the call as running.
+        #[serde(default, skip_serializing_if = "Not::not")]
+        overdue: bool,
+    },
+    /// The look-up did not settle the call.
+    LookUpEnded {
+        /// Why not.
+        problem: Arc<str>,
+    },
+    /// A person is asked what has become of the call in doubt.
+    OutcomeAsked {},
+    /// The call is no longer in doubt; the end of its attempt follows.
+    CallSettled {
+        /// What has settled it.
+        how: Settled,
+        /// What the person has written.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        comment: Option<Arc<str>>,
+    },
+    /// The step's child run has reached a call with `reconcile`, so a timeout of the step leaves its outcome unknown.
+    ChildReconciles {},
+    /// The step's child run ended with a call in doubt, so this run keeps its undos back too.
+    ChildInDoubt {},
+    /// These people have asked for the run beside its submitter, so `not_submitter` excludes them too.
+    PeopleNamed(People),
+    /// The store was rewound, so the run's next calls may have been made before.
+    RunRewound(Rewound),
+    /// An operator has cleared the rewind, so deadlines and undos go on.
+    RewindCleared {},
+    /// A chat page stopped the turn when the attempt had streamed this text.
+    TextStopped {
+        /// The text, in which secrets are hidden.
+        text: Arc<str>,
+    },
+    /// The answer of a model in a turn has this reasoning and these sources, which a chat may show.
+    GroundsNoted(Arc<Grounds>),
+}
+
+impl AddedEvent {
+    /// The types of all added events as users read them.
+    pub const NAMES: &[&str] = <Self as VariantNames>::VARIANTS;
+}
+
+/// Reads the variant of an enum of events from the name of its type and its data as JSON text.
+pub(crate) fn read_variant<T: DeserializeOwned>(name: &str, data: &str) -> serde_json::Result<T> {
+    serde_json::from_str(&format!(r#"{{"{name}":{data}}}"#))
+}

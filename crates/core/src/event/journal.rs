@@ -1,0 +1,26 @@
+//! The events of a journal as the run machine checks and folds them.
+
+use super::{AddedEvent, Event, Note};
+use crate::workflow::RecordedValue;
+
+/// What a stored [`Event`] means. [`Event::unpack`] makes it.
+///
+/// Code that only stores, counts or forwards an event takes it as it is stored.
+#[derive(Debug, PartialEq)]
+pub(crate) enum JournalEvent<'a> {
+    /// An event that means what its variant says. Nearly all do, so it is only borrowed.
+    Plain(&'a Event),
+    /// An event that was added after [`Event`] was released.
+    Added(AddedEvent),
+    /// A note in the record of a workflow.
+    Note(StoredNote),
+}
+
+/// A note as it is read from the journal.
+#[derive(Debug, PartialEq)]
+pub(crate) struct StoredNote {
+    /// The note; `None` if only a later release can read it.
+    pub(crate) note: Option<Note>,
+    /// What a fork copies into its own record to take the note over.
+    pub(crate) copy: RecordedValue,
+}

@@ -1,0 +1,60 @@
+//! What the node itself notes in the record of a workflow. No function gets a note.
+//!
+//! Unlike an added event, a note does not keep a node of an earlier release from loading the run. `codec/journal.rs`
+//! stores it.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::proxy::StoredAnswer;
+use crate::workflow::{Caller, Version};
+
+/// A note, which names calls by their ids. It is stored as it stands here.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Note {
+    /// A replay has made this call before it reached this recorded question.
+    Ahead { call: Arc<str>, question: Arc<str> },
+    /// The questions from now on are asked without the result of this call.
+    Unused(Arc<str>),
+    /// They are asked with it again.
+    Used(Arc<str>),
+    /// The workflow in this call has asked a person.
+    Asks(Arc<str>),
+    /// This question was just asked again, for this reason.
+    AskedAgain {
+        question: Arc<str>,
+        reason: Arc<str>,
+    },
+    /// The function waits until this code version has made its call.
+    AwaitsCaller(Version),
+    /// The workflow in this call waits for that.
+    CallAwaited { call: Arc<str>, version: Version },
+    /// The function has made this open call again.
+    CallRenewed(Arc<str>),
+    /// It has made another call, which takes the result of this open one.
+    CallKept(Arc<str>),
+    /// The function in the parent run has made the call of this run again.
+    CalledBy(Caller),
+    /// A caller went on after this error of a provider.
+    ErrorFollowed(Arc<FollowedError>),
+    /// The caller waits for the provider of this call after all, and sends its request anew.
+    ErrorForgotten(Arc<str>),
+}
+
+/// An error after which its caller went on. It is stored in a note as it stands here.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct FollowedError {
+    /// The id of the failed call.
+    pub(crate) call: Arc<str>,
+    /// How many times in a row the client sent the request.
+    pub(crate) tries: u32,
+    /// What a replay gets.
+    pub(crate) response: StoredAnswer,
+    /// Whether the provider began a response that `response` does not have. A stream is then replayed as broken.
+    #[serde(default)]
+    pub(crate) is_broken_off: bool,
+    /// Whether another model answered in its place, which proves that the caller handled the error.
+    pub(crate) has_stand_in: bool,
+}
