@@ -91,7 +91,7 @@ impl Live {
         }
     }
 
-    /// The same view; if `is_verbose`, with a line for each step inside of loops and long workflows, too.
+    /// Sets whether the view also has a line for each step inside of loops and long workflows.
     #[must_use]
     pub fn verbose(self, is_verbose: bool) -> Self {
         Self { is_verbose, ..self }
@@ -129,7 +129,7 @@ impl Live {
         self.begins_with(run, "resumes");
     }
 
-    /// The same for a run that another process executes.
+    /// Shows the progress so far of a run that another process executes.
     pub fn joins(&mut self, run: &Run) {
         let state = if run.is_paused() {
             "paused"

@@ -84,7 +84,8 @@ impl Admission {
         Share { tenant, priority }
     }
 
-    /// The same for a run that was accepted like this.
+    /// The tenant and priority under which the calls of an accepted run wait. Without `accepted`, it is the default
+    /// share.
     pub(crate) fn share_of(&self, accepted: Option<&Accepted>) -> Share {
         accepted.map_or_else(Share::default, |run| self.share(&run.labels, run.priority))
     }
@@ -104,7 +105,8 @@ impl Admission {
         (self.caps).adopt((request.resource(), request.lenders), &request.share.tenant)
     }
 
-    /// Those that wait for a step, as long as any cap could make it need their places.
+    /// The steps that wait for `step`, and so can lend it their places under caps. The list is empty if there are no
+    /// caps.
     pub(crate) fn lenders_of(&self, run: &Run, step: StepIndex) -> Vec<Lender> {
         match self.has_caps() {
             true => run.awaited_by(step).map(|step| (run.id, step)).collect(),

@@ -145,7 +145,7 @@ pub(crate) struct RunState {
 #[derive(Debug)]
 pub(crate) struct Kept {
     cell: Arc<RunCell>,
-    /// That of the state, for the shard, which cannot wait for the lock.
+    /// How the actor ended. This is a copy from the run's state for the shard, which cannot wait for that state's lock.
     ending: Ending,
 }
 
@@ -168,7 +168,7 @@ struct Unsaved {
     has_written: bool,
 }
 
-/// Those who look at a run, or wait for its end.
+/// The readers that look at a run or wait for its end.
 #[derive(Debug)]
 struct Readers {
     audience: Arc<Audience>,

@@ -160,7 +160,7 @@ impl Node {
         Self::on(store, self.world, self.limits).await
     }
 
-    /// The same, of a node that has not read yet what is unfinished.
+    /// Crashes the node, and returns a new one on the same data that has not yet read which runs are unfinished.
     async fn crash_unread(self) -> Self {
         let store = Arc::new(self.store.reopen());
         let (outer, all, none) = (store.clone(), Owning::All, Restore::None);

@@ -172,7 +172,7 @@ pub(crate) struct Probe {
 pub(crate) struct Sample {
     /// From the call to its return, in microseconds.
     pub(crate) elapsed: f64,
-    /// The same without the time in which this thread could run and no core was free.
+    /// The elapsed microseconds, without the time in which this thread could run but no core was free.
     pub(crate) disk: f64,
 }
 

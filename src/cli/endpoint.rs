@@ -76,7 +76,7 @@ impl Contact {
         let _ = fs::remove_file(data.join(FILE));
     }
 
-    /// That of the node that has the data directory open; `None` if none has, or if it accepts no
+    /// The contact of the node that has the data directory open; `None` if no node has, or if it accepts no
     /// connections.
     pub(super) fn find(data: &Path) -> Option<Self> {
         let content = fs::read(data.join(FILE)).ok()?;

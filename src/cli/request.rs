@@ -24,7 +24,7 @@ const SERVER_BYTES: usize = 64 << 20;
 /// The words of a finding about a tool that is neither built in nor declared.
 const UNKNOWN_TOOL: &str = "unknown tool";
 
-/// The same for a workflow.
+/// The words of a finding about a workflow that is not declared.
 const UNKNOWN_WORKFLOW: &str = "unknown workflow";
 
 /// How a tool of a worker becomes known to a server.

@@ -102,7 +102,7 @@ pub(super) enum Command {
     ///
     /// A step that gets the same input as in the source takes its output without a call.
     /// A call whose outcome is unknown is not repeated on its own: name it with --repeat.
-    /// The same command with --repeat starts no second fork, unless it has a new --key.
+    /// Repeating a command with --repeat starts no second fork, unless it has a new --key.
     Fork(fork::Arguments),
     /// Cancel, retry, pause, resume, try now, or answer for all runs that match a filter
     Bulk(bulk::Arguments),

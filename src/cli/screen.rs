@@ -60,7 +60,7 @@ impl Screen {
         self.note_loaded(run);
     }
 
-    /// The same for a run that another process executes.
+    /// Shows the progress so far of a run that another process executes, and asks its open questions.
     pub(super) fn joins(&self, run: &Run) {
         self.live().joins(run);
         self.note_loaded(run);

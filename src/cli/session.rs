@@ -40,13 +40,14 @@ const GRACE: Duration = Duration::from_secs(3);
 pub(super) enum Access {
     /// The directory must exist. No tool is called, so no MCP server starts.
     Read,
-    /// The same, and no step starts: what is sent to a run is saved until a process executes the run.
+    /// The directory must exist, and no MCP server or step starts. What is sent to a run is saved until a process
+    /// executes the run.
     Save,
     /// The directory must exist, and workers start.
     Execute,
     /// The directory is created if it is missing.
     Create,
-    /// The same, and workers start.
+    /// The directory is created if it is missing, and workers start.
     Start,
     /// As [`Access::Start`], and all unfinished runs resume.
     ResumeAll,
@@ -54,7 +55,8 @@ pub(super) enum Access {
     Inspect,
     /// The node has the configuration and stores nothing.
     Memory,
-    /// The same with workers in place of MCP servers, to learn their tools.
+    /// The node has the configuration and stores nothing. Workers start in place of MCP servers, so that it learns
+    /// their tools.
     Declare,
     /// As [`Access::Memory`] without MCP servers, for runs that are imported.
     Isolated,

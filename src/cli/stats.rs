@@ -34,7 +34,7 @@ pub(super) struct Arguments {
     #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
     output: Shape,
 
-    /// The same as --output json
+    /// Short for --output json
     #[arg(long, conflicts_with = "output")]
     json: bool,
 

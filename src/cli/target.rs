@@ -221,7 +221,7 @@ impl Target {
         }
     }
 
-    /// The same, with the options that start the same workers.
+    /// The options that another command needs to use the same data directory or server, and to start the same workers.
     pub(super) fn option_with_workers(&self) -> String {
         match self {
             Self::Data(data, work) => data.option() + &work.option(),

@@ -27,7 +27,7 @@ impl ThreadName {
         client.thread(&self.name, &self.key, self.tenant.as_deref())
     }
 
-    /// The same arguments for another command.
+    /// The arguments with which another command names this thread.
     pub(super) fn words(&self) -> String {
         let tenant = self.tenant.as_ref();
         let tenant = tenant.map(|name| format!(" --tenant {}", quoted_word(name)));

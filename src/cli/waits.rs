@@ -157,8 +157,8 @@ pub(super) fn reason(wait: &Waiting) -> String {
     }
 }
 
-/// The same for a listed run. Its summary shows a call in doubt as waiting for a retry, and no wait for an undo that
-/// a rewind holds.
+/// What a listed run waits for, in words. Two cases need a further request: the listed summary shows a call in doubt as
+/// waiting for a retry, and shows no wait for an undo that a rewind holds.
 pub(super) async fn reason_of(client: &Client, run: &RunSummary) -> Option<String> {
     if run.status == RunStatus::Waiting && run.waiting_for.is_none() {
         let summary = client.summary_json(run.run_id).await.ok()?.to_value();

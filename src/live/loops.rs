@@ -48,7 +48,7 @@ pub(super) struct Standing {
 }
 
 impl Standing {
-    /// That of a step; `None` if it is not a loop, or has not begun.
+    /// How far the loop at `step` is; `None` if the step is not a loop, or has not begun.
     pub(super) fn of(run: &Run, step: StepIndex) -> Option<Self> {
         let counts = LoopProgress::of(run, step);
         let is_stopped = counts.is_some_and(|counts| counts.is_stopped);

@@ -14,7 +14,7 @@ use crate::output::{Paint, counted, divergence, duration, micros, one_line, spen
 
 /// Longest error in a line, in characters; `crane runs show` has the whole.
 const ERROR_CHARS: usize = 300;
-/// The same for an agent's call.
+/// Longest text of an agent's call in a line, in characters.
 const CALL_CHARS: usize = 160;
 
 /// The line for an event; `None` for events that a reader of lines does not need.

@@ -1,4 +1,4 @@
-//! Those who use a cluster: any node is as good as any other to them.
+//! The clients of a cluster. To them, any node is as good as any other.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

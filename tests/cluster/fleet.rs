@@ -78,7 +78,7 @@ impl Fleet {
         Self::start_with(shape, &[])
     }
 
-    /// The same with further variables for all nodes.
+    /// Starts a cluster with further environment variables for all nodes, and waits until it works.
     pub(crate) fn start_with(shape: Shape, variables: &[(&str, &str)]) -> Self {
         let mut fleet = Self::prepare(shape);
         for node in &mut fleet.nodes {

@@ -261,7 +261,7 @@ fn message(name: &str, steps: &[Value]) -> Value {
     json!({ "plan": { "steps": steps }, "labels": { "name": name } })
 }
 
-/// Those that never end are the checker's to report.
+/// Waits until all runs have ended, or `patience` is over. The checker reports the runs that never end.
 fn wait_for_ends(fleet: &Fleet, patience: Duration) {
     let begun = Instant::now();
     // In one request, since runs change between these.

@@ -32,7 +32,7 @@ pub(crate) enum Act {
     LongPause,
     /// Two nodes and the others hear nothing of each other; all reach the database.
     Partition,
-    /// The same, and the two do not reach the database either.
+    /// Two nodes hear nothing of the others, and do not reach the database either.
     Minority,
     /// Packets from one node to another are lost, those in the other direction arrive.
     OneWay,
@@ -62,7 +62,7 @@ pub(crate) enum Act {
     Wipe,
     /// kill -9 for all nodes at once.
     KillAll,
-    /// The same, and their disks lose what was not synced.
+    /// kill -9 for all nodes at once, and their disks lose what was not synced.
     PowerLoss,
 }
 

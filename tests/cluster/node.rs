@@ -192,7 +192,7 @@ impl Node {
         self.try_metric(name, label).unwrap()
     }
 
-    /// The same, or `None` if the node does not respond.
+    /// The sum of a metric over its labels that contain `label`; `None` if the node does not respond.
     pub(crate) fn try_metric(&self, name: &str, label: &str) -> Option<f64> {
         let answer = self.ask("/metrics").ok()?;
         let lines = answer.body.lines();

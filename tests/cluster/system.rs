@@ -53,7 +53,7 @@ pub(crate) fn run(program: impl AsRef<Path>, arguments: &[&str]) -> String {
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }
 
-/// The same where nobody minds that it fails.
+/// Runs a command to its end, and ignores whether it fails.
 pub(crate) fn try_run(program: &str, arguments: &[&str]) {
     let _ = Command::new(program).args(arguments).output();
 }

@@ -157,7 +157,7 @@ fn sources() -> Vec<String> {
     metadata.packages.iter().map(source).collect()
 }
 
-/// The same without the simulation, which is a test.
+/// The source folder of each crate except the simulation, which is a test.
 fn product_sources() -> impl Iterator<Item = String> {
     sources()
         .into_iter()

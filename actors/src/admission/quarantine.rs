@@ -30,7 +30,7 @@ const KEY: &str = "trial";
 #[derive(Debug)]
 pub(crate) struct Quarantine {
     store: Arc<dyn RunStore>,
-    /// Those whose restarts are not scheduled yet.
+    /// The suspected runs whose restarts are not scheduled yet.
     gathered: Mutex<Vec<(Suspect, Held)>>,
     /// The trial that is in progress. Locked while its row is written, so that no run restarts meanwhile.
     trial: tokio::sync::Mutex<Option<(Fence, Trial)>>,

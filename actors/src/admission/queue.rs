@@ -35,7 +35,7 @@ pub(crate) struct CallQueue<A> {
 struct Line {
     lanes: Vec<Lane>,
     len: usize,
-    /// Those that wait for neither a breaker nor a pause.
+    /// The calls that are refused, and do not wait, when a breaker or a pause blocks the endpoint.
     impatient: BTreeMap<Key, Ticket>,
     /// When the next of them can be tried again, if time alone decides that.
     until: Option<Timestamp>,
@@ -198,7 +198,7 @@ impl<A> CallQueue<A> {
         lanes.into_iter().map(|(endpoint, _)| endpoint).collect()
     }
 
-    /// The same for all tenants.
+    /// Gives all parked tenants their turns in the queue again.
     pub(crate) fn unpark_all(&mut self) {
         for (tenant, lanes) in self.parked.drain() {
             for lane in &lanes {

@@ -22,7 +22,7 @@ pub(crate) struct Request<'a> {
     pub(crate) share: &'a Share,
     /// The most that a call to a model may use; otherwise 0.
     pub(crate) tokens: u64,
-    /// Those that wait for it, from the inside out, and lend it their places.
+    /// The steps that wait for this call, innermost first. They lend it their places under caps.
     pub(crate) lenders: &'a [Lender],
 }
 

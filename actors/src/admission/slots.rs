@@ -39,7 +39,7 @@ pub(crate) enum Need {
 }
 
 impl Need {
-    /// That of a run which has not begun.
+    /// What a run that has not begun needs its slot for.
     pub(crate) fn of_new(run: RunId) -> Self {
         match RunKind::of(run, None).traits().slot == SlotRule::Spare {
             true => Self::Resume,

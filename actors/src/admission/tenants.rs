@@ -66,7 +66,7 @@ impl Tenants {
         }
     }
 
-    /// The same for a run that has not been loaded.
+    /// The tenant and priority under which an unfinished run waits while it is not loaded.
     pub(crate) fn share_of_unfinished(&self, run: &Unfinished) -> Share {
         let labels = run.labels.as_deref();
         Share {

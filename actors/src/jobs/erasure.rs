@@ -62,7 +62,7 @@ static PLAN: LazyLock<Json> = LazyLock::new(|| {
 #[serde(default)]
 struct Counts {
     runs: usize,
-    /// Those of the runs that had not ended.
+    /// How many of the erased runs had not ended, and so were stopped.
     stopped: usize,
     files: usize,
     /// Whether one of the runs was a turn of a thread that stays.

@@ -104,7 +104,8 @@ pub(crate) fn submission(
     crate::jobs::job::submission(&PLAN, LABEL, &input, request_hash)
 }
 
-/// The same for an order whose cases are open runs.
+/// The run that carries out a rehearsal, which is an order whose cases are open runs. `request` describes it for
+/// people.
 pub(crate) fn rehearsal(
     order: &Order,
     request: Option<&Value>,

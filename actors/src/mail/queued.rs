@@ -59,13 +59,13 @@ pub(crate) enum Reply {
     Accepted(oneshot::Sender<Result<Run, SubmitError>>),
     /// The function with this task, whose entry is not decided yet.
     Entry(TaskId, oneshot::Sender<Answer>),
-    /// The same once it is.
+    /// A workflow's function whose entry is decided, with its task and the answer that it will get.
     Answer(TaskId, oneshot::Sender<Answer>, Box<Answer>),
-    /// The same function, which streams text for the local call with this id.
+    /// A workflow's function that streams text for a local call, with its task and the id of that call.
     Place(TaskId, Arc<str>, oneshot::Sender<Option<TextPlace>>),
     /// A client of the model proxy, whose request the run has not got yet.
     Proxy(Box<Asking>),
-    /// The same once the run has answered.
+    /// A client of the model proxy whose request the run has answered, with that answer.
     Proxied(oneshot::Sender<Decided>, Box<Decided>),
 }
 

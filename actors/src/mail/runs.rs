@@ -86,7 +86,8 @@ pub trait Runs: fmt::Debug + Send + Sync + 'static {
         by: Option<std::sync::Arc<str>>,
     ) -> BoxFuture<'_, Result<(), Unreached>>;
 
-    /// The same for an action about calls that may have had an effect. By default it is refused.
+    /// Applies a bulk action about calls that may have had an effect to one run, whose last event was `seen` when it
+    /// was selected. The default implementation refuses the action.
     fn apply_to_effects(
         &self,
         _action: crane_core::bulk::EffectAction,

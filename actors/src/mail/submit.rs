@@ -53,7 +53,7 @@ pub enum SubmitError {
     UnknownOutcomes {
         /// All such calls, by their addresses in the source.
         all: Vec<String>,
-        /// Those that the guard does not name.
+        /// The calls with an unknown outcome that the fork's guard does not name.
         unnamed: Vec<String>,
     },
     /// Its concurrency key or its schedule has no room for the run.

@@ -22,7 +22,7 @@ pub enum StartError {
     TenantLabel {
         /// The label of the store.
         stored: String,
-        /// That of the node.
+        /// The tenant label in the node's configuration, if it has one.
         configured: Option<String>,
     },
 }

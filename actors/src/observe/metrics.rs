@@ -143,7 +143,7 @@ pub(crate) enum Rejection {
     Occupied,
 }
 
-/// The same as labels, in the same order.
+/// The metric label of each `Rejection`, in the order of its variants.
 const REJECTIONS: [&str; 9] = [
     "invalid",
     "key_reused",
@@ -157,7 +157,8 @@ const REJECTIONS: [&str; 9] = [
 ];
 /// What steps are counted under whose tool this node does not have (any more).
 const UNKNOWN_TOOL: &str = "unknown";
-/// The same for the local calls of workflows, whose names are free text. No tool can have this name.
+/// The tool name under which the local calls of workflows are counted, since their own names are free text. No tool can
+/// have this name.
 const LOCAL_STEPS: &str = "workflow:step";
 
 /// Handles that concern runs and steps of any tool.

@@ -301,7 +301,7 @@ impl Secrets {
         }
     }
 
-    /// The same of a call whose work may continue elsewhere.
+    /// Hides every secret and link in the result of a call whose work may continue elsewhere.
     pub(crate) fn mask_outcome(
         &self,
         result: Result<Outcome, ToolError>,

@@ -143,11 +143,11 @@ pub struct CallContext {
     pub secrets: Vec<GivenSecret>,
 }
 
-/// Those who follow a run while a tool works for it; none by default.
+/// The clients that follow a run while a tool works for it. By default there are none.
 #[derive(Clone, Debug, Default)]
 pub struct Followers(Option<(Arc<Audience>, Seq)>);
 
-/// Those who follow one run.
+/// The clients that follow one run, and the channels through which they get its progress and text.
 pub(crate) struct Audience {
     hub: Arc<Hub<StepProgress>>,
     texts: Arc<Texts>,
@@ -169,7 +169,7 @@ impl Audience {
 }
 
 impl Followers {
-    /// Those who hear of an attempt once the run is durable up to `start`.
+    /// The followers of an attempt, who hear of it once the run is durable up to the event `start`.
     pub(crate) fn behind(audience: &Arc<Audience>, start: Seq) -> Self {
         Self(Some((audience.clone(), start)))
     }

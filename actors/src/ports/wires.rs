@@ -23,7 +23,7 @@ pub trait Wires: fmt::Debug + Send + Sync + 'static {
     /// What is wrong with it and what to do, for a response with the status 400.
     fn parse(&self, request: ProxyRequest) -> Result<ParsedRequest, String>;
 
-    /// The same for a request that later ones may repeat.
+    /// Parses a request, as `parse` does, when later requests may repeat its content.
     ///
     /// # Errors
     /// As [`Wires::parse`].
@@ -54,7 +54,8 @@ pub trait Wires: fmt::Debug + Send + Sync + 'static {
         Some(reply)
     }
 
-    /// The same reply, which [carries](Reply::carry) its reasoning and its sources. The default has none.
+    /// The model's reply in a stored response, which also [carries](Reply::carry) its reasoning and its sources. The
+    /// default implementation provides neither.
     fn reply_with_grounds(&self, route: &str, answer: &StoredAnswer) -> Option<Reply> {
         self.reply(route, answer)
     }

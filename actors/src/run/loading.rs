@@ -54,7 +54,8 @@ impl RunState {
         Ok(())
     }
 
-    /// The same for the conversation that an agent continues.
+    /// Reads the earlier conversation that an agent continues, and puts it in front of all other inputs. The actor
+    /// waits until it is read.
     pub(super) async fn recall(
         &mut self,
         agent: StepIndex,

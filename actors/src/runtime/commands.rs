@@ -82,10 +82,10 @@ impl Runtime {
         self.cancel_by(id, None).await
     }
 
-    /// As [`Runtime::cancel`], for a person or client that events name.
+    /// Cancels a run as [`Runtime::cancel`] does. The events name `by` as the person or client that asked for it.
     ///
     /// # Errors
-    /// The same.
+    /// The run does not exist, has already ended, or is not on this node.
     pub async fn cancel_by(&self, id: RunId, by: Option<Arc<str>>) -> Result<Run, ChangeError> {
         self.command(id, RunCommand::Cancel, by).await
     }
@@ -99,10 +99,11 @@ impl Runtime {
         self.retry_by(id, options, None).await
     }
 
-    /// As [`Runtime::retry`], for a person or client that events name.
+    /// Retries a run as [`Runtime::retry`] does. The events name `by` as the person or client that asked for it.
     ///
     /// # Errors
-    /// The same.
+    /// The run does not exist, has not ended, has completed, or is not on this node; or `options` leave out a step
+    /// whose outcome is unknown.
     pub async fn retry_by(
         &self,
         id: RunId,
@@ -150,7 +151,7 @@ impl Runtime {
     /// As [`Runtime::signal`], but returns what `show` makes of the run, which is not copied. The run waits meanwhile.
     ///
     /// # Errors
-    /// The same.
+    /// The errors of `Runtime::signal`.
     pub async fn signal_and_show<T: Send + 'static>(
         &self,
         id: RunId,
@@ -228,7 +229,8 @@ impl Runtime {
         Ok(())
     }
 
-    /// Those of the call whose approval a signal answers.
+    /// The fixed arguments of the call whose approval `signal` answers. Loads the payloads that are needed to read
+    /// them.
     async fn fixed_arguments(
         &self,
         run: &mut Run,

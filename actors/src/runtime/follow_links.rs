@@ -17,7 +17,7 @@ impl Runtime {
         self.signed_url(PATH, FOLLOW_PURPOSE, &encode(grant)).await
     }
 
-    /// The same for the link to one question.
+    /// The URL of the link to one question; `None` if nobody can reach this node.
     ///
     /// # Errors
     /// When the store fails.
@@ -39,7 +39,7 @@ impl Runtime {
             .and_then(decode))
     }
 
-    /// The same for the token of a link to one question.
+    /// What the token of a link to one question allows, even if it has expired; `None` if this store did not make it.
     ///
     /// # Errors
     /// When the store fails.

@@ -43,7 +43,7 @@ impl Runtime {
         self.services.clock.now()
     }
 
-    /// The same by this machine alone, whatever the clock of a shared store shows.
+    /// The time of day by this machine's own clock, whatever the clock of a shared store shows.
     pub fn machine_now(&self) -> Timestamp {
         self.services.clock.machine_now()
     }

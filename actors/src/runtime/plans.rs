@@ -151,8 +151,8 @@ impl Runtime {
         self.resolve(plan, None).await
     }
 
-    /// The same for the steps `{"plan": NAME}` that stand for a call of a workflow. Their secrets are checked as for a
-    /// new run, since the configuration may have changed since the plans were stored.
+    /// The stored plans that a workflow calls, given as steps `{"plan": NAME}`, with the plans that they use. Their
+    /// secrets are checked as for a new run, since the configuration may have changed since the plans were stored.
     ///
     /// # Errors
     /// When the store fails.
@@ -175,7 +175,8 @@ impl Runtime {
         })
     }
 
-    /// The same for a plan that is about to be stored under a name: those that it uses may use it.
+    /// Finds the stored plans that `plan` uses, directly or not. If `plan` is about to be stored under `name`, the
+    /// plans that it uses may refer to it by that name.
     async fn resolve(&self, plan: &Value, name: Option<&str>) -> Result<UsedPlans, ReadError> {
         let mut resolver = PlanResolver::new(plan);
         while let Some(wanted) = resolver.wanted() {

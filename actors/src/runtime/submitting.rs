@@ -261,7 +261,8 @@ impl Runtime {
         })
     }
 
-    /// The same for a request that has joined these lines before it found that out.
+    /// Answers a repeated request that joined `lines` before it found that its run exists. Its needless entries in
+    /// those lines are removed first.
     async fn repeated(
         &self,
         id: RunId,

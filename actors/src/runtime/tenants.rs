@@ -22,7 +22,7 @@ pub struct TenantFigures {
     pub pending_runs: usize,
     /// Calls and tasks in progress.
     pub running_calls: usize,
-    /// Those that wait for their turn.
+    /// Calls and tasks that wait for their turn.
     pub waiting_calls: usize,
     /// For how long the oldest of the waiting runs and calls has waited.
     pub oldest_wait: Option<Duration>,

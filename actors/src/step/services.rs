@@ -23,7 +23,7 @@ pub(crate) struct Services {
     pub(crate) below: jobs::services::Services,
     /// For the lazy events of runs while somebody follows a run.
     pub(crate) lazy_alarms: Arc<Alarms>,
-    /// The same while nobody does.
+    /// The alarms for the lazy events of runs while nobody follows any run.
     pub(crate) unseen_alarms: Arc<Alarms>,
     /// For actors that stay though they could sleep.
     pub(crate) linger_alarms: Arc<Alarms>,

@@ -21,11 +21,11 @@ pub(super) struct Tray(Mutex<Attempts>);
 /// Attempts by how far they are.
 #[derive(Debug, Default)]
 pub(crate) struct Attempts {
-    /// Those that have not begun.
+    /// The attempts that have not begun.
     pub(crate) queued: VecDeque<Box<Work>>,
     /// The one that has begun and not ended, and when it was started.
     pub(crate) current: Option<(AttemptId, Instant)>,
-    /// Those that have ended.
+    /// The attempts that have ended, each with its report.
     pub(crate) reports: Vec<(AttemptId, Report)>,
     /// Whether the actor leaves the queued ones to others.
     is_closed: bool,

@@ -48,7 +48,7 @@ pub(crate) struct Work {
     pub(crate) started_at: Option<Timestamp>,
     /// The labels and the trace of the run.
     pub(crate) accepted: Option<Arc<Accepted>>,
-    /// Those that wait for it, and lend it their places under caps.
+    /// The steps that wait for this attempt. They lend it their places under caps.
     pub(crate) lenders: Vec<Lender>,
     /// Whether daily budgets pay for it.
     pub(crate) is_charged: bool,

@@ -43,7 +43,8 @@ impl Clock {
         Self::steady(machine, crane_system::boot_time)
     }
 
-    /// The same for the time of a shared store, which must get the second value in its options.
+    /// A steady clock that follows the time of a shared store. The store must get the returned `StoreClock` in its
+    /// options.
     pub fn shared() -> (Self, Arc<StoreClock>) {
         let store = Arc::new(StoreClock::new(Arc::new(machine)));
         let (day, read, was_read) = (store.clone(), store.clone(), AtomicBool::new(false));

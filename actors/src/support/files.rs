@@ -85,7 +85,7 @@ impl Files {
         record.ok_or(FileError::Unknown(file))
     }
 
-    /// The same for a run of this tenant, to which the files of others are unknown.
+    /// What the store knows of a file, for a run of `tenant`. The files of other tenants count as unknown.
     ///
     /// # Errors
     /// As [`Files::record`].

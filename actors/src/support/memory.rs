@@ -129,7 +129,8 @@ impl Memory {
         self.hold_from(Instant::now(), None)
     }
 
-    /// The same for work whose time limit is kept elsewhere: `extend` moves that ahead of each wait.
+    /// An empty hold for work whose time limit is kept elsewhere. `extend` is called before each wait to move that
+    /// limit.
     pub(crate) fn extending_hold(&self, extend: impl Fn(Duration) + Send + Sync + 'static) -> Hold {
         self.hold_from(Instant::now(), Some(Box::new(extend)))
     }
@@ -314,7 +315,7 @@ impl Hold {
         }
     }
 
-    /// The same without waiting; returns whether it has them.
+    /// Tries to grow the hold to at least `bytes` without waiting. Returns whether it now has that many.
     pub fn try_cover(&self, bytes: usize) -> bool {
         self.0.grow(bytes).is_ok()
     }

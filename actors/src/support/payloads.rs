@@ -43,7 +43,7 @@ impl PayloadReader {
         Some(hold)
     }
 
-    /// The same for bytes that become a response, which stays in memory until it is taken.
+    /// Waits for room in memory to read `bytes` for a response, which stays in memory until it is taken.
     pub(crate) async fn room_for(&self, taker: Taker, bytes: usize) -> Option<Hold> {
         if clients::room(bytes).await {
             return None;
@@ -56,7 +56,7 @@ impl PayloadReader {
     /// As [`PayloadReader::whole`], for a response: a large value also waits while clients leave too much unread.
     ///
     /// # Errors
-    /// The same.
+    /// The errors of `PayloadReader::whole`.
     pub async fn whole_to_send(&self, value: &Json) -> Result<Json, ReadError> {
         let _room = self.room_for(Taker::Client, value.size()).await;
         self.read(value).await

@@ -14,7 +14,7 @@ use super::services::Services;
 #[derive(Debug, Default)]
 pub(crate) struct KnownRewinds {
     stored: watch::Sender<Arc<Rewinds>>,
-    /// The same, unless a node that would not follow them can take runs over.
+    /// The marks that runs follow. They equal `stored`, unless a node that would not follow them can take runs over.
     for_runs: watch::Sender<Arc<Rewinds>>,
     concerns_runs: AtomicBool,
     /// How many terms had begun before that reading.

@@ -296,7 +296,7 @@ impl TaskQueues {
         self.take_out(id)
     }
 
-    /// The same for a task that is to come back, and so keeps its news.
+    /// Takes a task out of the queues but keeps its news, because the task will come back.
     fn take_out(&mut self, id: TaskId) -> Option<Box<Task>> {
         let task = self.tasks.remove(&id)?;
         self.due.remove(&(task.due, id));

@@ -71,7 +71,8 @@ pub struct RelayReply {
     /// What it has now.
     #[serde(skip_serializing_if = "is_default")]
     pub offers: Offers,
-    /// Whether the session's next request has to reach it at once, since it has a part in the response.
+    /// Whether the frontend must forward the session's next request to this node at once, and not in a later batch. The
+    /// node then contributes to the worker's response: a task to stop, news, or a shorter lease.
     #[serde(skip_serializing_if = "is_default")]
     pub is_concerned: bool,
     /// Whether the poll has ended at this node.

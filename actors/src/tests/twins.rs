@@ -1,5 +1,5 @@
-//! The same submission twice: sent again since its answer was lost, or two at once of which the
-//! store takes none.
+//! Tests of a submission that arrives twice. Either it is sent again because its answer was lost, or two copies arrive
+//! at once and the store takes neither.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

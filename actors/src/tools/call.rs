@@ -374,7 +374,7 @@ fn verdict(result: &Result<Outcome, ToolError>) -> Verdict {
         .map_or_else(verdict_of, |_| CallOutcome::Success.into())
 }
 
-/// The same of a failure.
+/// What a failed call means for the health of its endpoint.
 pub(crate) fn verdict_of(error: &ToolError) -> Verdict {
     match error.kind {
         ErrorKind::OutcomeUnknown if error.is_invalid_output() => CallOutcome::Ignored.into(),

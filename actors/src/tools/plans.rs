@@ -111,7 +111,7 @@ impl PlanCache {
         self.check_text((source, &Json::from_value(source)), tools, limits)
     }
 
-    /// The same of a plan that was parsed before.
+    /// The compiled form of a user's plan that is already parsed, or everything that is wrong with it.
     pub(crate) fn check_parsed(
         &self,
         ParsedPlan(parsed): &ParsedPlan,

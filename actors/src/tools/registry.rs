@@ -99,7 +99,7 @@ impl ToolSet {
         Ok(set)
     }
 
-    /// The same tools, and these models.
+    /// Adds the models in `options` to this set of tools.
     ///
     /// # Errors
     /// As [`ToolSet::new`].

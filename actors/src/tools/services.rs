@@ -39,7 +39,7 @@ pub(crate) struct Services {
     pub(crate) secrets: Secrets,
     pub(crate) links: Links,
     pub(crate) hub: Arc<Hub>,
-    /// The same for what steps report while they run.
+    /// Passes the progress that running steps report to the followers of their runs.
     pub(crate) progress: Arc<Hub<StepProgress>>,
     /// The text that attempts have produced so far.
     pub(crate) texts: Arc<Texts>,
@@ -73,7 +73,7 @@ impl Services {
             .check(source, &self.tools.current(), &self.limits)
     }
 
-    /// The same of a plan that was parsed before.
+    /// The compiled form of a plan that is already parsed, or everything that is wrong with it.
     pub(crate) fn check_parsed_plan(&self, parsed: &ParsedPlan) -> Result<Arc<Plan>, Vec<Finding>> {
         self.plans
             .check_parsed(parsed, &self.tools.current(), &self.limits)

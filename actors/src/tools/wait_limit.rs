@@ -27,7 +27,7 @@ impl WaitLimit {
         since: None,
     };
 
-    /// That of a step with this `start_within`.
+    /// The wait limit of a step with the given `start_within`.
     pub(crate) fn of_step(start_within: Option<Duration>) -> Self {
         Self {
             limit: start_within.unwrap_or(limits::BREAKER_WAIT),

@@ -113,8 +113,8 @@ impl PlanHead {
     }
 }
 
-/// Stores the text of a plan under a name, in place of the one that has it. Returns whether the name is new.
-/// The same text again changes nothing.
+/// Stores the text of a plan under a name, replacing any plan with that name. Returns whether the name is new. Storing
+/// the same text again changes nothing.
 pub(crate) async fn put(
     store: &dyn RunStore,
     new: PlanHead,

@@ -84,7 +84,8 @@ fn hide_end(secrets: &Secrets, output: &mut Option<Json>, error: &mut Option<Rai
     }
 }
 
-/// The same for changes. Those that cannot be stored become `null`, about which the run warns.
+/// Hides secrets and links in the changes that an entry reports, and returns whether that altered them. Changes that
+/// cannot be stored become `null`, and the run warns about that.
 fn hide_changes(secrets: &Secrets, changes: &mut Option<Json>) -> bool {
     let Some(sent) = changes else {
         return false;

@@ -109,7 +109,8 @@ impl Sweeper {
         Ok(self.stored_ends(id.run).await?.of(id))
     }
 
-    /// The same by the journal as this request has read it first.
+    /// How an attempt ended according to its run's journal; `None` while it runs. `journals` keeps what this request
+    /// read first, so each journal is read only once.
     pub(super) async fn stored_end_in(
         &self,
         id: TaskId,
@@ -201,7 +202,7 @@ impl Sweeper {
             .fold(value, |value, link| link.hide_in(value)))
     }
 
-    /// The same for a large output, which is not parsed.
+    /// The JSON text of a large output from a worker, with secrets and links hidden. The output is not parsed.
     pub(super) fn masked_text(&self, id: TaskId, sent: Json) -> Result<Json, ToolError> {
         let mut text = String::new();
         crane_core::json::write_exact(sent.as_str(), &mut text)

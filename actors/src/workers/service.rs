@@ -167,12 +167,13 @@ impl TaskService {
     /// Another name of [`TaskService::update`].
     ///
     /// # Errors
-    /// The same.
+    /// The errors of `TaskService::update`.
     pub async fn visit(&self, update: &WorkerUpdate) -> Result<Option<UpdateReply>, Error> {
         self.update(update).await
     }
 
-    /// Those of the tasks that have ended without their worker, as far as the store shows that quickly.
+    /// The tasks among `tasks` that have ended without their worker, each with the reason to stop it. It finds only as
+    /// many as the store shows quickly.
     async fn ended(
         &self,
         tasks: Vec<(TaskId, TaskToken)>,

@@ -25,7 +25,7 @@ use crate::ownership::protocol::Elapsed;
 
 /// How often the driver checks what is due.
 const TICK: Duration = Duration::from_millis(100);
-/// The same while all sessions are ready and no node has to be dialed.
+/// How often the driver checks what is due while all sessions are ready and no node has to be dialed.
 const IDLE_TICK: Duration = Duration::from_secs(2);
 /// How long a session may take to become ready after the greeting. ractor may prefer it to new ones meanwhile.
 const INTRODUCTION: Duration = Duration::from_secs(5);

@@ -35,8 +35,8 @@ impl Pace {
         self.hurried_at = now;
     }
 
-    /// The same because a node may have failed. Returns whether the others must be woken, too: if only the link to it is
-    /// cut, they pass its heartbeats on.
+    /// Ends or postpones the rest because a node may have failed. Returns whether the other nodes must be woken, too:
+    /// if only the link to that node is cut, they pass its heartbeats on.
     pub(super) fn alert(&mut self, now: Elapsed, nodes: usize) -> bool {
         self.hurry(now);
         let is_due =

@@ -12,7 +12,7 @@ use crate::network;
 /// Longest time for one name.
 pub(crate) const LOOKUP: Duration = Duration::from_secs(2);
 
-/// Those that are addresses already.
+/// The seeds that are socket addresses already, and so need no look-up.
 pub(crate) fn addresses(seeds: &[String]) -> Vec<String> {
     let is_address = |seed: &&String| seed.parse::<SocketAddr>().is_ok();
     seeds.iter().filter(is_address).cloned().collect()

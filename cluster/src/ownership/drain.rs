@@ -39,8 +39,8 @@ impl Machine {
         self.held.values().filter(moving).count()
     }
 
-    /// The same without those that wait for long steps: when all are to go, others need not wait for
-    /// these as well.
+    /// The number of shards on their way out, without those that wait for long steps. When all shards are to go, the
+    /// others need not wait for these slow ones.
     fn in_motion_now(&self) -> usize {
         let moving = |held: &&Held| match &held.stage {
             Stage::Open => false,

@@ -42,7 +42,7 @@ pub struct StatsPoint {
     pub cancelled: u64,
     /// Attempts that ended with an output or an error.
     pub tool_calls: u64,
-    /// Those with an error.
+    /// Attempts that ended with an error.
     pub tool_failures: u64,
     /// Input and output of models in steps.
     pub tokens: u64,
@@ -57,7 +57,7 @@ pub struct ToolStats {
     pub name: String,
     /// Attempts that ended with an output or an error.
     pub calls: u64,
-    /// Those with an error.
+    /// Attempts that ended with an error.
     pub failures: u64,
     /// Their median duration, within 7 %.
     pub p50_ms: f64,

@@ -35,7 +35,7 @@ pub struct GroupFigures {
 pub struct Figures {
     /// Their number.
     pub runs: u64,
-    /// Those that have failed.
+    /// The number of runs that failed.
     pub failed: u64,
     /// The median time from acceptance to end, within 3 %; null if none has ended.
     #[schema(required = true)]
@@ -47,7 +47,7 @@ pub struct Figures {
     pub tokens: u64,
     /// The input tokens that providers have reported for their own steps.
     pub input_tokens: u64,
-    /// The same for output tokens.
+    /// The output tokens that providers have reported for the runs' own steps.
     pub output_tokens: u64,
     /// The price of all tokens, as far as the models have one.
     pub cost_usd: f64,

@@ -63,7 +63,7 @@ pub struct FollowMessage {
 /// An open question or approval, as a follow link shows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct FollowedQuestion {
-    /// The same for as long as it is open.
+    /// The id of the question or approval. It does not change while that is open.
     pub id: String,
     /// `ask` or `approval`.
     pub kind: String,

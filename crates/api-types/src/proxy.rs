@@ -6,7 +6,7 @@ use utoipa::ToSchema;
 /// The providers whose requests the model proxy takes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ProxyProviders {
-    /// Those of the entries of `[models]`, and the official one of each wire that an entry has.
+    /// The providers of the entries in `[models]`, and the official provider of each wire that an entry uses.
     pub providers: Vec<ProxyProvider>,
 }
 
@@ -35,7 +35,7 @@ pub struct ProxyOpening {
     pub key_sha256: String,
     /// The worker's clock when this run of the function began, in milliseconds since 1970.
     pub started_ms: i64,
-    /// The same when the entry was sent.
+    /// The worker's clock when the entry was sent, in milliseconds since 1970.
     pub now_ms: i64,
     /// The seconds by which the worker's time zone is ahead of UTC.
     #[serde(default)]

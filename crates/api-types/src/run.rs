@@ -312,7 +312,7 @@ pub struct RunPreview {
     /// At most 200 characters of its input, unless that is empty or very large.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub input: Option<String>,
-    /// The same of its result.
+    /// At most 200 characters of the run's result, unless that is empty or very large.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result: Option<String>,
 }

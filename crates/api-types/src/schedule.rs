@@ -48,7 +48,7 @@ pub struct SkippedTick {
     pub at: String,
     /// `overlap`, `missed` or `refused`.
     pub reason: String,
-    /// The same in words.
+    /// Why the tick was skipped, in words.
     pub detail: String,
 }
 

@@ -32,7 +32,7 @@ pub struct ActorKind {
     pub spawned: u64,
     /// Actors restarted.
     pub restarts: u64,
-    /// The same by reason: `failed` (a panic or an error), `store` (it refused a write).
+    /// The number of restarts by reason: `failed` (a panic or an error) or `store` (the store refused a write).
     pub restarts_by_reason: BTreeMap<String, u64>,
     /// Actors that panicked or failed.
     pub failures: u64,

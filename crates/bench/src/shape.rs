@@ -13,7 +13,7 @@ const STEPS: usize = 10_000;
 pub enum Shape {
     /// So many steps, each with the output of the one before as its input.
     Chain(usize),
-    /// The same of steps with effects: each waits until the one before is on disk.
+    /// A chain of this many steps with effects. Each waits until the one before is on disk.
     Effects(usize),
     /// One step, two that take its output, one that takes both of theirs.
     Diamond,

@@ -17,7 +17,7 @@ impl Client {
         self.read(&self.send_command(id, command).await?.body)
     }
 
-    /// The same, with the run as the node has written it.
+    /// Sends a command, as `command` does, and returns the run as the JSON that the node wrote.
     ///
     /// # Errors
     /// As [`Client::command`].
@@ -100,7 +100,7 @@ impl Client {
     /// As [`Client::retry`], but the options must also name the at-most-once calls that may have had an effect.
     ///
     /// # Errors
-    /// The same; a `conflict` has those calls in its [detail](Error::detail) `possible_effects`.
+    /// The errors of `Client::retry`. A `conflict` lists those calls in its [detail](Error::detail) `possible_effects`.
     pub async fn guarded_retry(
         &self,
         id: RunId,

@@ -53,7 +53,7 @@ impl Client {
         self.folded_with(id, |_, _| {}).await
     }
 
-    /// The same, and calls `each` with every event and the run right after it.
+    /// Folds a run from its events, as `folded` does, and calls `each` with every event and the run right after it.
     ///
     /// # Errors
     /// As [`Client::folded`].

@@ -23,7 +23,7 @@ impl Client {
         self.fork_for(source, edits, None, key).await
     }
 
-    /// The same for a person, as in [`Client::submit_for`].
+    /// Forks `source` on behalf of a person. `on_behalf_of` works as in [`Client::submit_for`].
     ///
     /// # Errors
     /// As [`Client::fork`].
@@ -55,7 +55,7 @@ impl Client {
             .await
     }
 
-    /// The same preview as the node has written it, with its `possible_effects`.
+    /// What a fork would keep and call, as the JSON that the node wrote. This includes `possible_effects`.
     ///
     /// # Errors
     /// As [`Client::fork`].
@@ -85,10 +85,11 @@ impl Client {
         self.preview(&["runs", "bulk"], request).await
     }
 
-    /// As [`Client::bulk`], for a request with what [`BulkRequest`] lacks: the action `fail`, or `refuse_unknown_outcomes`.
+    /// As [`Client::bulk`], for a request with what [`BulkRequest`] lacks: the action `fail`, or
+    /// `refuse_unknown_outcomes`.
     ///
     /// # Errors
-    /// The same.
+    /// The errors of `Client::bulk`.
     pub async fn bulk_json(&self, request: &Value, key: Option<&str>) -> Result<Run, Error> {
         self.create(self.route(&["runs", "bulk"]), request, key)
             .await

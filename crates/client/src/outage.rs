@@ -47,7 +47,8 @@ impl Outage {
         self.pause(error).await
     }
 
-    /// The same for any error, such as the refusal of a token that may be renewed.
+    /// Waits until the next attempt is due after any error, such as the refusal of a token that may be renewed. Returns
+    /// the error when the time for repeats is over.
     pub(crate) async fn pause(&mut self, error: Error) -> Result<(), Error> {
         let hint = match &error {
             Error::Refused(refusal) => refusal.retry_after,

@@ -106,7 +106,8 @@ impl Client {
         }
     }
 
-    /// The same for a request that has already failed once, with `error`.
+    /// Repeats a request that has already failed once with `error`, until there is a response or the time for repeats
+    /// is over.
     async fn repeat_after(
         &self,
         mut error: Error,

@@ -173,7 +173,7 @@ impl Client {
         self.read(self.plan_only_json(run).await?.as_str().as_bytes())
     }
 
-    /// The same plan as the node has written it.
+    /// The plan that this run would have, as the JSON that the node wrote. Nothing runs.
     ///
     /// # Errors
     /// As [`Client::plan_only`].
@@ -192,7 +192,7 @@ impl Client {
         self.page(self.route(&["runs"]), query).await
     }
 
-    /// The same page with each run as the node has written it.
+    /// A page of the runs that match, each as the JSON that the node wrote.
     ///
     /// # Errors
     /// As [`Client::run`].
@@ -200,7 +200,8 @@ impl Client {
         self.page(self.route(&["runs"]), query).await
     }
 
-    /// The same page without plans, inputs and outputs, which can be thousands of times smaller.
+    /// A page of the runs that match, without their plans, inputs and outputs. It can be thousands of times smaller
+    /// than a page of whole runs.
     ///
     /// # Errors
     /// As [`Client::run`].
@@ -208,7 +209,7 @@ impl Client {
         self.summaries_as(query).await
     }
 
-    /// The same page with each summary as the node has written it.
+    /// A page of the summaries of the runs that match, each as the JSON that the node wrote.
     ///
     /// # Errors
     /// As [`Client::run`].
@@ -216,7 +217,7 @@ impl Client {
         self.summaries_as(query).await
     }
 
-    /// The same page with the workflow and the calls of each run.
+    /// A page of the summaries of the runs that match, each with the run's workflow and calls.
     ///
     /// # Errors
     /// As [`Client::run`].
@@ -292,7 +293,7 @@ impl Client {
         self.summary_as(id).await
     }
 
-    /// The same summary as the node has written it.
+    /// The summary of a run, as the JSON that the node wrote.
     ///
     /// # Errors
     /// As [`Client::run`].

@@ -191,7 +191,7 @@ impl Client {
         self.send_to(run, step.into(), "answer", &body).await
     }
 
-    /// The same request again has no further effect.
+    /// Posts `body` to the route `verb` of a step. The request may be repeated, since a repeat has no further effect.
     async fn send_to(
         &self,
         run: RunId,

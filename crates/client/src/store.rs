@@ -83,7 +83,7 @@ impl Client {
         self.read(&self.once(self.0.http.post(url)).await?.body)
     }
 
-    /// The same for one run.
+    /// Clears the rewind for one run. The call is not repeated, since an outage may end with another rewind.
     ///
     /// # Errors
     /// As [`Client::run`].

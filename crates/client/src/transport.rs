@@ -28,7 +28,8 @@ pub trait Routes: Send + Sync {
         request: hyper::Request<Bytes>,
     ) -> BoxFuture<'static, hyper::Response<BodyStream>>;
 
-    /// The same for an upload, whose body comes piece by piece. By default there is no route for one.
+    /// Handles an upload, which is a request whose body comes piece by piece. The default implementation responds with
+    /// the status 501.
     fn call_streaming(
         &self,
         _request: hyper::Request<BodyStream>,

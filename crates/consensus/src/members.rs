@@ -74,7 +74,7 @@ pub enum MemberChange {
 }
 
 impl MemberChange {
-    /// The same change for raft-rs.
+    /// Converts this change to the type that raft-rs uses.
     pub(crate) fn to_raft(&self) -> ConfChange {
         let (change_type, id) = match self {
             Self::AddLearner(id, _) => (ConfChangeType::AddLearnerNode, id),
@@ -171,7 +171,7 @@ impl Members {
         }
     }
 
-    /// The same members for raft-rs.
+    /// Converts the list of members to the type that raft-rs uses.
     pub(crate) fn to_raft(&self) -> ConfState {
         ConfState {
             voters: self.ids(true).map(MemberId::get).collect(),

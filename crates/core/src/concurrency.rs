@@ -98,7 +98,7 @@ impl Concurrency {
         self.claim_of(input, None)
     }
 
-    /// The same for a run with this value of `run.tenant`.
+    /// The place that a run with this input needs, where `tenant` is the value of `run.tenant` in the key's expression.
     ///
     /// # Errors
     /// As [`Concurrency::claim`].

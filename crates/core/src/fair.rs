@@ -206,7 +206,7 @@ impl<L: Ord + Clone, K: Ord + Clone, V> FairQueue<L, K, V> {
         self.lanes.get(lane).into_iter().flat_map(Lane::loads)
     }
 
-    /// The same for all lanes, so a tenant may occur several times.
+    /// What each tenant has in each lane. A tenant may occur several times, once for each lane.
     pub fn all_loads(&self) -> impl Iterator<Item = Load<'_, K>> {
         self.lanes.values().flat_map(Lane::loads)
     }

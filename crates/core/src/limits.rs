@@ -60,7 +60,7 @@ pub use workflows::*;
 pub const EXPRESSION_BYTES: usize = 512;
 /// Cost limit of one expression, in instructions of its virtual machine.
 pub const EXPRESSION_FUEL: u64 = 250_000;
-/// The same of an expression that reads large values: one instruction for every two bytes, up to this.
+/// Cost limit of an expression that reads large values. It gets one instruction for every two bytes, up to this many.
 pub const LARGE_EXPRESSION_FUEL: u64 = 8_000_000;
 /// Expressions (`${...}` and `when`) of one plan; each keeps a compiled program in memory.
 pub const PLAN_EXPRESSIONS: usize = 50_000;
@@ -107,7 +107,7 @@ pub const KEPT_SIGNALS: usize = 1_000;
 pub const STEP_ID_BYTES: usize = 64;
 /// Longest prompt, in characters.
 pub const PROMPT_CHARS: usize = 2_000;
-/// The same where a model makes plans.
+/// Longest prompt, in characters, when a model makes the plans.
 pub const MODEL_PROMPT_CHARS: usize = 100_000;
 /// How often a model may correct its plan.
 pub const PLAN_REPAIRS: usize = 2;
@@ -115,7 +115,7 @@ pub const PLAN_REPAIRS: usize = 2;
 pub const PLANNER_ATTEMPTS: u32 = 3;
 /// Longest pause that the planner makes for a provider while its run is pending.
 pub const PLANNER_RUN_PAUSE: Duration = Duration::from_secs(600);
-/// The same while a caller waits for the plan alone.
+/// Longest pause that the planner makes for a provider while a caller waits for the plan alone.
 pub const PLANNER_PAUSE: Duration = Duration::from_secs(20);
 /// Most tokens of a plan, if its model has no `max_output`.
 pub const PLANNER_OUTPUT_TOKENS: u64 = 4_096;
@@ -154,7 +154,7 @@ pub const JSON_DEPTH: usize = 64;
 pub const ERROR_BYTES: usize = 4_096;
 /// How long a lazy record may wait for an eager one to ride with.
 pub const LAZY_DELAY: Duration = Duration::from_millis(10);
-/// The same while nobody follows any run of the node.
+/// How long a lazy record may wait for an eager one while nobody follows any run of the node.
 pub const UNSEEN_DELAY: Duration = Duration::from_millis(50);
 /// Most inputs of one run that are decided in one turn (and so in one batch).
 pub const TURN_INPUTS: usize = 512;

@@ -82,7 +82,7 @@ impl Topic {
         Self::Test,
     ];
 
-    /// Those that a subscription may name.
+    /// The topics that a subscription may name, which are all but `Test`.
     pub fn subscribable() -> impl Iterator<Item = Self> {
         Self::ALL.into_iter().filter(|topic| *topic != Self::Test)
     }

@@ -126,7 +126,7 @@ pub enum Refusal {
 /// and an empty request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Forwarding {
-    /// That of the input whose request it is.
+    /// The ticket of the `ProxyInput` whose request is sent.
     pub ticket: u64,
     /// The limit of each answer that must be put into the request, in tokens; `None` if the request stays as it is.
     pub limit: Option<u64>,

@@ -18,7 +18,7 @@ pub(crate) use provider_tools::provider_tool;
 
 /// Stores keep replays under this label, with an empty value.
 pub const STORED_LABEL: &str = "=replay";
-/// Those that are not children have this one, too.
+/// The label that a replay has in addition to `STORED_LABEL` if it is not a child run.
 pub const LISTED_LABEL: &str = "=replay_listed";
 /// The label of a replay with the id of its evaluation. Lists leave replays out unless they filter by it.
 pub const EVALUATION_LABEL: &str = "evaluation";
@@ -109,7 +109,7 @@ pub struct Record {
     pub status: RunStatus,
     /// Why it has failed.
     pub reason: Option<FailureReason>,
-    /// The same in words.
+    /// Why the run failed, in words.
     pub error: Option<Arc<str>>,
     /// Its labels.
     pub labels: Labels,

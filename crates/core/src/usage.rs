@@ -33,9 +33,9 @@ impl RunUsage {
 pub struct Consumption {
     /// All tokens that count for a budget.
     pub tokens: u64,
-    /// Those that a provider has reported as input of the run's own steps.
+    /// The input tokens that providers have reported for the run's own steps.
     pub input_tokens: u64,
-    /// The same for output.
+    /// The output tokens that providers have reported for the run's own steps.
     pub output_tokens: u64,
     /// In billionths of a dollar, as far as the models have a price.
     pub cost: u64,

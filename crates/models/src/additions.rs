@@ -15,7 +15,7 @@ const OWN_HEADERS: [&str; 7] = [
     "accept-encoding",
     "transfer-encoding",
 ];
-/// Those that are only meant for the next hop, beside all that begin with `proxy-`.
+/// The headers that are only meant for the next hop, in addition to all that begin with `proxy-`.
 const HOP_HEADERS: [&str; 5] = ["keep-alive", "te", "trailer", "upgrade", "expect"];
 /// Objects that only group settings, so that their members are merged one by one.
 const GROUPS: [&str; 4] = ["generationConfig", "output_config", "reasoning", "text"];

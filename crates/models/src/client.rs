@@ -93,19 +93,19 @@ impl HttpModel {
         }
     }
 
-    /// The same client with these timeouts.
+    /// Sets the client's timeouts.
     #[must_use]
     pub fn with_timeouts(self, timeouts: Timeouts) -> Self {
         Self { timeouts, ..self }
     }
 
-    /// The same client with these additions to its requests.
+    /// Sets what the client adds to its requests.
     #[must_use]
     pub fn with_additions(self, additions: Additions) -> Self {
         Self { additions, ..self }
     }
 
-    /// The same client, which passes these headers of the proxy's callers on; see [`Additions::forwarded_name`].
+    /// Sets the headers of the proxy's callers that the client passes on; see [`Additions::forwarded_name`].
     #[must_use]
     pub fn with_forward_headers(self, forward_headers: Vec<String>) -> Self {
         Self {

@@ -80,7 +80,7 @@ impl FakeProvider {
         format!("\n[models.{name}]\nwire = {wire:?}\nurl = {url:?}\nmodel = {name:?}\n")
     }
 
-    /// The same for [`crate::HttpModel::new`].
+    /// The settings with which [`crate::HttpModel::new`] reaches this fake provider, for the model `name`.
     pub fn provider(&self, name: &str, wire: Wire) -> Provider {
         Provider {
             wire,

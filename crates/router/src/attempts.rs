@@ -35,7 +35,7 @@ pub(crate) struct RetryBudget {
 }
 
 impl RetryBudget {
-    /// That of a request which has `allowed` in all.
+    /// The retry budget of a request that may take the time `allowed` in all.
     pub(crate) fn of_request(allowed: Duration) -> Self {
         let most = allowed.mul_f64(0.8);
         Self {
@@ -47,7 +47,7 @@ impl RetryBudget {
         }
     }
 
-    /// That of a question which is asked again and again, so that it need not be long.
+    /// The retry budget of a poll. A poll is sent again and again, so its budget need not be long.
     pub(crate) fn of_poll() -> Self {
         Self {
             pauses: Duration::from_secs(2),

@@ -21,7 +21,7 @@ impl Dispatcher {
         Self(routing, None)
     }
 
-    /// The same, which also responds to the calls for workers and to requests for reports.
+    /// Makes the dispatcher also answer the calls for workers and the requests for reports.
     pub(crate) fn with(self, frontend: WorkerFrontend, reports: Reports) -> Self {
         Self(self.0, Some((frontend, reports)))
     }

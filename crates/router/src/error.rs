@@ -47,7 +47,8 @@ pub struct RouteError {
     pub kind: ErrorKind,
     /// What is wrong and what to do.
     pub message: String,
-    /// The same for programs, a JSON object. Boxed, since errors are returned by value everywhere.
+    /// The details of the error for programs, as a JSON object. It is boxed, since errors are returned by value
+    /// everywhere.
     pub details: Box<Value>,
     /// Seconds after which a repetition makes sense.
     pub retry_after: Option<u64>,

@@ -40,7 +40,8 @@ pub(crate) async fn call(
     relayed::decode_reply(reply).ok_or(unconnected)
 }
 
-/// The same for a caller that does not count its attempts. It tries a few relays, and begins with another each time.
+/// Calls `owner` directly or through a relay, for a caller that does not count its attempts. It tries a few relays, and
+/// begins with another one each time.
 pub(crate) async fn call_in_turn(
     cluster: &dyn ClusterView,
     owner: &NodeName,

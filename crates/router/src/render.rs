@@ -34,7 +34,7 @@ pub fn run(run: &Run, node: &str) -> Result<Vec<u8>, serde_json::Error> {
     Ok(bytes)
 }
 
-/// The same without payloads.
+/// The summary of a run as JSON text, without payloads; `node` is the name of the node that owns the run.
 pub fn summary(run: &Run, node: &str) -> Result<Vec<u8>, serde_json::Error> {
     serde_json::to_vec(&summary_view(run, run.status(), node))
 }

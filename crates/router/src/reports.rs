@@ -129,7 +129,7 @@ fn report_in<T: DeserializeOwned>(node: &NodeName, reply: Result<Reply, CallErro
 /// The reports of several nodes.
 #[derive(Debug)]
 pub struct Gathered<T> {
-    /// Those that have arrived.
+    /// The reports that have arrived, by node.
     pub reports: BTreeMap<NodeName, T>,
     /// The nodes that did not respond.
     pub missing: BTreeSet<NodeName>,

@@ -148,7 +148,7 @@ impl Router {
         Box::pin(self.route_submit_as(submission, wait, View::Whole)).await
     }
 
-    /// The same with this view of the run.
+    /// Submits a run, as `route_submit` does, and returns the given `view` of it.
     ///
     /// # Errors
     /// As [`Router::route_submit`].

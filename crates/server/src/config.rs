@@ -290,7 +290,7 @@ pub struct Sources {
 pub struct Loaded {
     /// The settings.
     pub config: Config,
-    /// The same as names, values and origins.
+    /// The name, value and origin of each setting.
     pub settings: Vec<Setting>,
     /// The file that was read.
     pub file: Option<PathBuf>,

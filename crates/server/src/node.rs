@@ -59,7 +59,7 @@ pub struct Node {
     runtime: Runtime,
     router: Router,
     store: Arc<dyn RunStore>,
-    /// The same store, if it is a replicated one.
+    /// The node's store as a `ReplicatedStore`, if it is one.
     replicated: Option<Arc<ReplicatedStore>>,
     data: Option<PathBuf>,
     clock: Clock,

@@ -171,7 +171,8 @@ pub fn write_stderr(bytes: &[u8]) -> io::Result<()> {
     write_filtered(foreign::for_display(&String::from_utf8_lossy(bytes)).as_bytes())
 }
 
-/// The same for the pretty log, which has colors of its own and has filtered each value.
+/// Writes to standard error beside the bars, without filtering. This is for the pretty log, which has colors of its own
+/// and has already filtered each value.
 pub(crate) fn write_filtered(bytes: &[u8]) -> io::Result<()> {
     beside_bars(|| {
         let mut stream = io::stderr().lock();

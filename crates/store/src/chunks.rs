@@ -77,7 +77,8 @@ impl Seen {
         self.plan_piece(value).filter(|parts| parts.len() > 1)
     }
 
-    /// The same for a piece of a value, which may be a single chunk.
+    /// Notes a piece of a value and returns its parts, as `plan` does. Unlike a whole value, a piece may be a single
+    /// chunk.
     pub(crate) fn plan_piece(&self, piece: &[u8]) -> Option<Vec<Part>> {
         self.counted(piece)?.plan(piece)
     }

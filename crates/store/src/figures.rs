@@ -90,7 +90,7 @@ impl Figures {
 pub struct Tally {
     /// Their number.
     pub runs: u64,
-    /// Those that have failed.
+    /// The number of runs that failed.
     pub failed: u64,
     /// From acceptance to end, of those that have ended.
     pub durations: Durations,
@@ -138,11 +138,11 @@ pub struct ScoreSum {
 pub struct Point {
     /// Their number.
     pub accepted: u64,
-    /// Those that have completed.
+    /// The number of the period's runs that completed.
     pub completed: u64,
-    /// Those that have failed.
+    /// The number of the period's runs that failed.
     pub failed: u64,
-    /// Those that were cancelled.
+    /// The number of the period's runs that were cancelled.
     pub cancelled: u64,
     /// The tokens that they have spent.
     pub tokens: u64,

@@ -70,7 +70,7 @@ pub trait FileStore: Send + Sync {
     /// A chunk, checked against damage; `None` if there is no such chunk (any more).
     fn chunk(&self, file: FileId, number: u32) -> BoxFuture<'_, Result<Option<Vec<u8>>, Error>>;
 
-    /// Those of the files that an existing run or a [row](crate::tables::FILE_PREFIX) names, in the same order.
+    /// The files among `files` that an existing run or a [row](crate::tables::FILE_PREFIX) names, in the same order.
     fn named(&self, files: Vec<FileId>) -> BoxFuture<'_, Result<Vec<FileId>, Error>>;
 
     /// The files that these runs name, in no order and perhaps several times.

@@ -48,7 +48,7 @@ impl NamedPayload {
     /// Counts the payload, and adds a finding for each run that cannot rely on what was `read` from `place`.
     ///
     /// # Errors
-    /// That of `read`, unless it is damage.
+    /// The error in `read`, unless it reports damage.
     pub(crate) fn check(
         &self,
         place: &str,

@@ -45,7 +45,7 @@ impl Exporter {
         Self::start_with(collector, source, ExportOptions::default())
     }
 
-    /// The same with options.
+    /// Starts the task that sends spans, with the given options. It connects when there is a span.
     ///
     /// # Errors
     /// As [`Self::start`].

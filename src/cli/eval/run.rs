@@ -105,7 +105,7 @@ pub(crate) struct Arguments {
     #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
     output: Shape,
 
-    /// The same as `--output json`
+    /// Short for `--output json`
     #[arg(long, conflicts_with = "output")]
     json: bool,
 
@@ -229,7 +229,7 @@ impl Arguments {
         Ok(if verdicts.report.passed { 0 } else { FAILED })
     }
 
-    /// The same for any other evaluation.
+    /// Prints the report of an evaluation that is not a rehearsal, and returns the exit code.
     fn show_findings(&self, findings: &Findings) -> Result<u8, Failure> {
         match self.is_json() {
             true => output::print_json(&findings.to_json())?,

@@ -137,7 +137,7 @@ fn unknown_outcomes(count: usize) -> String {
     }
 }
 
-/// The same for its warnings.
+/// What a list adds to the status of a run with `count` warnings.
 fn warnings(count: usize) -> String {
     match count {
         0 => String::new(),

@@ -19,7 +19,7 @@ pub(super) fn verdict(line: &str) -> Result<Value, &'static str> {
     })
 }
 
-/// The same, where a JSON object behind a yes is the input that is approved.
+/// Reads a person's yes or no, as `verdict` does. A JSON object after a yes is the input that is approved.
 pub(super) fn verdict_with_input(line: &str) -> Result<Value, &'static str> {
     let verdict = verdict(line)?;
     // A mistyped change must not become a comment that approves the call as it was.

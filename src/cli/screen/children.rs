@@ -21,7 +21,7 @@ impl Screen {
         (0..run.steps.len()).for_each(|step| self.note_child(run, StepIndex::from_position(step)));
     }
 
-    /// The same for an event; `run` is the run right after it.
+    /// Notes the questions and the child runs that an event opens or closes. `run` is the run right after the event.
     pub(super) fn note_event(&self, run: &Run, record: &Record) {
         self.questions.event(run, record);
         match (&record.event, record.step) {

@@ -40,7 +40,7 @@ pub(super) struct Question {
 }
 
 impl Question {
-    /// That of a step; `None` if it waits for nobody.
+    /// The question that a step asks; `None` if the step waits for nobody.
     fn of(run: &Run, index: StepIndex) -> Option<Self> {
         let state = run
             .step(index)
@@ -229,7 +229,7 @@ pub(super) struct Questions(watch::Sender<Open>);
 #[derive(Debug, Default)]
 struct Open {
     all: BTreeMap<Key, Question>,
-    /// Those that nobody has looked at yet, oldest first; some may be closed by now.
+    /// The questions that nobody has looked at yet, oldest first. Some may be closed by now.
     new: VecDeque<Key>,
 }
 

@@ -7,7 +7,7 @@ use crate::output::{COLORS, Table, fitted, one_line, seconds};
 
 /// Longest key, message or result in a table, in characters.
 const CELL_CHARS: usize = 60;
-/// The same for a state; `-o json` has the whole.
+/// Longest state of a thread that is shown, in characters; `-o json` has the whole.
 const STATE_CHARS: usize = 300;
 
 /// Several threads, a line each.

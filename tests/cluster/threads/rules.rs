@@ -15,7 +15,7 @@ pub(super) struct Message {
 /// What the clients of a thread have seen.
 #[derive(Default)]
 pub(super) struct Record {
-    /// Those of one sender are in the order in which it has sent them.
+    /// The messages of the thread. The messages of one sender are in the order in which it sent them.
     pub(super) messages: Vec<Message>,
     /// The length of the longest state that anybody has read, or has seen a turn end with.
     pub(super) known: usize,

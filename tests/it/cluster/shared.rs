@@ -46,7 +46,8 @@ pub(super) fn three() -> Vec<Node> {
     three_with("")
 }
 
-/// The same with further sections of the configuration.
+/// Starts three nodes with further `sections` in their configuration, and waits until each owns something and nothing
+/// moves.
 pub(super) fn three_with(sections: &str) -> Vec<Node> {
     let store = store() + sections;
     let ports: Vec<u16> = (0..3).map(|_| free_port()).collect();

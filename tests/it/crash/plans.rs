@@ -76,8 +76,8 @@ fn mixed(lying: bool) -> Value {
     json!({ "steps": steps })
 }
 
-/// The same for each item of a list, three at a time; then effects that may be lost and not repeated, for
-/// each output of these.
+/// Pure steps and a step with an effect for each item of a list, three items at a time. Then, for each of their
+/// outputs, an effect that may be lost and must not be repeated.
 fn items(lying: bool) -> Value {
     json!({ "steps": [
         { "id": "page", "for_each": [0, 1, 2, 3, 4], "max_parallel": 3, "steps": [

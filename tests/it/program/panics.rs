@@ -25,7 +25,7 @@ pub(crate) fn refuse(log: &str) {
     );
 }
 
-/// The same for a log file, which may not exist.
+/// Fails the test if a log file reports a panic, unless the test is failing already. The file need not exist.
 pub(crate) fn refuse_in(file: &std::path::Path) {
     refuse(&String::from_utf8_lossy(
         &std::fs::read(file).unwrap_or_default(),

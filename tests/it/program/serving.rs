@@ -43,7 +43,7 @@ impl Serving {
         )
     }
 
-    /// The same with settings, such as `CRANE__LIMITS__STEPS`.
+    /// Starts `crane serve` on the data `d` of `home` and a free port, with settings such as `CRANE__LIMITS__STEPS`.
     pub(crate) fn with(home: &Home, settings: &[(&str, &str)]) -> Self {
         let mut command = home.command(["serve", "--listen", "127.0.0.1:0", "--data", "d"]);
         command.envs(settings.iter().copied());

@@ -9,7 +9,7 @@ pub(crate) fn on_both<T>(test: impl Fn(&Home) -> T) -> [T; 2] {
     on_both_with("", test)
 }
 
-/// The same with this text as `crane.toml`.
+/// Runs a test on a data directory and then against a server, as `on_both` does, with `config` as `crane.toml`.
 pub(crate) fn on_both_with<T>(config: &str, test: impl Fn(&Home) -> T) -> [T; 2] {
     [false, true].map(|is_served| {
         let mut home = Home::new();

@@ -26,7 +26,7 @@ impl<'a> Function<'a> {
         Self::take_with(node, "")
     }
 
-    /// The same as a worker of this code version.
+    /// Waits for the next attempt, and takes it as a worker of this code version.
     pub(crate) fn take_as(node: &'a Serving, version: &str) -> Self {
         Self::take_with(node, &format!("x-crane-code-version: {version}\r\n"))
     }

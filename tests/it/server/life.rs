@@ -106,7 +106,7 @@ fn sighup_without_tls_changes_nothing_outside_a_terminal() {
     assert_eq!(node.end(), None, "{}", node.said());
 }
 
-/// The same command, also where the tests run with SIGHUP ignored, as under nohup.
+/// Wraps `command` so that it receives SIGHUP even where the tests run with that signal ignored, as under nohup.
 fn hears_hangups(command: &Command) -> Command {
     let mut heard = Command::new("env");
     heard.arg("--default-signal=HUP").arg(command.get_program());

@@ -40,7 +40,7 @@ impl Turn<'_> {
         Ok(false)
     }
 
-    /// The same for all threads of a tenant.
+    /// Erases all threads of a tenant with their runs. Returns whether nothing is left.
     pub(super) async fn erase_threads_of(
         &mut self,
         tenant: &str,

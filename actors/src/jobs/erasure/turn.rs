@@ -94,7 +94,7 @@ impl<'a> Turn<'a> {
         }
     }
 
-    /// Those of the runs that the store has.
+    /// The runs among `runs` that exist in the store, each with its status.
     pub(super) async fn existing(&self, runs: &[RunId]) -> Result<Vec<LabeledRun>, ToolError> {
         let mut existing = Vec::new();
         for run in runs {

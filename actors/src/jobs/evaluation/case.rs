@@ -82,7 +82,7 @@ struct CaseWork<'a> {
 enum Part {
     Replay(RunId),
     Baseline(RunId),
-    /// That of the scorer with this number, for this run.
+    /// The run of a scorer, given by the scorer's number and the run that it scores.
     Scorer(usize, RunId),
 }
 

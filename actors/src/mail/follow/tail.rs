@@ -146,7 +146,8 @@ impl Tail {
         );
     }
 
-    /// The same for a reader that came earlier, and has the text up to `cursor`; with `None` it gets no text.
+    /// Resumes the streamed text for a reader that came earlier and has the text up to `cursor`. With `None`, the
+    /// reader gets no text.
     pub fn resume_text(&mut self, cursor: Option<TextCursor>) {
         self.text.set(&self.services.texts, cursor, Seq(0));
     }

@@ -31,7 +31,7 @@ pub struct Request {
     pub prompt: Option<String>,
     /// The plan as written.
     pub plan: Option<Value>,
-    /// The same in place of `plan`, as [`crate::Runtime::parsed_plan`] finds it.
+    /// A plan that is already parsed, as [`crate::Runtime::parsed_plan`] finds it. It is given in place of `plan`.
     pub parsed_plan: Option<ParsedPlan>,
     /// The stored plans that `plan` uses, as [`crate::Runtime::complete`] finds them. The client has not sent
     /// them: a repeated request is the same also when they were replaced.
@@ -147,7 +147,7 @@ pub enum Derived {
     ReplayedChild {
         /// The child runs whose calls it may take.
         sources: Arc<[ChildSource]>,
-        /// Those of its parent.
+        /// The replay options of the parent run.
         options: crane_core::replay::Options,
     },
     /// An evaluation of open runs.

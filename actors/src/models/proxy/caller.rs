@@ -94,7 +94,7 @@ impl CallerHeaders {
         })
     }
 
-    /// Those that go to the provider of this model.
+    /// The caller's headers that are forwarded to the provider of `model`.
     pub(crate) fn forwarded(&self, model: &dyn Model) -> impl Iterator<Item = &(String, String)> {
         let names = model.forward_headers();
         self.values

@@ -60,7 +60,7 @@ pub(crate) struct ProxyWork {
 #[derive(Debug, Default)]
 pub(crate) struct ProxyCalls {
     asking: HashMap<u64, Asking>,
-    /// Those of the present turn, by their tickets.
+    /// The requests that arrive in the run's current turn, by their tickets.
     arriving: HashMap<u64, Arrival>,
     running: HashMap<(StepIndex, Attempt), RunningCall>,
     prefixes: Option<Arc<PrefixHold>>,

@@ -141,7 +141,7 @@ impl Refusal {
         Self::new(RefusalKind::Invalid, message)
     }
 
-    /// That of a request which this error has kept from being sent.
+    /// The refusal of a request that could not be sent because of `error`.
     pub(crate) fn of_unsent(error: &ToolError) -> Self {
         match error.kind {
             ErrorKind::Budget => RefusalKind::Budget.into(),

@@ -118,7 +118,7 @@ pub struct AuditRecord {
 /// Which entries to read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditQuery {
-    /// Those of these kinds.
+    /// The kinds of entries to read.
     pub kinds: Vec<AuditKind>,
     /// Only those of this node.
     pub node: Option<NodeName>,

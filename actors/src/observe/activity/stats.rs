@@ -24,7 +24,7 @@ pub struct Totals {
     pub cancelled: u64,
     /// Attempts that ended with an output or an error.
     pub tool_calls: u64,
-    /// Those with an error.
+    /// Attempts that ended with an error.
     pub tool_failures: u64,
     /// Input and output of models.
     pub tokens: u64,
@@ -35,7 +35,7 @@ pub struct Totals {
 /// The calls of one tool in a period.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CallStats {
-    /// Those that failed.
+    /// The number of calls that failed.
     pub failures: u64,
     /// All of them by their microseconds, rounded to four significant bits.
     durations: BTreeMap<u64, u64>,

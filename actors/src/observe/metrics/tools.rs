@@ -87,7 +87,7 @@ pub(crate) struct ToolMetrics {
 }
 
 impl ToolMetrics {
-    /// Those of a tool that may run so many calls at once.
+    /// Registers the metrics of a tool that may run `limit` calls at once.
     pub(crate) fn new(tool: &str, limit: usize) -> Self {
         let tool = tool.to_owned();
         let one = |metric: &'static str, label: &'static str, value: &'static str| {

@@ -8,7 +8,7 @@ use super::{Secret, Secrets};
 pub type SecretHooks = BTreeMap<String, Vec<String>>;
 
 impl Secrets {
-    /// The same secrets, which these hooks may use.
+    /// Sets which hooks may use each secret.
     #[must_use]
     pub fn with_hooks(self, hooks: SecretHooks) -> Self {
         Self { hooks, ..self }

@@ -26,7 +26,7 @@ pub(super) struct Masker {
     forms: Vec<String>,
     /// `None` when there is nothing to find.
     patterns: Option<AhoCorasick>,
-    /// The same for text whose URL encoding is removed.
+    /// Finds the values in text whose URL encoding was removed; `None` when there is nothing to find.
     decoded: Option<AhoCorasick>,
 }
 
@@ -98,7 +98,7 @@ impl Masker {
         }
     }
 
-    /// The same for two maskers with the same values.
+    /// A hash of the values to hide. Two maskers with the same values have the same fingerprint.
     pub(super) fn fingerprint(&self) -> u128 {
         let text = serde_json::to_vec(&self.values).unwrap_or_default();
         crane_core::proxy::fingerprint(&text)
@@ -271,8 +271,8 @@ fn json_escaped(text: &[u8]) -> Option<(u8, usize)> {
     }
 }
 
-/// The same byte for those that stand for each other in URLs: forms have `+` for a blank, and paths `/`
-/// for a backslash.
+/// Maps bytes that stand for each other in URLs to one byte. Forms have `+` for a space, and paths have `/` for a
+/// backslash.
 fn folded(byte: u8) -> u8 {
     match byte {
         b'+' => b' ',

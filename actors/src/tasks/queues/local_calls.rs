@@ -55,7 +55,7 @@ impl State {
 #[derive(Debug, Default)]
 pub(crate) struct LocalCalls {
     calls: HashMap<Arc<str>, State>,
-    /// Those that do not wait, so that an answer does not look at the others.
+    /// The ids of the calls that do not wait, so that an answer need not look at the waiting ones.
     active: BTreeSet<Arc<str>>,
     borrowers: Borrowers,
     /// The places of bodies that go on after their results.
@@ -166,7 +166,8 @@ fn take_place(
     Ok(permit.map(|permit| admission.place(request, permit)))
 }
 
-/// Those that wait for a call which this function makes inside of `caller`. The call may not be recorded yet.
+/// The steps that wait for a call which the function `code` makes inside of `caller`, and so can lend it their places.
+/// The call may not be recorded yet.
 fn lenders(run: &Run, code: StepIndex, caller: Option<&Arc<str>>) -> Vec<Lender> {
     let inner = caller
         .and_then(|id| run.running_local(code, id))
@@ -419,7 +420,8 @@ impl TaskQueues {
         granted
     }
 
-    /// The same for all functions, which get news of it.
+    /// Grants the places that the steps of all functions can spare. Each function whose calls get a place is given
+    /// news.
     fn lend_all_places(&mut self) {
         for id in self.local.borrowing.clone() {
             if !self.lend_places(id).is_empty() {

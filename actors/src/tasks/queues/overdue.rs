@@ -92,8 +92,8 @@ impl TaskQueues {
         queue.unblock();
     }
 
-    /// The same for those that a request does not name. One that is no poll may be older than the task, unless the
-    /// worker has been told to stop it.
+    /// Frees the places of a session's overdue calls that its request no longer names. A request that is not a poll may
+    /// be older than the task, so it counts only if the worker was already told to stop that task.
     pub(super) fn end_overdue_of(
         &mut self,
         session: &SessionId,
@@ -113,7 +113,7 @@ impl TaskQueues {
         }
     }
 
-    /// The same for those whose workers are gone.
+    /// Frees the places of the overdue calls whose workers are gone.
     pub(super) fn sweep_overdue(&mut self, now: Timestamp) {
         let mut steps = std::mem::take(&mut self.overdue_steps);
         steps.retain(|_, steps| !self.is_gone(&steps.session, steps.lease, now));

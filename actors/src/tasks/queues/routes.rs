@@ -18,7 +18,7 @@ use super::roster::{Crew, SessionCode};
 pub(super) enum Route {
     #[default]
     Any,
-    /// Those that take new runs.
+    /// The workers that take new runs.
     NewRuns,
     Version(Arc<str>),
 }

@@ -56,9 +56,9 @@ pub(super) struct Session {
 pub(super) struct SessionTasks {
     /// Its tasks of this node.
     pub(super) held: BTreeSet<TaskId>,
-    /// Those that its last poll did not name.
+    /// The held tasks that the session's last poll did not name.
     pub(super) missing: Vec<TaskId>,
-    /// The same for functions that have sent entries.
+    /// The functions that have sent entries, but that the session's last poll did not name.
     pub(super) omitted: HashSet<TaskId>,
     /// The tasks that it names though they are not in these queues, as it does while their bodies go on.
     pub(super) lingering: BTreeSet<TaskId>,

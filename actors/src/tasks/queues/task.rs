@@ -35,7 +35,7 @@ pub(crate) struct Task {
     pub(crate) tool: ToolName,
     /// For whom it waits.
     pub(crate) share: Share,
-    /// Those that wait for it, and lend it their places under caps.
+    /// The steps that wait for this task. They lend it their places under caps.
     pub(crate) lenders: Vec<Lender>,
     /// Until then it does not try to borrow one again.
     pub(crate) borrows_at: Timestamp,
@@ -70,7 +70,7 @@ pub(crate) struct Task {
 pub(crate) struct StepSettings {
     /// What the step sets; `None` means what the tool declares when a worker takes the task.
     pub(crate) timeout: Option<Duration>,
-    /// The same for whether it is at most once.
+    /// Whether the step sets at-most-once delivery; `None` means what the tool declares when a worker takes the task.
     pub(crate) is_once: Option<bool>,
     pub(crate) start_within: Option<Duration>,
     /// Whether the loss of this attempt would poison the step.

@@ -80,7 +80,8 @@ impl TaskQueues {
         }
     }
 
-    /// The same for one task: workers of other groups do not count, nor those whose schema it is known to miss.
+    /// What one task waits for. Workers of other groups do not count, nor do workers whose schema the task is known not
+    /// to fit.
     pub(crate) fn reason_of(&self, task: &Task, now: Timestamp) -> WaitKind {
         let tool = self
             .queues

@@ -15,7 +15,7 @@ use super::{Schema, any_of, kinds, quoted};
 /// The places of the refused nulls of an input, as JSON pointers.
 #[derive(Default)]
 pub(super) struct Nulls {
-    /// Those that are members of objects.
+    /// The pointers of the refused nulls that are members of objects.
     members: HashSet<String>,
     /// The members that the input must have.
     required: HashSet<String>,

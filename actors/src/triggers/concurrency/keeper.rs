@@ -347,8 +347,8 @@ impl LineKeeper {
         matches!(verdict.await, Ok(Ok(())))
     }
 
-    /// Those of the line's runs that must go so that the newest one here that asks for it has a place, oldest first. A
-    /// run replaces only runs of its own tenant, and waits for the others.
+    /// The runs of the line that must be replaced, oldest first, to make room for the newest run on this node that asks
+    /// to replace others. A run replaces only runs of its own tenant, and waits for the others.
     async fn replaced(&self, runs: Vec<RunRound>) -> Result<Vec<RunRound>, Error> {
         let tenants = &self.services.tenants;
         let mut owners = Vec::with_capacity(runs.len());

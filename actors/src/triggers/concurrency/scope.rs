@@ -61,7 +61,7 @@ pub(crate) struct Scope {
 }
 
 impl Scope {
-    /// That of a run with these labels.
+    /// The scope of a run with these labels.
     pub(crate) fn of(services: &Services, labels: Option<&Labels>) -> Self {
         let tenant = labels.map(|labels| services.tenants.of(labels));
         Self {

@@ -27,7 +27,7 @@ const SLACK: &str = "x-slack-signature";
 const SLACK_TIME: &str = "x-slack-request-timestamp";
 /// The id, the time and the signatures of Standard Webhooks.
 const STANDARD_HEADERS: [&str; 3] = ["webhook-id", "webhook-timestamp", "webhook-signature"];
-/// The same under the names that preceded the standard.
+/// The headers for the id, the time and the signatures under Svix's names, which preceded Standard Webhooks.
 const SVIX_HEADERS: [&str; 3] = ["svix-id", "svix-timestamp", "svix-signature"];
 
 /// What is taken from the signed bytes themselves. The content type is not signed, so it must not matter here: a copy

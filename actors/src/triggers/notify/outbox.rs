@@ -23,7 +23,7 @@ pub(crate) struct Outbox {
 }
 
 impl Outbox {
-    /// Those of the turn that has taken `run` to where it is by `records`; `None` if no subscription wants any.
+    /// The deliveries for the turn that added `records` to `run`; `None` if no subscription wants any.
     pub(crate) fn of(
         services: &Services,
         before: OpenQuestions,
@@ -117,7 +117,7 @@ pub(crate) fn append(
     }
 }
 
-/// The same for a caller that waits for the outcome.
+/// Appends a batch whose last turn may have an outbox, as `append` does, and waits for the outcome.
 pub(crate) async fn commit(
     services: &Arc<Services>,
     term: &Arc<ShardTerm>,

@@ -67,7 +67,7 @@ pub struct Subscription {
     pub receiver: Receiver,
     /// Their types.
     pub events: BTreeSet<Topic>,
-    /// Those of [`OUTCOME_TYPES`] that it gets as well.
+    /// The types from [`OUTCOME_TYPES`] that the subscription gets in addition to `events`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub outcome_events: BTreeSet<String>,
     /// As [`Draft::labels`].

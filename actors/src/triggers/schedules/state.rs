@@ -49,7 +49,7 @@ pub struct Skip {
     pub at: Timestamp,
     /// `overlap`, `missed` or `refused`.
     pub reason: String,
-    /// The same in words.
+    /// Why the tick was skipped, in words.
     pub detail: String,
 }
 

@@ -1,4 +1,5 @@
-//! Checks the order for a chat pass, so that its maker learns of a slip and not the page.
+//! Validates a request for a chat pass. So the backend that asks for the pass learns of a mistake at once, instead of
+//! the chat page that later uses it.
 
 use crane_core::concurrency::thread::{Thread, ThreadSpec};
 use crane_core::plan::{Finding, nearest};

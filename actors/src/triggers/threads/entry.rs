@@ -33,7 +33,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// That of the next round of a run.
+    /// The kind of entry that the next round of `run` needs.
     pub(crate) fn of_retry(run: &Run) -> Self {
         match run.was_never_due() {
             true => Self::Delayed,
@@ -105,12 +105,12 @@ impl<'a> Entry<'a> {
         }
     }
 
-    /// The same for a message that a page may have sent.
+    /// Sets how the message was sent, if a chat page sent it.
     pub(crate) fn sent_as(self, sent: Option<&'a Sent>) -> Self {
         Self { sent, ..self }
     }
 
-    /// The same for a run that may wait for this time. One that also needs a concurrency key must get that first.
+    /// Sets the time for which the run may wait. A run that also needs a concurrency key must get that key first.
     pub(crate) fn due_at(self, due: Option<Timestamp>) -> Self {
         Self { due, ..self }
     }

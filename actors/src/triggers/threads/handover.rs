@@ -39,7 +39,8 @@ impl Line<'_> {
         Ok(handover)
     }
 
-    /// The same without the state.
+    /// The handover for the turn with the number `holder`, with only the interrupted messages and without the thread's
+    /// state.
     pub(super) async fn interrupted(&self, holder: u64) -> Result<Handover, Error> {
         let mut handover = Handover::default();
         let (mut items, mut bytes) = (Vec::new(), 0);

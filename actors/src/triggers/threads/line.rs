@@ -74,7 +74,8 @@ impl<'a> Line<'a> {
         Self::recall(services, id, |_| false).await
     }
 
-    /// The same, but starts from the head that this node remembers if the caller `will_write` that, which verifies it.
+    /// Reads a line in order to change it, as `read` does. It starts from the head that this node remembers if
+    /// `will_write` says that the caller will write that head, since the write verifies it.
     pub(super) async fn recall(
         services: &'a Services,
         id: RunId,

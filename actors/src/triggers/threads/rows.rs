@@ -223,7 +223,7 @@ impl Turn {
         }
     }
 
-    /// The same message with the end of the turn that has taken it.
+    /// Gives this message the status, result and error of the turn `by`, which took it.
     pub(super) fn taken_by(self, by: &Self) -> Self {
         Self {
             status: by.status,

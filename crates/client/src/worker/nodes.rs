@@ -85,8 +85,9 @@ impl Nodes {
         self.send_and_read(request, json).await
     }
 
-    /// The same for an answer whose type does not show that it is Crane's. The request goes to each node in turn, since
-    /// one that answers polls may still be cut off from a run.
+    /// Sends a request until a node answers it or refuses it for good. `read` decodes the answer, for types that do not
+    /// show by themselves that the answer is Crane's. The request goes to each node in turn, since a node that answers
+    /// polls may still be cut off from a run.
     pub(super) async fn send_and_read<T>(
         &self,
         request: impl Fn(&Client) -> RequestBuilder,

@@ -45,7 +45,7 @@ pub(super) struct Session {
     timed_out: HashSet<String>,
     /// When to report the free slots, also without a result.
     report_at: Option<Instant>,
-    /// Those of the tasks whose results are not acknowledged.
+    /// The run, step and tool of each task whose result is not acknowledged yet.
     names: HashMap<String, Names>,
     on_late_result: fn(LateResult<'_>),
 }

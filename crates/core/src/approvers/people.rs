@@ -73,7 +73,7 @@ impl People {
         self.hidden.extend(other.hidden.iter().cloned());
     }
 
-    /// The same people and this caller.
+    /// Adds the caller `by`, if there is one, to the submitters.
     #[must_use]
     pub fn with_submitter(mut self, by: Option<&Arc<str>>) -> Self {
         self.submitters.extend(by.cloned());
@@ -95,7 +95,7 @@ impl People {
         }
     }
 
-    /// The same people without their names.
+    /// A copy that has hashes in place of the people's names.
     #[must_use]
     pub fn hide(&self) -> Self {
         Self {

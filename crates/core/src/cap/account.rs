@@ -89,7 +89,8 @@ impl Account {
         self.check_buckets(tokens, now)
     }
 
-    /// The same for a call that needs no place.
+    /// Checks the buckets for calls and tokens, and returns what keeps one more call from starting. This is the whole
+    /// check for a call that needs no place.
     pub(super) fn check_buckets(&mut self, tokens: u64, now: Timestamp) -> Result<(), Lack> {
         if let Some(calls) = &mut self.calls {
             let held = calls.holds(self.open + 1, now);

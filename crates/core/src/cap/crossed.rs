@@ -35,12 +35,12 @@ impl Seat {
 pub struct Stalled {
     /// Its places, without borrowed ones.
     pub holds: BTreeSet<Seat>,
-    /// Those that its calls need, and cannot borrow.
+    /// The places that its calls need and cannot borrow.
     pub wants: BTreeSet<Seat>,
 }
 
 impl Stalled {
-    /// Those among all of a cluster that want a place which will never be free.
+    /// Given all stalled callers of a cluster, returns the ones that want a place which will never be free.
     pub fn deadlocked(mut all: Vec<Self>) -> BTreeSet<Self> {
         loop {
             let (mut held, count) = (BTreeMap::<Seat, u64>::new(), all.len());

@@ -112,7 +112,7 @@ pub struct Holder {
     shards: Option<BTreeMap<ShardId, u64>>,
     /// Whether those have changed since the last report.
     has_other_shards: bool,
-    /// Those of them that it has lost, each with the time until which it still names them.
+    /// The shards that this node has lost, each with the time until which its reports still name the shard.
     lost_shards: VecDeque<(Timestamp, ShardId, u64)>,
 }
 
@@ -125,7 +125,8 @@ impl Holder {
         }
     }
 
-    /// The same for a node whose shards may have tasks that it has yet to [adopt](Self::adopt).
+    /// A holder without claims, for a node whose shards may have tasks that it has yet to [adopt](Self::adopt). No
+    /// other process may have the same `session`.
     pub fn of_shards(session: u64) -> Self {
         Self {
             shards: Some(BTreeMap::new()),

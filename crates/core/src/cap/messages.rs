@@ -54,7 +54,8 @@ pub(super) struct ClaimState {
     /// Tokens that it has used beyond its grants since the last report; negative if it has used fewer.
     pub(super) extra_tokens: i64,
     pub(super) want: Option<Want>,
-    /// Those of its caps under which its calls run in the places of others. An earlier owner counts places for them.
+    /// The caps under which the claim's calls run in places that others have lent them. An owner of an earlier version
+    /// counts places for these calls anyway.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) lent: Vec<Arc<str>>,
 }
@@ -80,7 +81,7 @@ pub(super) struct Want {
 /// What the owner responds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reply {
-    /// That of the report.
+    /// The sequence number of the report that this reply answers.
     pub(super) seq: u64,
     /// The epoch in which it owns the caps.
     pub(super) epoch: u64,

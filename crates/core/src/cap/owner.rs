@@ -42,7 +42,7 @@ pub struct Surroundings {
     pub lost_at: Option<Timestamp>,
     /// How long the calls of a failed node may go on.
     pub lease: Duration,
-    /// The same by cap, where the lease of one of its tools is longer.
+    /// How long the calls of a failed node may go on, for each cap that has a tool with a longer lease than `lease`.
     pub longer_leases: BTreeMap<Arc<str>, Duration>,
 }
 
@@ -65,7 +65,7 @@ pub struct Usage {
 #[derive(Debug, Default)]
 struct Claim {
     caps: Vec<Arc<str>>,
-    /// Those of them under which its calls were lent places.
+    /// The caps under which the claim's calls run in places that were lent to them.
     lent: Vec<Arc<str>>,
     tenant: Tenant,
     /// The accounts that it passes, sorted.

@@ -55,7 +55,7 @@ impl Outcome {
         }
     }
 
-    /// That of this replay.
+    /// The outcome of comparing `replay` with its `source`.
     pub fn of(source: &Record, replay: &Record) -> Self {
         let outside = |record| Vec::from_iter(outside_calls(record));
         match (&source.result, &replay.result) {
@@ -199,9 +199,9 @@ pub struct Case {
     pub reason: Option<String>,
     /// The figures of the source.
     pub before: Side,
-    /// Those of the replay.
+    /// The figures of the replay.
     pub after: Side,
-    /// Those of the unchanged plan, asked anew.
+    /// The figures of the baseline, which runs the unchanged plan and asks the models again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub baseline: Option<Side>,
 }

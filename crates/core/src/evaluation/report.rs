@@ -49,9 +49,9 @@ pub struct Counts {
 /// The cost of the answers of models.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Cost {
-    /// That of the sources.
+    /// The cost of the source runs.
     pub before_usd: Usd,
-    /// That of the replays. One that stopped early counts at least as much as its source.
+    /// The cost of the replays. A replay that stopped early counts at least as much as its source.
     pub after_usd: Usd,
     /// The second divided by the first; `None` if the first is 0 or a model has no price.
     pub ratio: Option<f64>,
@@ -65,11 +65,11 @@ pub struct Cost {
 /// The means of a score over all cases, where a missing score counts as 0.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ScoreChange {
-    /// That of the sources.
+    /// The mean score of the source runs.
     pub before: f64,
-    /// That of the replays.
+    /// The mean score of the replays.
     pub after: f64,
-    /// That of the unchanged plan, asked anew.
+    /// The mean score of the baselines, which run the unchanged plan and ask the models again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub baseline: Option<f64>,
     /// Cases whose replay has a higher score than their source.

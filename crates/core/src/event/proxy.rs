@@ -31,9 +31,10 @@ pub struct ProxySession {
 pub struct RequestTerms {
     /// The hash of the request and of the local call around it.
     pub exact: u128,
-    /// The same with all times masked.
+    /// The hash of the request and of the local call around it, with all dates and times masked.
     pub masked: u128,
-    /// The same with only those masked that were "now"; `None` if none was.
+    /// The hash of the request and of the local call around it, with only the times masked that were "now"; `None` if
+    /// there was no such time.
     pub clocked: Option<u128>,
     /// The hash of its head, with all times masked.
     pub head: u128,
@@ -48,7 +49,7 @@ pub struct RequestTerms {
     pub links: Vec<u128>,
     /// How many times it has.
     pub time_count: u32,
-    /// Those that are not as in its base, by their positions.
+    /// The dates and times in the request that differ from those in its base, each with its position.
     pub times: Vec<(u32, Stamp)>,
 }
 

@@ -92,7 +92,8 @@ pub struct ErrorDetail {
 }
 
 impl ErrorDetail {
-    /// Those of the two that are within their limits; `None` if neither is.
+    /// Builds the detail from the type and the data, and leaves out either if it is over its limit. Returns `None` if
+    /// neither is left.
     pub fn new(r#type: Option<Arc<str>>, data: Option<Json>) -> Option<Self> {
         let detail = Self {
             r#type: r#type.filter(|name| name.len() <= TARGET_BYTES),

@@ -37,7 +37,7 @@ struct Index {
 }
 
 impl Outline {
-    /// That of a whole document.
+    /// The outline of a whole document.
     pub(crate) fn of(text: &str) -> Arc<Self> {
         let start = text.len() - text.trim_ascii_start().len();
         Self::at(start..start + text.trim_ascii().len())

@@ -61,7 +61,7 @@ pub trait ScopeSource {
         None
     }
 
-    /// The same where that text is all of a document, whose index is then used.
+    /// The document for `word`, if the word's JSON text is a whole document. The index of that document is then used.
     fn word_document(&self, _: Word) -> Option<&Json> {
         None
     }

@@ -53,9 +53,9 @@ impl InputNames {
 pub(crate) struct StepReads {
     /// All of them.
     pub(crate) named: BTreeSet<StepId>,
-    /// Those whose input is read.
+    /// The steps whose input is read.
     pub(crate) inputs: BTreeSet<StepId>,
-    /// Those whose output is read.
+    /// The steps whose output is read.
     pub(crate) outputs: BTreeSet<StepId>,
     /// Whether `last` is read.
     pub(crate) has_last: bool,

@@ -31,7 +31,7 @@ pub(super) enum Found<T> {
 }
 
 impl<S> Found<S> {
-    /// The same with the text in another form.
+    /// Converts the text that was found with `change`. Other results stay as they are.
     pub(super) fn map<T>(self, change: impl FnOnce(S) -> T) -> Found<T> {
         match self {
             Self::Text(text) => Found::Text(change(text)),

@@ -11,11 +11,11 @@ pub fn parse<T: DeserializeOwned>(json: &str) -> serde_json::Result<T> {
     parse_with(json, |json| serde_json::from_str(json))
 }
 
-/// The same with another parser. Only a text that the parser refuses is searched for surrogates, so ordinary JSON
-/// costs nothing more.
+/// Reads JSON with `parser`, with U+FFFD for each lone surrogate. Only a text that the parser refuses is searched for
+/// surrogates, so ordinary JSON costs nothing more.
 ///
 /// # Errors
-/// That of the parser, whose places are those of `json`.
+/// The parser's error. Its positions are valid for `json`.
 pub fn parse_with<T, E>(json: &str, parser: impl Fn(&str) -> Result<T, E>) -> Result<T, E> {
     parser(json).or_else(|error| match without_lone_surrogates(json) {
         Some(repaired) => parser(&repaired),

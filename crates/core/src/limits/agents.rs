@@ -42,7 +42,7 @@ pub const MESSAGE_FILES: usize = 100;
 pub const MESSAGE_FILES_BYTES: u64 = 50 << 20;
 /// Tokens that are reserved for an image. Providers scale large ones down, so its bytes say nothing.
 pub const IMAGE_TOKENS: usize = 2_000;
-/// The same for a PDF, a sound or a film: a few pages, or a few minutes of speech.
+/// Tokens that are reserved for a PDF, an audio file or a video. They cover a few pages, or a few minutes of speech.
 pub const DOCUMENT_TOKENS: usize = 6_000;
 /// How often a step shortens a request that its model has refused as too long.
 pub const SHORTER_REQUESTS: u32 = 4;

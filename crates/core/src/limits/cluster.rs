@@ -21,11 +21,12 @@ pub const TOLD_BREAKERS: usize = 64;
 /// Requests of other nodes that a node works on at the same time; further ones are answered
 /// with "busy".
 pub const PEER_REQUESTS: usize = 1_024;
-/// The same of requests whose answer may be held back on purpose.
+/// Requests of other nodes that a node keeps open at the same time, of the kind whose answer may be held back on
+/// purpose.
 pub const PEER_WAITING: usize = 16_384;
 /// Calls to one other node at the same time; more wait their turn until their deadline.
 pub const PEER_CALLS: usize = 256;
-/// The same of calls whose answer may be held back on purpose.
+/// Calls to one other node at the same time, of the kind whose answer may be held back on purpose.
 pub const PEER_WAITING_CALLS: usize = 4_096;
 /// Requests, and replies, of a node that are on their way in pieces.
 pub const TRANSFERS: usize = 64;

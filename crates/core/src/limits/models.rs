@@ -8,7 +8,8 @@ pub const MODEL_PERMITS: usize = 4_096;
 pub const MODEL_REQUEST_TIME: Duration = Duration::from_secs(600);
 /// Longest time in which the provider of a model sends no byte, if the model has no `silence` of its own.
 pub const MODEL_SILENCE: Duration = Duration::from_secs(300);
-/// The same once the outcome is known: for the usage behind an answer, and for the text of an error.
+/// Longest time in which a model's provider sends no byte once the outcome is known. It applies to the usage that
+/// follows an answer, and to the text of an error.
 pub const MODEL_TRAILER: Duration = Duration::from_secs(60);
 /// How often one call sends its request again, in a form that it has learned from a refusal.
 pub const MODEL_RESENDS: usize = 8;
@@ -57,5 +58,5 @@ pub const SECRET_COMMAND_PAUSE: Duration = Duration::from_secs(5);
 pub const SECRET_COMMAND_BYTES: usize = 64 << 10;
 /// Tokens that are reserved for a conversation, a prompt or a cache that a proxied request only names.
 pub const UNSEEN_INPUT_TOKENS: usize = 32_768;
-/// The same for each item of an earlier response that it only names.
+/// Tokens that are reserved for each item of an earlier response that a proxied request only names.
 pub const UNSEEN_ITEM_TOKENS: usize = 1_024;

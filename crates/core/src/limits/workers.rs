@@ -8,7 +8,7 @@ pub const DECLARED_TOOLS: usize = 1_000;
 pub const LABELED_TOOLS: usize = 200;
 /// Schemas of a declared tool that are kept for workers of earlier versions.
 pub const KEPT_SCHEMAS: usize = 4;
-/// The same, together with older ones that connected workers serve.
+/// Most schemas that are kept for a declared tool, including older ones that connected workers still serve.
 pub const SERVED_SCHEMAS: usize = 16;
 /// How often nodes compare their declarations.
 pub const DECLARATION_SYNC: Duration = Duration::from_secs(5);
@@ -94,7 +94,7 @@ pub const REQUEST_ENTRIES: usize = 10_000;
 pub const ENTRY_ROOM_BYTES: usize = 1 << 20;
 /// How long it waits for a run before that entry is answered with `later`.
 pub const ENTRY_WAIT: Duration = Duration::from_secs(2);
-/// The same if the request is large.
+/// How long a large request with entries of functions waits for a run before that entry is answered with `later`.
 pub const LARGE_ENTRY_WAIT: Duration = Duration::from_secs(30);
 /// Bytes of records in its response; the entries share them equally.
 pub const RESPONSE_RECORD_BYTES: usize = 4 << 20;

@@ -152,7 +152,7 @@ impl Message {
         of_parts.chain(files)
     }
 
-    /// The same, to put their contents in.
+    /// The files of this message in order, mutable so that their contents can be put in.
     pub fn files_mut(&mut self) -> impl Iterator<Item = &mut Attachment> {
         let (parts, files): (&mut [ContentPart], &mut [Attachment]) = match self {
             Self::Parts(parts) => (parts, &mut []),
@@ -227,7 +227,7 @@ impl ModelRequest {
         self.messages.iter().flat_map(Message::files)
     }
 
-    /// The same, to put their contents in.
+    /// The files of all messages in order, mutable so that their contents can be put in.
     pub fn files_mut(&mut self) -> impl Iterator<Item = &mut Attachment> {
         self.messages.iter_mut().flat_map(Message::files_mut)
     }

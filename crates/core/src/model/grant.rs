@@ -177,7 +177,7 @@ impl Grant {
         }
     }
 
-    /// The same for a plan.
+    /// Refuses a fixed argument that the called plan neither declares nor uses as an input.
     fn check_inputs(&self, called: &NamedPlan) -> Result<(), String> {
         let is_unknown =
             |name: &&str| called.input.get(*name).is_none() && !called.inputs.may_use(name);

@@ -26,7 +26,8 @@ pub(crate) fn noted(json: &str) -> Option<String> {
     Search::for_images(0).in_text(json)
 }
 
-/// The same with the images that a model can be shown; the text has `[image 1]` in place of the data of the first.
+/// Replaces the media in this JSON with notes, as `noted` does, and also returns the images that a model can be shown.
+/// The text has `[image 1]` in place of the data of the first image.
 pub(crate) fn with_images(json: &str) -> (Option<String>, Vec<Attachment>) {
     let mut search = Search::for_images(limits::RESULT_IMAGES);
     (search.in_text(json), search.images)

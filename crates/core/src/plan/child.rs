@@ -43,7 +43,7 @@ pub struct Slices {
     pub(crate) inputs: InputNames,
     /// What they read of steps.
     pub(crate) reads: StepReads,
-    /// Those of these steps that are outside of the loop, as the loop sees them.
+    /// The steps outside of the loop that the items read, named as the loop sees them.
     pub(crate) outer: Vec<StepName>,
 }
 

@@ -28,7 +28,8 @@ pub(crate) struct Uses {
 }
 
 impl Derived {
-    /// That of a plan which gets a form. Only a plan with a workflow does, and that has accounts already.
+    /// The derived facts of `plan` after it gets `form`. Only a plan with a workflow gets forms, and such a plan has
+    /// accounts already.
     pub(super) fn with_form(plan: &Plan, form: &Plan) -> Self {
         let own = plan.uses();
         let uses = Uses {

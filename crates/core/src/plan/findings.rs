@@ -94,7 +94,8 @@ impl Findings {
         self.add_at(|| place.to_string(), message);
     }
 
-    /// The same for a place that was written down before.
+    /// Notes that something is wrong at a place whose path was written down before. Past `limits::FINDINGS`, the
+    /// finding is only counted.
     pub(crate) fn add_at(&mut self, path: impl FnOnce() -> String, message: impl Into<String>) {
         if self.list.len() < limits::FINDINGS {
             self.list.push(Finding {

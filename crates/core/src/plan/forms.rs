@@ -154,7 +154,7 @@ impl Forms {
 }
 
 impl Body {
-    /// The same in a plan in which all lists of its form are so many places further back.
+    /// Adds `places` to every index of a body in this one, for a plan in which the form's lists come that much later.
     fn moved_by(mut self, places: u32) -> Self {
         let shift = |body: &mut BodyIndex| body.0 += places;
         if let BodyKind::Agent(agent) = &mut self.kind {

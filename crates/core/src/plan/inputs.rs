@@ -94,7 +94,7 @@ struct Misses<'a> {
 }
 
 impl Misses<'_> {
-    /// Those at or below `pointer`.
+    /// The schema violations at or below `pointer`.
     fn below<'m>(&'m self, pointer: &'m str) -> impl Iterator<Item = &'m (String, String)> {
         self.list.iter().filter(move |(at, _)| {
             at.strip_prefix(pointer)

@@ -119,7 +119,7 @@ pub struct Answers {
     pub signals: BTreeSet<Box<str>>,
     /// Steps that ask a person, by id.
     pub questions: BTreeSet<Box<str>>,
-    /// Those of them that have approvers.
+    /// The ids of the questions that have approvers.
     restricted: BTreeSet<Box<str>>,
 }
 

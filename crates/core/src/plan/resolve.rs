@@ -22,7 +22,7 @@ pub struct PlanResolver {
     taken: BTreeSet<String>,
     /// The stored plans that are used, with their names in `plans`.
     names: BTreeMap<String, String>,
-    /// Those that were not added yet.
+    /// The names of the used plans that were not added yet.
     wanted: VecDeque<String>,
     plans: Map<String, Value>,
     bytes: usize,

@@ -26,7 +26,7 @@ const FIELDS: [&str; 7] = [
     "approvers",
 ];
 
-/// Those for what ends it.
+/// The fields that say what ends a wait.
 const ENDS: [&str; 4] = ["until", "signal", "approval", "ask"];
 
 impl Wait {

@@ -31,7 +31,8 @@ impl Plan {
         called.filter(|name| self.name.as_deref() == Some(name.as_str()))
     }
 
-    /// The same if that step gets the whole input, so that a run of the plan is a run of the workflow.
+    /// The workflow that the plan only stands for, provided that its one step gets the whole input. A run of the plan
+    /// is then a run of the workflow.
     pub fn same_as_workflow(&self) -> Option<&ToolName> {
         let is_whole = |step: &Step| step.written_input == WHOLE_INPUT;
         self.only_workflow()

@@ -51,7 +51,7 @@ pub struct Piece {
     pub json: Json,
     /// The [`fingerprint`] of that text.
     pub exact: u128,
-    /// The same with a mask in place of each of its `times`. It does not depend on other pieces.
+    /// The fingerprint of the text with a mask in place of each of its `times`. It does not depend on other pieces.
     pub masked: u128,
     /// The times in it to which the clock rule may apply, in the order of the text.
     pub times: Vec<WrittenTime>,

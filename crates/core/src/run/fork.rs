@@ -140,9 +140,9 @@ pub(super) struct Memory {
     steps: BTreeMap<Seq, Remembered>,
     /// What the local calls among them have changed, by the same events.
     changes: BTreeMap<Seq, Changes>,
-    /// Those that are not used yet, by key. Each is used once: one call of the source stands for one call.
+    /// The source's steps that are not used yet, by key. Each is used once: one call of the source stands for one call.
     by_key: BTreeSet<(u128, Seq)>,
-    /// The same by their addresses in the source.
+    /// The source's steps that are not used yet, by their addresses in the source.
     by_address: BTreeMap<Arc<str>, Seq>,
     /// The items of slices, by the key of their loop.
     pools: BTreeMap<u128, ItemPool>,

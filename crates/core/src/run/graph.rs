@@ -66,7 +66,8 @@ pub struct Graph {
     inside: HashMap<StepIndex, Vec<PartIndex>>,
     /// The steps that drivers have added.
     added: BTreeMap<StepIndex, Added>,
-    /// The same by their dynamic step and their name, as far as an address leads to them.
+    /// The steps that drivers have added, by their dynamic step and their name. Only steps that an address leads to are
+    /// here.
     named: BTreeMap<(StepIndex, Arc<str>), StepIndex>,
     /// The undo of each step, once it is in the run.
     undos: BTreeMap<StepIndex, StepIndex>,
@@ -79,7 +80,7 @@ pub struct Graph {
 }
 
 impl Graph {
-    /// That of a run of this plan before it grows.
+    /// The graph of a run of `plan` before the run grows.
     pub fn of(plan: &Plan) -> Self {
         let mut graph = Self::default();
         graph.push(plan, None, (0, 0), BodyIndex(0));

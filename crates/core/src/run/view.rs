@@ -117,7 +117,8 @@ struct OutcomesView<'a> {
 }
 
 impl RunView<'_> {
-    /// The same JSON for less work: the plan is written once for all of its runs. That part is never indented.
+    /// Makes the view cheaper to serialize, with the same JSON: the plan is written once for all of its runs. That part
+    /// is never indented.
     #[must_use]
     pub fn compact(mut self) -> Self {
         if let Some(ShownPlan::Built(PlanView(plan))) = self.plan
@@ -144,7 +145,8 @@ pub fn run_view<'a>(run: &'a Run, node: &'a str) -> RunView<'a> {
     run_view_as(run, run.status(), node)
 }
 
-/// The same with a status that is known otherwise, where the run's events are not.
+/// The run as users see it, with the given `status`. This is for callers that know the status but lack the run's
+/// events.
 pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunView<'a> {
     let accepted = run.accepted.as_deref();
     RunView {

@@ -181,7 +181,7 @@ impl Options {
             .map_err(|problem| format!("options.approve: {problem}"))
     }
 
-    /// Those that steps of plans have, too, by their names there.
+    /// The options that the steps of plans have too, each with its name in a plan.
     pub(crate) fn of_plans(&self) -> [(&'static str, Option<&Value>); 6] {
         [
             ("timeout", self.timeout.as_ref()),

@@ -21,11 +21,11 @@ pub(super) struct Difference {
 /// The requests to a model for which a difference holds.
 pub(super) enum Scope {
     All,
-    /// Those with the schema of the refused one.
+    /// The requests that have the same schema as the refused one.
     SameSchema,
     /// The requests that ask for as much reasoning as the refused one.
     SameReasoning,
-    /// Those whose results have the images of the refused one.
+    /// The requests whose tool results have the same images as the refused one.
     SameImages,
 }
 

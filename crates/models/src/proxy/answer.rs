@@ -317,7 +317,7 @@ fn fragments(api: Api, event: &Value) -> Vec<Fragment> {
     found.collect()
 }
 
-/// Those at a pointer in which `*` stands for each item of a list.
+/// The fragments of text at `pattern`, a JSON pointer in which `*` stands for each item of a list.
 fn fragments_at(value: &Value, pattern: &str, index: u64) -> Vec<Fragment> {
     let (path, rest) = pattern.split_once("/*").unwrap_or((pattern, ""));
     let value = path.split('/').skip(1).fold(value, |it, name| &it[name]);

@@ -149,7 +149,7 @@ impl Files {
 /// What has been read of the messages of a request so far.
 #[derive(Clone, Default)]
 pub(super) struct Messages {
-    /// Those of the system that come first. They belong to the head.
+    /// The system messages at the start of the request. They belong to its head.
     leading: Vec<Value>,
     pieces: Vec<Piece>,
     results: Vec<ToolResult>,

@@ -16,7 +16,7 @@ use crate::provider::Provider;
 pub(crate) struct Edits {
     /// An object of those that the caller has not written. They take the form that the provider has taught.
     pub(crate) added: Value,
-    /// Those that replace the caller's.
+    /// The members that replace what the caller has written.
     replaced: Map<String, Value>,
     /// The name of the member that has the messages.
     messages: &'static str,

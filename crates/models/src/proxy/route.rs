@@ -221,7 +221,7 @@ pub fn error_body(path: &str, status: u16, message: &str) -> String {
     body.to_string()
 }
 
-/// The same error as the event that ends a stream.
+/// The event that ends a stream with an error, as the provider of this path would write it.
 pub fn error_event(path: &str, status: u16, message: &str) -> String {
     let body = error_body(path, status, message);
     match Route::of(path).map(|route| route.api) {

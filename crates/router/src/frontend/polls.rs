@@ -200,7 +200,8 @@ impl<'a> OpenPoll<'a> {
         more.map(|more| self.add(node, more)).is_none()
     }
 
-    /// The same for a node that has hinted at something; also returns whether the poll has ended there.
+    /// Claims tasks from a node that has hinted that it has some. Returns whether the poll has ended at that node, or
+    /// the node's response was lost.
     async fn claim_relayed(&mut self, node: &NodeName, most: Option<Taken>) -> bool {
         let (frontend, taken) = (self.frontend, self.claimed.taken());
         let update = self.with_session(|session| {

@@ -22,7 +22,7 @@ impl WorkerFrontend {
         }
     }
 
-    /// The same for a shard.
+    /// The node that owns a shard; `None` while it has no owner.
     pub(super) fn owner(&self, shard: ShardId) -> Option<NodeName> {
         match self.routing.cluster().place(shard) {
             Place::Local(_) => Some(self.me().clone()),

@@ -104,7 +104,8 @@ impl Local {
         Ok(Response::Refused(error.with(json!({ "step": address }))))
     }
 
-    /// That of a proxied call, or else that of an `llm` or `agent` step; the error has the payloads that it needs.
+    /// The conversation of the proxied call at `address`, or else of the `llm` or `agent` step there. The error lists
+    /// the payloads that must be loaded first.
     fn find_conversation(
         &self,
         run: &mut Run,

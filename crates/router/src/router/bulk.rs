@@ -148,7 +148,7 @@ impl Router {
     /// Submits the run that applies the action, if `expect` runs match. `wait` as in [`Router::route_submit`].
     ///
     /// # Errors
-    /// Those of [`Router::select`] and [`Router::route_submit`]; a conflict for another count.
+    /// The errors of [`Router::select`] and [`Router::route_submit`], or a conflict if another number of runs match.
     pub async fn bulk(
         &self,
         order: BulkOrder,
@@ -158,7 +158,8 @@ impl Router {
         self.bulk_as(order, None, expect, wait).await
     }
 
-    /// The same, where `instead` takes the place of the order's action.
+    /// Submits the run that applies a bulk action, as `bulk` does. If `instead` is given, it replaces the order's
+    /// action.
     ///
     /// # Errors
     /// As [`Router::bulk`].
@@ -255,7 +256,8 @@ impl Routing {
             .await
     }
 
-    /// The same for an action about calls that may have had an effect.
+    /// Applies an action about calls that may have had an effect to a run, unless that was done after the event `seen`.
+    /// So a batch can be repeated after a crash.
     pub(crate) async fn apply_to_effects_once(
         &self,
         action: EffectAction,

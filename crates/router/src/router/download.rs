@@ -15,7 +15,7 @@ impl Router {
     /// The conversation of an `llm` or `agent` step, behind those that it continues.
     ///
     /// # Errors
-    /// Those of [`Router::load`], or there is no such run or step.
+    /// The errors of [`Router::load`], or there is no such run or step.
     pub async fn conversation(&self, run: RunId, step: String) -> Result<Conversation, RouteError> {
         let own = self
             .routing

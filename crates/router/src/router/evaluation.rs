@@ -20,7 +20,7 @@ use crate::protocol::Wait;
 pub enum CaseSelection {
     /// These.
     Runs(Vec<RunId>),
-    /// Those that match; only completed ones unless the filter has a status.
+    /// The runs that match. Only completed runs count, unless the filter has a status.
     Matching {
         /// The conditions that stores know.
         filter: Box<Filter>,
@@ -196,7 +196,7 @@ impl Router {
     /// caller, and as its input what was asked for. `wait` as in [`Router::route_submit`].
     ///
     /// # Errors
-    /// Those of [`Router::select_cases`] and [`Router::route_submit`]; no run is selected.
+    /// The errors of [`Router::select_cases`] and [`Router::route_submit`], or no run is selected.
     pub async fn evaluate(
         &self,
         (mut order, selection): (Order, &CaseSelection),

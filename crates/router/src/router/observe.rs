@@ -229,7 +229,7 @@ impl Router {
         Ok((found, next))
     }
 
-    /// Those of the runs that were listed by `filter` which can match its search.
+    /// Narrows the runs that the store listed for `filter` down to the ones that can match its search.
     pub(super) async fn candidates(
         &self,
         filter: &Filter,

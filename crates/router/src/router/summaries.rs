@@ -20,7 +20,8 @@ impl Router {
         }
     }
 
-    /// The same for a run of a list, which tells whether it is worth looking for a digest.
+    /// The summary of a listed run as JSON text; `None` when there is no such run. The list's entry tells whether it is
+    /// worth looking for a digest.
     ///
     /// # Errors
     /// As [`Router::load`].

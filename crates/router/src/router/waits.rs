@@ -136,8 +136,8 @@ impl Router {
         self.waits_within(query, None).await
     }
 
-    /// The same, but with a label only of the runs that are [ordinary with it](Router::is_ordinary_with). That also holds
-    /// for the run in which the page begins.
+    /// A page of the open waits that somebody can end. With a `label`, it covers only the runs that are
+    /// [ordinary with that label](Router::is_ordinary_with). That also holds for the run in which the page begins.
     ///
     /// # Errors
     /// When the store fails.

@@ -16,7 +16,7 @@ pub(super) struct Addresses {
     pub(super) listen: SocketAddr,
     /// Where others reach both.
     pub(super) advertise: SocketAddr,
-    /// The same as it is published to others; may be a name.
+    /// The advertised address as it is published to other nodes. It may have a host name.
     pub(super) published: String,
 }
 

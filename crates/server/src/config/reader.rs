@@ -31,7 +31,8 @@ pub(super) struct Layers {
     pub(super) environment: BTreeMap<String, String>,
     /// By setting: another environment variable for it, and its value.
     pub(super) other: BTreeMap<&'static str, (String, Value)>,
-    /// The same of variables that other programs use as well; they count less than the file.
+    /// By setting: an environment variable that other programs use as well, and its value. The file takes precedence
+    /// over these variables.
     pub(super) ambient: BTreeMap<&'static str, (String, Value)>,
     /// By setting: the flag and its value.
     pub(super) flags: BTreeMap<&'static str, (Origin, String)>,
@@ -351,7 +352,7 @@ impl Section<'_> {
         self.list_or(key, Vec::new(), parse, show)
     }
 
-    /// The same with another default than an empty list.
+    /// Reads a list whose members are read by `parse` and shown by `show`. It is `default` if it is not set.
     pub(super) fn list_or<T>(
         &mut self,
         key: &str,

@@ -34,7 +34,7 @@ pub(crate) fn escaped(text: &str) -> String {
     filter(text, |style| own_style(style))
 }
 
-/// The same on one line.
+/// The text on one line, with escapes in place of line breaks and of the characters that control a display.
 pub(crate) fn escaped_line(text: &str) -> String {
     escaped(text).replace('\n', "\\n")
 }

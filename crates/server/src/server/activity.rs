@@ -36,7 +36,7 @@ pub(super) struct Activity {
     since: AtomicU64,
     /// Requests in progress, streams included.
     requests: AtomicU32,
-    /// Those whose response has begun and has no known end.
+    /// The requests whose response has begun and has no known end.
     streams: AtomicU32,
     has_served: AtomicBool,
     /// Whether the last write found the client's window full.

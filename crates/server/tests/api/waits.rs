@@ -29,7 +29,7 @@ fn steps(answer: &Answer, runs: &[String]) -> Vec<(usize, String)> {
     waits.map(place).collect()
 }
 
-/// The same, expected.
+/// The expected steps with the numbers of their runs, in the form that `steps` returns.
 fn expected(steps: &[(usize, &str)]) -> Vec<(usize, String)> {
     let steps = steps.iter();
     steps

@@ -30,7 +30,7 @@ pub(crate) enum Profile {
     Models,
     /// Orderly restarts, which may fail no request.
     Rolling,
-    /// The same, with calls that outlast the drain timeout.
+    /// Orderly restarts, with calls that outlast the drain timeout.
     Drains,
     /// A node with a long lease is killed.
     Takeover,

@@ -78,7 +78,8 @@ pub(crate) async fn ended(run: RunId) -> Value {
     shown
 }
 
-/// The same for a run that must end in one of these ways. A failure with an unknown outcome counts as `unknown`.
+/// Waits for a run's end, as `ended` does, and checks that its status is one of `expected`. A failure with an unknown
+/// outcome counts as `unknown`.
 pub(crate) async fn ended_as(run: RunId, expected: &[&str]) -> Value {
     let shown = ended(run).await;
     let status = if outcomes::was_unknown(run) && shown["status"] == "failed" {

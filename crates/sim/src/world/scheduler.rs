@@ -202,7 +202,7 @@ pub(crate) fn true_time() -> Duration {
     FIRST_DAY + Duration::from_micros(MICROS.get())
 }
 
-/// The same by the clock of the current process.
+/// The time since 1970 by the clock of the current process, which may be skewed.
 pub(super) fn local_time() -> Duration {
     Duration::from_micros(
         (true_time().as_micros() as u64).saturating_add_signed(SKEW.get() * 1_000),

@@ -51,7 +51,8 @@ impl Catalog {
         self.list_scored(filter, &[], page)
     }
 
-    /// The same, where `scored` are the runs that meet the filter's conditions on scores, if it has any.
+    /// A page of the runs that match `filter`, as `list` returns it. If the filter has conditions on scores, `scored`
+    /// are the runs that meet them.
     pub(crate) fn list_scored(&self, filter: &Filter, scored: &[RunId], page: Page) -> Listing {
         let (mask, selection) = (Mask::of(&filter.statuses), Selection::of(filter));
         let Some(mut labels) = self.labels.ids(&filter.stored_labels()) else {

@@ -28,7 +28,7 @@ impl Block<'_> {
         crc32c::crc32c_append(crc, self.data)
     }
 
-    /// Those of its bytes that are in this range of the payload.
+    /// The bytes of this block that lie in the given range of the payload.
     pub(crate) fn within(&self, range: &Range<usize>) -> &[u8] {
         let first = self.number * BLOCK_BYTES;
         let own = range.start.saturating_sub(first)..range.end.saturating_sub(first);

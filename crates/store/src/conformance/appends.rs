@@ -24,7 +24,7 @@ pub async fn a_run_is_loaded_as_it_was_appended(open: &Open) {
     assert_eq!(summary.expect("the summary is read"), None);
 }
 
-/// The same with a payload of a megabyte, which no buffer of a usual size holds.
+/// An event with a payload of a megabyte, which no buffer of a usual size holds, is loaded as it was appended.
 pub async fn a_large_event_is_loaded_as_it_was_appended(open: &Open) {
     let session = Session::start(open).await;
     let mut sample = SampleRun::plain(1);

@@ -30,7 +30,7 @@ pub fn large_write<K: ToString, T: AsRef<str>>(
 /// Sets or deletes a row of the large table.
 ///
 /// # Errors
-/// Those of the store.
+/// The store fails or refuses the write.
 pub async fn put_large(store: &dyn RunStore, key: &str, text: Option<&str>) -> Result<(), Error> {
     commit(store, Write::Rows(large_write([(key, text)]))).await
 }

@@ -24,7 +24,7 @@ pub async fn lists_agree_with_a_naive_model(open: &Open) {
     }
 }
 
-/// The same when the store was opened again in between.
+/// Lists of random runs agree with the model also when the store was opened again between the writes.
 pub async fn lists_agree_with_a_naive_model_after_a_reopen(open: &Open) {
     let mut session = Session::start(open).await;
     let mut random = Random(0x5eed_0002);

@@ -30,7 +30,8 @@ static ZEROS: [u8; 4_096] = [0; 4_096];
 const VERSION: u8 = 1;
 /// The kind of a frame: a batch of records.
 const BATCH: u8 = 1;
-/// The same with a record of payloads. A program that lacks these records reports that a newer one has written it.
+/// The kind of a frame whose batch has a record of payloads. A program that lacks these records reports that a newer
+/// one has written the frame.
 const WITH_PAYLOADS: u8 = 2;
 /// Most records of one frame (`count` is 16 bits wide).
 pub(crate) const MAX_RECORDS: usize = 16_384;

@@ -28,7 +28,7 @@ pub(crate) const CLOCK_SKEW: Duration = Duration::from_secs(60);
 /// Which runs are gone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Horizon {
-    /// Those that ended before this time.
+    /// The runs that ended before this time are gone.
     pub(crate) before: Timestamp,
     /// Except for these.
     pub(crate) spared: Arc<BTreeSet<RunId>>,

@@ -71,7 +71,7 @@ struct State {
     files: Arc<[Arc<SortedFile>]>,
     /// The records of the journal below this number are applied.
     applied: u64,
-    /// Those below this number are in the files.
+    /// The records of the journal below this number are saved in the files.
     saved: u64,
 }
 

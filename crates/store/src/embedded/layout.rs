@@ -38,7 +38,8 @@ use crate::faults::Faults;
 const FORMAT: &str = "crane store 2\n";
 /// The version of a directory that belongs to a cluster, which only its replica may change.
 const REPLICATED_FORMAT: &str = "crane store 2, replicated\n";
-/// The same two for a store with a large table, which the releases without one refuse.
+/// The version of a store with a large table; `LARGE_REPLICATED_FORMAT` is its form in a cluster. Releases without a
+/// large table refuse both.
 const LARGE_FORMAT: &str = "crane store 3\n";
 const LARGE_REPLICATED_FORMAT: &str = "crane store 3, replicated\n";
 /// The version of the first release, which is migrated when it is opened.
@@ -230,7 +231,7 @@ pub(crate) fn set_format(dir: &Path, format: &str) -> Result<(), Error> {
     put_format(dir, format, locks_out_older(dir))
 }
 
-/// The same for a directory that may have no version yet.
+/// Writes the version of the store in `dir`, which may have no version yet.
 pub(crate) fn put_format(dir: &Path, format: &str, is_rewound: bool) -> Result<(), Error> {
     let format = with_mark(format, CHUNKED, is_chunked(dir));
     replace_file(

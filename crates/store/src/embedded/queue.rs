@@ -20,15 +20,15 @@ use crate::{Append, Error, RowWrite, Write};
 pub(crate) enum Task {
     /// What a caller submitted.
     Write(Write),
-    /// The same for the large table, and whether its rows were fetched into the cache already.
+    /// A write to the large table, and whether its rows were already fetched into the cache.
     Large(RowWrite, bool),
     /// An append, with what the store lacks of its payloads.
     WithPayloads(Append, Box<Batch<'static>>),
     /// Retention has removed these runs.
     Retired(Vec<RunId>),
-    /// Those of these runs that have ended are to be erased.
+    /// A request to erase these runs, as far as they have ended.
     Erase(Vec<RunId>),
-    /// The same, once it is known which they are.
+    /// An erasure for which it is now known which runs it removes.
     Erased(Erasure),
     /// Nothing: somebody asks whether a write would become durable.
     Probe,

@@ -194,7 +194,7 @@ struct Check {
     erased: HashSet<RunId>,
     rewinds: Rewinds,
     epoch: Epoch,
-    /// That of the snapshots, if they can be read.
+    /// The journal's cursor according to the snapshots, if they can be read.
     cursor: Option<Cursor>,
 }
 

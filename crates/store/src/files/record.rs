@@ -75,7 +75,7 @@ impl FileRecord {
     /// What a check of the store reports of a chunk that it has `read` from `place`, if anything.
     ///
     /// # Errors
-    /// That of `read`, unless it is damage.
+    /// The error in `read`, unless it reports damage.
     pub(crate) fn finding(
         &self,
         place: &str,

@@ -68,8 +68,9 @@ impl StoreClock {
         self.report(by_machine.saturating_sub(booted))
     }
 
-    /// The same for the single clock of a database, which may be the wrong one. After the first reading, the time moves
-    /// only as far as both that clock and the machine's have.
+    /// Notes a reading of the store's time, as `read` does, from the single clock of a database. That clock may be the
+    /// wrong one. So after the first reading, the time moves only as far as both that clock and the machine's have
+    /// moved.
     pub(crate) fn read_database(&self, earliest: Timestamp, latest: Timestamp, at: Duration) {
         let by_machine = self.machine().before(boot_time()).0;
         let (earliest, latest) = (earliest.before(at).0, latest.before(at).0);

@@ -57,7 +57,7 @@ impl Data {
         self.append_unfenced(append)
     }
 
-    /// The same, whoever owns the run's shard.
+    /// Adds events to a run, or begins it, without checking who owns the run's shard.
     pub(super) fn append_unfenced(&mut self, append: &Append) -> Result<(), Error> {
         let stored = self
             .catalog
@@ -141,7 +141,7 @@ impl Data {
         self.write_rows_unfenced(write)
     }
 
-    /// The same, whoever owns their shard.
+    /// Changes rows of a table without checking who owns their shard.
     pub(super) fn write_rows_unfenced(&mut self, write: &RowWrite) -> Result<(), Error> {
         if self.rows.check(write)? {
             self.rows.apply(write);

@@ -58,7 +58,7 @@ pub enum Reply {
     Answered,
     /// No answer has come. It may have been carried out.
     Lost,
-    /// The same, but a read fails at once.
+    /// No answer has come, and the statement may have been carried out. Unlike with `Lost`, a read fails at once.
     Failed,
 }
 

@@ -27,7 +27,7 @@ pub(crate) struct Row<'a> {
     pub(crate) summary: Summary,
     labels: Option<String>,
     events: Cow<'a, [u8]>,
-    /// Those of its batches that have payloads.
+    /// The batches of this row that have payloads.
     with_payloads: Vec<&'a Append>,
     /// Which jobs these are.
     pub(crate) members: Vec<usize>,

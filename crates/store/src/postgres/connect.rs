@@ -427,7 +427,7 @@ impl Conn {
         Ok(self.client.query(&statement, params).await?)
     }
 
-    /// The same with a choice of how it is planned.
+    /// Runs a statement and returns its rows. `planning` says whether its query plan is kept or made anew.
     pub(super) async fn query_planned(
         &self,
         sql: &str,

@@ -68,7 +68,7 @@ pub(crate) async fn get(
     checked(file, number, &rows)
 }
 
-/// Those of the files that an existing run or a row of the large table names.
+/// The files among `files` that an existing run or a row of the large table names.
 pub(crate) async fn named(shared: &Shared, files: &[FileId]) -> Result<Vec<FileId>, Error> {
     let ids: Vec<String> = files.iter().map(FileId::to_string).collect();
     ids_in(&query(shared, "sweep files", NAMED, &[&ids]).await?)

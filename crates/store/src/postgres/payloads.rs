@@ -37,7 +37,7 @@ pub(crate) struct PayloadColumns<'a> {
     numbers: Vec<i64>,
     checksums: Vec<i64>,
     data: Vec<Cow<'a, [u8]>>,
-    /// The same blocks, each with its payload.
+    /// The blocks in the columns above, each with its payload.
     blocks: Vec<(&'a Payload, Block<'a>)>,
     /// Their keys: a block that two runs bring must have only one recipe.
     added: BTreeSet<(PayloadHash, usize)>,

@@ -28,7 +28,8 @@ pub(crate) async fn query(
     query_planned(shared, op, statement, params, Planning::Kept).await
 }
 
-/// The same with a choice of how it is planned.
+/// The rows of a statement, which is tried again while the database is away. `planning` says whether its query plan is
+/// kept or made anew.
 pub(super) async fn query_planned(
     shared: &Shared,
     op: &'static str,

@@ -191,7 +191,7 @@ impl<'a> Call<'a> {
         Ok(outcomes)
     }
 
-    /// The same for each write.
+    /// The outcomes in which every write of this call fails with `error`.
     pub(crate) fn all(&self, error: &Error) -> Vec<Outcome> {
         let each = |(job, _): &(usize, &RowWrite)| (*job, Err(error.clone()));
         self.jobs.iter().map(each).collect()

@@ -170,7 +170,7 @@ pub(crate) const COUNTS: &str = r#"SELECT status, sum(runs)::bigint FROM (
         UNION ALL SELECT status, -count(*) FROM runs WHERE labels @> '{"=delivery": ""}' GROUP BY status
     ) parts GROUP BY status"#;
 
-/// The same for unfinished runs.
+/// Number of unfinished runs by status, without deliveries.
 pub(crate) const UNFINISHED_COUNTS: &str = r#"SELECT status, count(*) FROM runs
     WHERE status < 10 AND NOT labels @> '{"=delivery": ""}' GROUP BY status"#;
 

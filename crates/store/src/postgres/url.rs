@@ -78,7 +78,7 @@ const UNSUPPORTED: &[(&str, &str)] = &[
 pub(crate) struct Target {
     /// How to connect.
     pub(crate) config: Config,
-    /// The same for each of its hosts alone.
+    /// How to connect to each of the hosts alone.
     pub(crate) hosts: Vec<Config>,
     /// The mode of a second attempt, if the server or its certificate does not suit that of `config`.
     pub(crate) fallback: Option<SslMode>,

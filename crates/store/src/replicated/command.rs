@@ -86,7 +86,7 @@ pub(crate) enum Change {
     Leave { by: u64 },
     /// Moves the horizon of retention, in microseconds since the Unix epoch.
     Retire { before: i64 },
-    /// The same, except for these runs.
+    /// Moves the horizon of retention, as `Retire` does, but keeps the runs in `spared`.
     RetireSparing {
         before: i64,
         spared: BTreeSet<RunId>,

@@ -36,7 +36,7 @@ pub(super) struct Shared {
     pub(super) with_files: Mutex<BTreeSet<NodeName>>,
     /// Whether all members were found to have the large table, and no other one was met since.
     pub(super) is_upgraded: AtomicBool,
-    /// The same for the additions to the released events.
+    /// Whether all members were found to keep the additions to the released events, and no other member was met since.
     pub(super) keeps_additions: AtomicBool,
     /// The second since the boot in which the gate of chunks was last tried; 0 before the first attempt.
     pub(super) gate_tried_at: AtomicU64,

@@ -53,7 +53,8 @@ impl ReplicatedStore {
     /// Takes no lease. Waits for a majority without a limit, and reports why to [`Options::notify`].
     ///
     /// # Errors
-    /// Those of [`EmbeddedStore::open`]; [`Error::Unsuitable`] with what to do when this node cannot be a member.
+    /// The errors of [`EmbeddedStore::open`], or [`Error::Unsuitable`] with what to do when this node cannot be a
+    /// member.
     pub fn open(options: Options) -> BoxFuture<'static, Result<Self, Error>> {
         Self::open_with_clock(options, None)
     }

@@ -34,7 +34,7 @@ impl Conflicts {
 /// the new rows, if any, and the expected ones, and the result that holds if the write succeeds.
 ///
 /// # Errors
-/// Those of `stage` and of [`Conflicts::check`].
+/// The errors of `stage` and of [`Conflicts::check`].
 pub async fn update<T, E, F>(
     store: &dyn RunStore,
     table: &str,
@@ -60,7 +60,7 @@ where
 /// A row of a shared table, which is `new` if it did not exist. All nodes get the value of the first.
 ///
 /// # Errors
-/// Those of [`update`].
+/// The errors of [`update`].
 pub async fn get_or_create(
     store: &dyn RunStore,
     table: &str,

@@ -31,9 +31,9 @@ pub struct RowData {
     pub(super) tables: BTreeMap<Table, TableData>,
     /// The receipts each run has left behind.
     by_run: HashMap<RunId, HashSet<ReceiptId>>,
-    /// Those of them that are scores.
+    /// The index of the receipts that are scores.
     scores: ScoreIndex,
-    /// Those of them that are digests.
+    /// The sizes of the receipts that are digests.
     digests: Sizes,
     /// Number of the next receipt.
     pub(super) order: u64,

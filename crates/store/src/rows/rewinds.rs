@@ -12,7 +12,7 @@ pub const KEY: &str = "marks";
 /// The marks of a store, of which most stores have none.
 ///
 /// # Errors
-/// Those of reading a row.
+/// The row of the marks cannot be read.
 pub async fn read(store: &dyn RunStore) -> Result<Rewinds, Error> {
     let row = store.row(&Table::shared(REWINDS), KEY).await?;
     parse(row.as_ref())
@@ -21,7 +21,7 @@ pub async fn read(store: &dyn RunStore) -> Result<Rewinds, Error> {
 /// Adds a mark, and returns all. It is later than the acceptance of every run, also if `now` is not.
 ///
 /// # Errors
-/// Those of [`rows::update`].
+/// The errors of [`rows::update`].
 pub async fn mark(
     store: &dyn RunStore,
     now: Timestamp,
@@ -35,7 +35,7 @@ pub async fn mark(
 /// Clears all marks, and returns them. If none is shown, it writes nothing.
 ///
 /// # Errors
-/// Those of [`rows::update`].
+/// The errors of [`rows::update`].
 pub async fn clear(store: &dyn RunStore, now: Timestamp) -> Result<Rewinds, Error> {
     change(store, &|marks: &mut Rewinds| marks.clear(now)).await
 }
@@ -52,7 +52,8 @@ pub(crate) async fn after_all_runs(
     Ok(after(&store.list(all, Page::new(0, 1)).await?, now))
 }
 
-/// The same, from the top of the list of all runs.
+/// The time for a new mark: `now`, or just after the newest run's creation if that is later. `newest` is the top of the
+/// list of all runs.
 pub(crate) fn after(newest: &Listing, now: Timestamp) -> Timestamp {
     let times = newest.runs.iter().map(|(_, run)| run.created_at.0 + 1);
     times.map(Timestamp).fold(now, Ord::max)

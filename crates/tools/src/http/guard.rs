@@ -184,7 +184,7 @@ impl Guard {
         }
     }
 
-    /// Those of a host's addresses that may be called; an error when none is left.
+    /// The addresses of a host that may be called. It is an error if none is left.
     pub(super) fn select(
         &self,
         host: &str,

@@ -49,7 +49,7 @@ async fn received(server: &MockServer) -> Vec<Received> {
     server.received_requests().await.unwrap()
 }
 
-/// The same server under its name instead of its address.
+/// The URL of `server` with the name `localhost` in place of its address.
 fn by_name(server: &MockServer) -> String {
     server.uri().replace("127.0.0.1", "localhost")
 }

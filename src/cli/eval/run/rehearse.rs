@@ -32,7 +32,7 @@ pub(crate) struct Rehearse {
     #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
     output: Shape,
 
-    /// The same as `--output json`
+    /// Short for `--output json`
     #[arg(long, conflicts_with = "output")]
     json: bool,
 

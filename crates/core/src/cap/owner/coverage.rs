@@ -23,7 +23,7 @@ pub(super) struct Coverage {
 }
 
 impl Coverage {
-    /// That of an owner whose epoch begins `now`.
+    /// The coverage of an owner whose epoch begins `now`. No shard is counted yet.
     pub(super) fn new(now: Timestamp) -> Self {
         let gap = Gap {
             since: now,

@@ -23,7 +23,7 @@ enum Predecessor {
 }
 
 impl Predecessor {
-    /// That of a value of `continue`, if there is one.
+    /// The predecessor that a JSON value of `continue` names. It is unknown if the value is missing or invalid.
     fn of(value: Option<&str>) -> Self {
         match value.map(serde_json::from_str::<Option<EarlierStep>>) {
             Some(Ok(Some(step))) => Self::Step(step),
@@ -32,7 +32,7 @@ impl Predecessor {
         }
     }
 
-    /// That of a whole input.
+    /// The predecessor that the member `continue` of a whole input names.
     fn in_input(input: &Json) -> Self {
         #[derive(Deserialize)]
         struct Input {
@@ -211,7 +211,8 @@ impl Run {
         }
     }
 
-    /// The same for an agent inside of a group or a plan that has not begun; `None` if the plan has no such agent.
+    /// What an agent was to continue, if it is inside of a group or a plan that has not begun. Returns `None` if the
+    /// plan has no agent at `address`.
     fn planned_predecessor(&self, address: &str) -> Option<Predecessor> {
         let (plan, step) = (self.plan.as_deref()?, self.planned_step(address)?);
         plan.agent(step)?;

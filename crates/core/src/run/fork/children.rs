@@ -16,7 +16,7 @@ impl Run {
         Some((child, self.child_key(step)?))
     }
 
-    /// The same for a step that has no output to keep.
+    /// What a fork remembers of a source's step that has a child run but no output to keep.
     pub(super) fn remembered_for_child(
         &self,
         step: StepIndex,

@@ -72,7 +72,7 @@ impl Run {
         Some(Forgotten { step, inside })
     }
 
-    /// The same name for the child run of a step, if it names something there.
+    /// Translates a name in `from` into the name that the child run of `step` uses; `None` if it names nothing there.
     fn name_in_child(&self, step: StepIndex, address: &str, name: &str) -> Option<String> {
         let definition = self.definition(step).filter(|step| step.is_child())?;
         let is_planned = |words: &&str| {

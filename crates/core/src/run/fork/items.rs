@@ -22,7 +22,7 @@ type SourceItem = (u64, u32, Seq);
 /// The items that the child runs of one loop had in the source.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct ItemPool {
-    /// Those that no slice of the fork has taken.
+    /// The source's items that no slice of the fork has taken.
     unused: BTreeSet<SourceItem>,
     /// The slices, by the index behind their last item.
     slices: BTreeMap<(u32, Seq), Arc<RememberedItems>>,

@@ -17,7 +17,8 @@ pub struct Preview {
     pub kept: Vec<String>,
     /// Called or asked anew. A group or loop that begins later stands for its steps.
     pub called: Vec<String>,
-    /// Those of `called` that may still be kept or skipped: they depend on a new output, or are child runs that keep steps.
+    /// The steps in `called` that may still be kept or skipped. They depend on a new output, or are child runs that
+    /// keep steps.
     pub uncertain: Vec<String>,
     /// Why the fork would fail, if that is known without a call.
     pub error: Option<String>,
@@ -26,7 +27,7 @@ pub struct Preview {
 }
 
 impl Preview {
-    /// That of a checked submission; `id` is a new one.
+    /// The preview of the fork that a checked submission would create. `id` must be a new run id.
     pub fn of(
         id: RunId,
         submission: Submission,

@@ -15,7 +15,7 @@ pub struct Unsettled {
 }
 
 impl Inheritance {
-    /// Those of the source, at the moment at which it was read.
+    /// The unsettled calls of the source, as they were when the source was read.
     pub fn unsettled(&self) -> &Unsettled {
         &self.unsettled
     }

@@ -84,7 +84,8 @@ properties! {
 }
 
 impl Executor {
-    /// That of a step with this definition. A step that a driver adds has a `name`, and a function's call is `recorded`.
+    /// The executor of a step with this definition. A step that a driver adds has a `name`, and a function's call is
+    /// `recorded`.
     pub(super) fn of(step: &Step, name: Option<&str>, recorded: Option<&RecordedCall>) -> Self {
         match recorded {
             Some(call) if call.kind == CallKind::Model => Self::Proxied,

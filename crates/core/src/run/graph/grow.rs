@@ -251,7 +251,7 @@ impl Run {
         }
     }
 
-    /// The same for a step that has begun and has steps of its own.
+    /// Whether a step that has begun and has steps of its own can move on without an input: it may grow, or has to end.
     fn group_follows(
         &self,
         step: StepIndex,

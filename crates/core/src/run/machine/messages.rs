@@ -173,7 +173,7 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    /// The same with a traceback and log lines, if there are any.
+    /// Attaches a traceback and log lines to this outcome, if there are any.
     #[must_use]
     pub fn traced(self, trace: Option<ErrorTrace>) -> Self {
         match trace {

@@ -22,7 +22,7 @@ pub enum Mark {
 }
 
 impl Mark {
-    /// That of an event.
+    /// The mark of an event.
     pub fn of(event: &Event) -> Self {
         match event {
             Event::RunReopened { round, .. } => Self::Reopened(*round),
@@ -34,7 +34,7 @@ impl Mark {
         }
     }
 
-    /// That of an event of the type `name`, as users read it, in `round`. It must agree with [`Mark::of`].
+    /// The mark of an event in `round`, given the `name` of its type as users read it. It must agree with [`Mark::of`].
     pub fn named(name: &str, round: Round) -> Self {
         match name {
             "run_accepted" => Self::Accepted,

@@ -15,7 +15,7 @@ impl Run {
         self.facts.warnings.list.iter().map(|(_, warning)| warning)
     }
 
-    /// Those that the events behind `after` have added, up to `last`.
+    /// The warnings added since the event `after`, up to and including the event `last`.
     pub(in crate::run) fn warnings_between(&self, after: Seq, last: Seq) -> Vec<Warning> {
         let listed = self.facts.warnings.list.iter();
         let added = listed.filter(|(seq, _)| after < *seq && *seq <= last);
@@ -32,7 +32,8 @@ impl Run {
         self.warnings_of(step, &[Warning::new(kind, message)], None)
     }
 
-    /// The same for several. `entry` is the number of the entry that has brought them, if the step is a function.
+    /// The fact that gives several warnings about a step; `None` if there is nothing to record. If the step is a
+    /// function, `entry` is the number of the entry that brought the warnings.
     pub(in crate::run) fn warnings_of(
         &self,
         step: StepIndex,
@@ -45,7 +46,8 @@ impl Run {
         self.warnings_in_any_phase(step, given, entry)
     }
 
-    /// The same without a look at the phase, for a decision that reopens the run first.
+    /// The fact that gives several warnings about a step, as `warnings_of` makes it, but whatever the run's phase is.
+    /// This is for a decision that reopens the run first.
     pub(super) fn warnings_in_any_phase(
         &self,
         step: StepIndex,

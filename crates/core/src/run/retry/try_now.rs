@@ -26,7 +26,7 @@ impl Run {
         self.request_attempts(cx, steps, Rejected::NoNextAttempt(address.to_string()))
     }
 
-    /// The same for every step that is between two attempts, and every function that is held.
+    /// Makes the next attempt due for every step that is between two attempts, and runs every held function again.
     pub(in crate::run) fn try_all_now(&self, cx: &mut Context<'_>) -> Result<(), Rejected> {
         let agenda = &self.facts.agenda;
         let held = agenda

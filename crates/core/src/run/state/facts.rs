@@ -103,9 +103,9 @@ pub(in crate::run) struct Agenda {
 pub(in crate::run) struct Calls {
     /// Calls that are running.
     pub(in crate::run) running: usize,
-    /// Those of them that continue outside the node.
+    /// The running calls that continue outside the node.
     pub(in crate::run) outside: usize,
-    /// Those of them that are recorded as waiting for a worker, or in the queue of their tool.
+    /// The running calls that are recorded as waiting for a worker, or in the queue of their tool.
     pub(in crate::run) queued: usize,
     /// Whether a crash was counted against a step, or one was lost twice in a row. All starts are eager from then on.
     pub(in crate::run) is_suspect: bool,

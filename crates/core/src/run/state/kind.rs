@@ -178,7 +178,7 @@ impl RunKind {
     ];
     /// The tool of the steps of a bulk action. No plan of a user can call the tool of a job.
     pub const BULK_TOOL: &str = "crane:bulk";
-    /// That of an erasure.
+    /// The tool of the steps of an erasure.
     pub const ERASURE_TOOL: &str = "crane:erase";
     pub(crate) const EVALUATION_TOOL: &str = "crane:eval";
     /// The key of the label that the run of an evaluation has.

@@ -62,7 +62,7 @@ pub(in crate::run) struct Group {
     pub(in crate::run) task: Memo<Arc<ModelTask>>,
     /// The output, once somebody has asked for it: it follows from the steps.
     pub(in crate::run) output: Memo<Json>,
-    /// The same of the error, which lists all items that have failed.
+    /// The error, once somebody has asked for it. It lists all items that have failed.
     pub(in crate::run) error: Memo<Option<Json>>,
 }
 
@@ -93,7 +93,7 @@ impl Items {
         }
     }
 
-    /// The same with so many items for each part.
+    /// Divides the items into slices, with `size` items for each part.
     pub(in crate::run) fn in_slices(self, size: u32) -> Self {
         Self { size, ..self }
     }

@@ -115,15 +115,15 @@ pub(in crate::run) struct Claims {
     pub(in crate::run) routes: BTreeMap<Arc<str>, &'static dyn Prompts>,
 }
 
-/// The same for one occasion.
+/// Which recorded calls one caller, the function or a local call in it, has used on one occasion.
 #[derive(Clone, Debug, Default)]
 pub(in crate::run) struct CallerClaims {
     pub(in crate::run) occasion: Occasion,
     /// The calls that are not used.
     pub(in crate::run) unused: BTreeSet<StepIndex>,
-    /// The same under each of their hashes.
+    /// The unused calls, under each of their hashes.
     pub(in crate::run) by_hash: BTreeSet<(u128, StepIndex)>,
-    /// The same under the hash of each of their [matches](RequestMatch::masked).
+    /// The unused calls, under the hash of each of their [matches](RequestMatch::masked).
     pub(in crate::run) by_match: BTreeSet<(u128, StepIndex)>,
     /// The calls that have answered another prompt than their own, under [`RequestTerms::masked`].
     pub(in crate::run) given_away: BTreeSet<(u128, StepIndex)>,

@@ -21,7 +21,7 @@ pub(in crate::run) type Failure = Option<(FailureReason, Arc<str>)>;
 pub(in crate::run) struct Undos {
     /// The steps with an undo whose effect stands.
     pub(in crate::run) done: BTreeMap<StepIndex, Done>,
-    /// Those that were undone since the last retry.
+    /// The steps that were undone since the last retry.
     pub(in crate::run) undone: BTreeSet<StepIndex>,
     /// Completed steps that a retry looks at again, as they were.
     pub(in crate::run) earlier: BTreeMap<StepIndex, StepState>,
@@ -56,7 +56,7 @@ pub(in crate::run) enum UndoneBy {
     Call,
     /// The undos of its child, which has completed.
     Child,
-    /// Those of a child that has tried them already: they are only repeated on request.
+    /// The undos of a child that has already tried them. They are only repeated on request.
     ChildAgain,
 }
 

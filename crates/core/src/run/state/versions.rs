@@ -10,9 +10,9 @@ use crate::workflow::{Caller, Version, VersionWish};
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct Versions {
     pub(in crate::run) wish: VersionWish,
-    /// That of the latest attempt that a worker has taken.
+    /// The code version of the latest attempt that a worker has taken.
     pub(in crate::run) latest: Option<Arc<str>>,
-    /// That of the latest one that was not held, with the event that names it.
+    /// The code version of the latest attempt that was not held, with the event that names it.
     pub(in crate::run) own: (Seq, Option<Arc<str>>),
     /// What `own` becomes again if the latest attempt is held.
     before: (Seq, Option<Arc<str>>),

@@ -67,7 +67,7 @@ pub(in crate::run) struct Workflow {
     pub(in crate::run) acted_on: Seq,
     /// The local calls that run in the current attempt of the function.
     pub(in crate::run) running: BTreeSet<StepIndex>,
-    /// Those that still run though that attempt has ended, each with whether it was lost.
+    /// The local calls that still run although the function's attempt has ended, each with whether it was lost.
     pub(in crate::run) orphans: BTreeMap<StepIndex, bool>,
     /// The calls with an unknown outcome, by their target.
     pub(in crate::run) unknown: BTreeSet<(ToolName, StepIndex)>,
@@ -148,7 +148,7 @@ pub(in crate::run) struct Changes {
 }
 
 impl Changes {
-    /// Those in an event; `None` if it has none.
+    /// The changes that an event records; `None` if it has none.
     pub(in crate::run) fn of(paths: &[Arc<str>], value: &Json) -> Option<Self> {
         (!paths.is_empty()).then(|| Self {
             paths: paths.to_vec(),
@@ -192,7 +192,7 @@ impl Stage {
 }
 
 impl CallState {
-    /// That of a call which this event adds, before it follows its step.
+    /// The first state of a call that the event `seq` adds, before the state follows the call's step.
     pub(in crate::run) fn new(call: &RecordedCall, seq: Seq, is_kept: bool) -> Self {
         Self {
             stage: Stage::Dormant,

@@ -63,7 +63,7 @@ pub(in crate::run) fn input(input: &Value) -> Cow<'_, Value> {
     Cow::Owned(hidden)
 }
 
-/// The same of what a step has beside its input; a group has the inputs of its steps there.
+/// The members that a step has beside its input, without credentials. A group has the inputs of its steps there.
 pub(in crate::run) fn members(members: &Map<String, Value>) -> Cow<'_, Map<String, Value>> {
     if !members.values().any(has_credentials) {
         return Cow::Borrowed(members);
@@ -73,7 +73,7 @@ pub(in crate::run) fn members(members: &Map<String, Value>) -> Cow<'_, Map<Strin
     Cow::Owned(hidden)
 }
 
-/// The same of a JSON text: a resolved input, or a whole plan.
+/// A JSON text without credentials. The text is a resolved input or a whole plan.
 pub(in crate::run) fn json(text: &Json) -> Cow<'_, Json> {
     hidden(text).map_or(Cow::Borrowed(text), Cow::Owned)
 }

@@ -41,7 +41,8 @@ pub(in crate::run) struct NamedPayloads {
 pub(in crate::run) struct PayloadCache {
     /// Each with the last event that needed it.
     cached: BTreeMap<PayloadHash, (Payload, Seq)>,
-    /// Those that were loaded once, and the bytes of those that had to be loaded again.
+    /// The payloads that were loaded at least once. `reloaded_bytes` counts the bytes of those that had to be loaded
+    /// again.
     loaded_once: BTreeSet<PayloadHash>,
     reloaded_bytes: usize,
     reads: Reads,

@@ -54,7 +54,7 @@ impl<'a> Inside<'a> {
         }
     }
 
-    /// The same with what a call has just given.
+    /// Adds the output that a call has just returned to what expressions can see.
     pub(in crate::run) fn with_output(self, output: &'a Json) -> Self {
         Self {
             output: Some(output),

@@ -26,7 +26,7 @@ struct Question {
 }
 
 impl OpenQuestions {
-    /// Those of this run.
+    /// The questions that `run` has open now.
     pub fn of(run: &Run) -> Self {
         let steps = run
             .facts

@@ -105,7 +105,7 @@ pub enum Lineage {
     /// All runs.
     #[default]
     Any,
-    /// Those without a parent.
+    /// The runs without a parent.
     TopLevel,
     /// The children of this run.
     ChildrenOf(RunId),

@@ -90,7 +90,7 @@ impl<'a> Situation<'a> {
         }
     }
 
-    /// The same with only the beginning of a long question.
+    /// Shortens a long question that the step waits for to its beginning.
     pub(super) fn brief(self) -> Self {
         Self {
             waiting_for: self.waiting_for.map(Waiting::brief),
@@ -161,7 +161,7 @@ impl Waiting<'_> {
         }
     }
 
-    /// The same with only the beginning of a long question, which may quote a payload.
+    /// Leaves out the call, and shortens a long question to its beginning, since it may quote a payload.
     pub(super) fn brief(mut self) -> Self {
         self.call = None;
         if let Some(text) = &mut self.text
@@ -192,16 +192,16 @@ pub struct LoopProgress {
     pub total: Option<u32>,
     /// Items or turns that have begun.
     pub begun: u32,
-    /// Those of them that have not ended.
+    /// Items or turns that have begun and not ended.
     pub running: u32,
-    /// Those that failed.
+    /// Items or turns that have failed.
     pub failed: u32,
     /// Nothing new begins in the step, and what had begun is being given up.
     pub is_stopped: bool,
 }
 
 impl LoopProgress {
-    /// That of a step; `None` if it has not begun, or has no steps of its own.
+    /// The progress of a step; `None` if it has not begun, or has no steps of its own.
     pub fn of(run: &Run, step: StepIndex) -> Option<Self> {
         let group = run.facts.groups.get(&step)?;
         if run.is_sliced(step) {
@@ -393,7 +393,7 @@ pub fn run_waits_for(run: &Run, status: RunStatus) -> Option<Waiting<'_>> {
 }
 
 impl PartCounts {
-    /// Those of a group or loop.
+    /// Counts the parts of a group or loop.
     pub(super) fn of(run: &Run, step: StepIndex) -> Option<Self> {
         let group = run.facts.groups.get(&step)?;
         let code = run.code_of(step).map(|code| run.facts.graph.part_of(code));

@@ -17,7 +17,7 @@ use crate::run::{Run, StepState};
 pub struct ValueBudget(usize);
 
 impl Default for ValueBudget {
-    /// That of an empty response.
+    /// The budget of an empty response.
     fn default() -> Self {
         Self(RESPONSE_VALUE_BYTES)
     }

@@ -43,7 +43,7 @@ impl Run {
         self.facts.signals.approvers.insert(step, approvers);
     }
 
-    /// The same for a wait that begins.
+    /// Notes the approvers that the plan names for a wait that begins, if it names any.
     pub(in crate::run) fn note_planned_approvers(&mut self, step: StepIndex) {
         if let Some(approvers) = self.definition(step).and_then(Step::approvers).cloned() {
             self.name_approvers(step, approvers);

@@ -74,7 +74,7 @@ impl From<&Given> for Answer {
 /// The signals of a run.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct Signals {
-    /// Those that no wait has taken, by name, oldest first.
+    /// The signals that no wait has taken, by name, oldest first.
     kept: BTreeMap<Arc<str>, VecDeque<Given>>,
     /// Answers to one certain wait.
     direct: BTreeMap<StepIndex, Given>,

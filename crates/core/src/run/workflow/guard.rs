@@ -63,8 +63,8 @@ impl<'r> Unreached<'r> {
         unreached
     }
 
-    /// Those with the target of a new call, unless both have labels and these differ. Each list has those of one scope
-    /// by label, and then the oldest first.
+    /// The unreached calls with the same target as a new call, except where both have labels and these differ. Each
+    /// list has the calls of one scope, ordered by label and then oldest first.
     fn alike<'u>(
         &'u self,
         scopes: &'u [Scope],

@@ -35,7 +35,7 @@ pub(in crate::api) enum Need {
     Token,
     /// A token with this role, or with one that includes it.
     Role(Role),
-    /// The same, or a token with the role `work`, which the handler may limit.
+    /// A token with this role or one that includes it, or a token with the role `work`, which the handler may limit.
     RoleOrWork(Role),
     /// The role `operate`, or `submit` or `approve` with a group. The run decides whether that group counts.
     Approver,
@@ -50,11 +50,12 @@ pub(in crate::api) enum Reach {
     Open,
     /// The first parameter of the route must be a run of the tenant. The response is freed of shared load.
     OwnRun,
-    /// The same where the response shows no run, and so is left as it is.
+    /// The first parameter of the route must be a run of the tenant. The response shows no run, so it is left as it is.
     OwnValue,
     /// The handler keeps to the tenant, by its [`Scope`](super::bound::Scope).
     Scoped,
-    /// The same, and the response shows runs, which are freed of shared load.
+    /// The handler keeps to the tenant. The response shows runs, so the load of shared caps and workers is removed from
+    /// it.
     ScopedRuns,
 }
 
@@ -274,7 +275,8 @@ pub(in crate::api) fn permit(caller: &Principal, needed: Role) -> Result<(), Api
     permit_token(caller, false, needed)
 }
 
-/// The same where it is known whether the token `also_works`, which the error then says.
+/// Checks that the caller has the role `needed`. If the token also has the role `work` (`also_works`), the error says
+/// so.
 pub(in crate::api) fn permit_token(
     caller: &Principal,
     also_works: bool,

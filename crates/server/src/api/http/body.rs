@@ -68,7 +68,7 @@ pub(in crate::api) async fn read(
     Ok((grammar, parse(grammar, &bytes, limit.bytes)?))
 }
 
-/// The same without parsing it.
+/// Reads a body of at most `limit` bytes in one of `grammars`. Returns its grammar and its bytes without parsing them.
 pub(in crate::api) async fn read_unparsed(
     headers: &HeaderMap,
     body: Body,
@@ -97,7 +97,7 @@ pub(in crate::api) async fn read_json(
     }
 }
 
-/// The same as options; an empty body and `null` have none.
+/// Reads options from a JSON body of at most `limit` bytes. An empty body and `null` give the default options.
 pub(in crate::api) async fn read_options<T: DeserializeOwned + Default>(
     request: Request,
     limit: impl Into<BodyLimit>,

@@ -49,7 +49,7 @@ impl Auditor {
         self.record_of(None, action, subject, detail);
     }
 
-    /// The same for an entry that is erased with a run.
+    /// Records an order that was accepted. If `run` is given, the entry is erased together with that run.
     pub(super) fn record_of(&self, run: Option<RunId>, action: &str, subject: &str, detail: &str) {
         self.log.record(AuditNote {
             by: self.by.clone(),

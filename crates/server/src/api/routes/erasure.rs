@@ -23,7 +23,7 @@ pub(in crate::api) fn routes() -> Routes {
 
 /// Erases an ended run, with its children, forks and deliveries, and the files that only they name.
 ///
-/// Those of them that have not ended are stopped without undos. A new run does the work, and can be followed like any
+/// Any of these runs that has not ended is stopped without undos. A new run does the work, and can be followed like any
 /// other. Its result is `{runs, stopped, files, note}`.
 #[utoipa::path(
     post, path = "/runs/{id}/erase", tag = "runs", operation_id = "erase_run",

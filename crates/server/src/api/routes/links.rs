@@ -291,7 +291,7 @@ async fn view(api: &Api, token: &str) -> Result<LinkView, ApiError> {
     view.map_err(refusal)?.ok_or_else(unknown)
 }
 
-/// The same with the calls that wait there for their approval.
+/// What a link leads to, together with the calls that wait there for their approval.
 async fn view_with_calls(api: &Api, token: &str) -> Result<(LinkView, Calls), ApiError> {
     let view = view(api, token).await?;
     let calls = arguments::calls(api, token, &view).await?;

@@ -24,7 +24,7 @@ use response::Refused;
 
 /// The route of requests.
 pub(in crate::api) const ROUTE: &str = "/api/v1/proxy/{token}/{parent}/{*route}";
-/// The same in the OpenAPI document, which has no parameters with slashes.
+/// The route of proxied requests as the OpenAPI document has it, since OpenAPI has no parameters with slashes.
 pub(in crate::api) const DOCUMENTED: &str = "/api/v1/proxy/{token}/{parent}/{route}";
 
 pub(super) fn routes() -> Routes {

@@ -233,7 +233,7 @@ fn permit_tool(caller: &Principal, tool: &ToolName) -> Result<(), ApiError> {
         .with(json!({ "needed": Role::Work, "tool": tool })))
 }
 
-/// The same for the tool of a task.
+/// Checks that the caller's token is valid for the tool of a task.
 fn permit_task(caller: &Principal, task: &str) -> Result<(), ApiError> {
     let parts = caller.tools.as_ref().and_then(|_| parts_of(task));
     parts.map_or(Ok(()), |(_, tool)| {

@@ -81,7 +81,7 @@ impl Agent {
         Self::with_settings("", budget, script).await
     }
 
-    /// The same with more settings of its model.
+    /// Starts the agent, with `settings` added to the configuration of its model.
     async fn with_settings(
         settings: &str,
         budget: Value,

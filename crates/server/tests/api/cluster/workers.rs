@@ -30,7 +30,7 @@ impl Fleet {
         Self::with(count, declaration, |_, _| {}).await
     }
 
-    /// The same with changes to the options of each node, by its number.
+    /// Starts `count` nodes. `change` gets the number and the options of each node, and may change the options.
     async fn with(count: usize, declaration: Value, change: impl Fn(usize, &mut Options)) -> Self {
         let (network, config) = (Network::default(), Config::default());
         let (store, mut pace) = (Arc::new(MemoryStore::new()), JoinSet::new());

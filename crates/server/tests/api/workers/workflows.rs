@@ -9,7 +9,7 @@ impl Shop {
         Self::open(json!({ "workflow": settings })).await
     }
 
-    /// The same with the secret `s3cret`.
+    /// A node on which `t` is a workflow, and which has the secret `s3cret`.
     pub(super) async fn with_secret() -> Self {
         let mut config = Config::default();
         let source = crane_actors::secrets::Source::Value(Ok("s3cret".to_owned()));

@@ -103,7 +103,7 @@ pub(crate) struct Receiver {
     dir: PathBuf,
     /// The files of this round.
     named: HashSet<PathBuf>,
-    /// Those of the round before.
+    /// The files of the previous round.
     before: HashSet<PathBuf>,
     open: Option<(PathBuf, File)>,
     unsynced: usize,

@@ -58,7 +58,8 @@ impl Layer {
 
 /// Layers that are read together.
 pub(super) struct Layers {
-    /// Those that have an entry left, each with its age. The last has the lowest key, and is the newest with that key.
+    /// The layers that have an entry left, each with its age. The last has the lowest key, and is the newest with that
+    /// key.
     layers: Vec<(Layer, usize)>,
     /// The key that was passed last.
     passed: Vec<u8>,

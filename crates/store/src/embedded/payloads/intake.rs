@@ -30,7 +30,7 @@ pub(crate) struct QueuedAppend {
 struct Inner {
     /// A run is here until its last append was passed on.
     queued: RunMap<VecDeque<QueuedAppend>>,
-    /// Those of them for which no thread works, by the lane of their next append.
+    /// The queued runs for which no thread works, by the lane of their next append.
     ready: [VecDeque<RunId>; LANES],
     /// Appends that a thread has taken and whose outcome is unknown.
     in_progress: RunMap<usize>,

@@ -20,7 +20,7 @@ struct Counted {
     bytes: u64,
     /// The runs that name a payload, or the payloads that name a chunk.
     owners: u32,
-    /// Those of them that have come into history.
+    /// How many of the owners have become part of the history.
     ended: u32,
     /// The chunks of its recipe, each once. All recipes share the memory of a name.
     chunks: Box<[Arc<PayloadHash>]>,

@@ -238,7 +238,7 @@ async fn a_journal_that_does_not_sync_is_noticed() {
     }
 }
 
-/// The same control for the files of payloads, and for their directory.
+/// A negative control: if the files of payloads or their directory are not synced, a power loss must be noticed.
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_payload_that_is_not_synced_is_noticed() {
@@ -261,7 +261,7 @@ async fn a_payload_that_is_not_synced_is_noticed() {
     }
 }
 
-/// The same control for the files of the large table.
+/// A negative control: if the files of the large table are not synced, a power loss must be noticed.
 #[tokio::test]
 async fn a_file_of_the_large_table_that_is_not_synced_is_noticed() {
     let plan = Plan {

@@ -148,8 +148,8 @@ async fn copy_marks(copier: &Copier<'_>, rows: &[Row]) -> Result<(), Error> {
     verify(stored.len() == rows.len(), "marks")
 }
 
-/// Those without a run keep the order in which they will be forgotten. Scores were copied with their runs, and
-/// readers make digests again.
+/// Copies the receipts of a table. Receipts without a run keep the order in which they will be forgotten. Scores and
+/// digests are left out: scores were copied with their runs, and readers make digests again.
 async fn copy_receipts(copier: &Copier<'_>, table: &Table, kind: Kind) -> Result<(), Error> {
     let next =
         |last: Option<&Receipt>| copier.source.look(|_, rows| rows.next_receipt(table, last));

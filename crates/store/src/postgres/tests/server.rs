@@ -88,7 +88,8 @@ impl Server {
         Self::start_with(|_| options.to_owned())
     }
 
-    /// The same, with options that name files which `prepare` has put into its directory.
+    /// Starts a server of the test's own. `prepare` puts files into its directory, and returns further options that
+    /// name those files.
     pub(crate) fn start_with(prepare: impl FnOnce(&Path) -> String) -> Self {
         let server = Self {
             bin: installed(),

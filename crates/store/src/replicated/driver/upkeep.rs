@@ -91,7 +91,8 @@ impl Driver {
         })
     }
 
-    /// The same without a pause before the clocks of the others are read again. Returns the horizon that is applied.
+    /// Proposes a new horizon, as `move_horizon` does, but without a pause before the clocks of the other members are
+    /// read again. Returns the horizon that is applied.
     pub(super) fn move_horizon_now(&mut self) -> Timestamp {
         self.upkeep.clocks_at = self.now;
         self.move_horizon();

@@ -26,7 +26,7 @@ pub(super) struct Asked {
 }
 
 impl Asked {
-    /// The same call as an exported source has it, if that differs: without credentials.
+    /// This call without its credentials, as an exported source has it; `None` if that makes no difference.
     pub(super) fn as_exported(&self) -> Option<Self> {
         let Cow::Owned(input) = hide::json(&self.input) else {
             return None;

@@ -38,7 +38,8 @@ impl Inheritance {
         }
     }
 
-    /// That of a replay that rehearses an open function. It stores nothing of the record, which it reads when it runs.
+    /// What a replay takes over when it rehearses an open function. It stores nothing of the function's record, which
+    /// the replay reads when it runs.
     pub fn of_rehearsal(source: RunId, function: &OpenFunction, evaluation: RunId) -> Self {
         let options = Options {
             evaluation: Some(evaluation),

@@ -45,7 +45,8 @@ pub struct Gathering {
     pub(in crate::run) on_behalf_of: Option<Arc<str>>,
     /// The hash of its fixed inputs, if a page has sent the turn's message.
     pub(in crate::run) fixed: Option<u128>,
-    /// That of its rewind. A message must not escape a graver one by joining the turn.
+    /// The extent of the rewind that affects the turn, if any. A message must not escape a graver rewind by joining the
+    /// turn.
     pub(in crate::run) extent: Option<Extent>,
 }
 

@@ -59,7 +59,7 @@ impl Family {
         self.turn(self.root, [submit, Input::Start]);
     }
 
-    /// The same for a fork whose stored events are edited before it starts.
+    /// Forks the parent, and applies `edit` to the fork's stored events before the fork starts.
     pub(super) fn fork_stored_as(&mut self, plan: &Value, edit: impl Fn(&mut Event)) {
         let submit = self.add_fork(plan, &[]);
         self.tell(submit);

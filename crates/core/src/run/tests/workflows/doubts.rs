@@ -36,7 +36,7 @@ fn paying(call: Value) -> Flow {
     paying_in(&order(json!({})), call)
 }
 
-/// The same after its payment has timed out.
+/// A run that has booked a room, and whose payment is in doubt because it timed out.
 fn in_doubt(how: &str) -> Flow {
     let mut flow = paying(pay(how));
     flow.say(json!({"results": [raised("p", "timeout")]}));

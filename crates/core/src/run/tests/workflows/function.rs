@@ -11,7 +11,7 @@ use crate::workflow::{
 /// What a branch does next.
 #[derive(Clone, Debug)]
 struct Op {
-    /// The same in every attempt, so that a second effect can be told from another call.
+    /// A label that stays the same in every attempt, so that a second effect can be told from another call.
     label: String,
     kind: usize,
 }

@@ -189,7 +189,7 @@ impl Flow {
         }
     }
 
-    /// The same from within a local call.
+    /// A request of `order` with an id of its own, made from within the local call `parent`.
     fn request_in(&mut self, parent: &str, digest: RequestDigest) -> ProxyInput {
         ProxyInput {
             parent: Some(parent.into()),

@@ -14,7 +14,7 @@ struct Op {
     name: usize,
     /// How often its input was edited.
     input: usize,
-    /// The same for the instructions of a model.
+    /// How often the instructions for its model were edited.
     prompt: usize,
     is_renamed: bool,
 }

@@ -68,7 +68,7 @@ fn asked_again() -> Flow {
     flow
 }
 
-/// The same after a mail, so that it is held.
+/// A run whose version 2 has proposed 900 after a mail was sent, so that the run is held.
 fn held() -> Flow {
     let mut flow = approved();
     flow.run_local(local("mail", "mail"));

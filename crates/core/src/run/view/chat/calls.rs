@@ -36,7 +36,7 @@ pub(super) struct ShownCall {
 }
 
 impl ShownCall {
-    /// That of a step, if the sight lists it.
+    /// The call of `step` as a page sees it; `None` if `sight` does not list it.
     pub(super) fn of(sight: &Sight, run: &Run, step: StepIndex) -> Option<Self> {
         Some(Self {
             name: sight.name_of(run, step)?.to_owned(),

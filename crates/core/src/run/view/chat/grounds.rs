@@ -6,7 +6,7 @@ use crate::delta::StepDelta;
 use crate::ids::Attempt;
 use crate::model::Grounds;
 
-/// Those of one step.
+/// The reasoning and the sources that a page is shown for one step.
 #[derive(Debug, Default)]
 pub(super) struct ShownGrounds {
     shows_reasoning: bool,

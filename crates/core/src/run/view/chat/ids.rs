@@ -20,7 +20,7 @@ pub fn run_of_id(id: &str) -> Option<RunId> {
     run.parse().ok().filter(|_| is_own)
 }
 
-/// That of the answer which follows so many others of its run.
+/// The id of an answer, where `earlier` is the number of answers before it in its run.
 pub(super) fn of_answer(run: RunId, earlier: usize) -> String {
     match earlier {
         0 => run.to_string(),

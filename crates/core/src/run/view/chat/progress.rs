@@ -89,7 +89,7 @@ pub(super) fn status(sight: &Sight, run: &Run, at_work: &[StepIndex]) -> Status 
 }
 
 impl Status {
-    /// That of a turn of which no more is known than this.
+    /// The status of a turn of which only the run's status is known.
     pub(super) fn of(status: RunStatus) -> Self {
         match status {
             RunStatus::Pending | RunStatus::Running => Self::Running,

@@ -30,7 +30,7 @@ pub struct Sight {
     /// The targets and labels of the calls that are shown.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tools: Vec<String>,
-    /// Those of the calls whose approvals the page may answer. They are shown, too.
+    /// The targets and labels of the calls whose approvals the page may answer. These calls are shown, too.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub confirm: Vec<String>,
     /// The inputs that the pass fixes. No call shows an argument with the name and the value of one.

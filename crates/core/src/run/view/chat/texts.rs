@@ -36,7 +36,7 @@ pub(super) struct ShownText {
 }
 
 impl ShownText {
-    /// That of a step, if the sight selects it.
+    /// The text of `step` as a page sees it; `None` if `sight` does not select it.
     pub(super) fn of(sight: &Sight, run: &Run, step: StepIndex, address: &Address) -> Option<Self> {
         let (executor, definition) = (run.executor(step), run.definition(step)?);
         let named = sight.steps.as_deref().map(StepNames);

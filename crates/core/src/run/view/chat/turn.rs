@@ -31,7 +31,7 @@ pub struct TurnMessages {
     has_words: bool,
     /// The message that has started the turn, if a pass has sent it.
     sent: Option<UserMessage>,
-    /// Those that have answered its questions.
+    /// The user's messages that have answered the turn's questions.
     answers: Vec<UserMessage>,
     /// The result, if it is a string.
     result: String,
@@ -385,7 +385,8 @@ impl Draft {
 }
 
 impl Answer {
-    /// That of a turn whose run is gone. The result is no reference.
+    /// The answer of a turn whose run is gone, made from its status and result. `result` must be the value itself, not
+    /// a reference to a payload.
     pub fn of_result(run: RunId, status: RunStatus, result: Option<&Json>) -> Self {
         let result = result.filter(|_| status == RunStatus::Completed);
         let text = result.and_then(|result| serde_json::from_str::<String>(result.as_str()).ok());

@@ -34,7 +34,7 @@ pub struct Wanted {
 #[derive(Debug, Default)]
 pub(super) struct Values {
     lent: BTreeMap<(PayloadHash, usize), String>,
-    /// Those of each `llm` or `agent` step.
+    /// What the view needs of the model's task, for each `llm` or `agent` step.
     terms: BTreeMap<StepIndex, Terms>,
     /// The manner of each proxied call that stores its settings itself.
     manners: BTreeMap<StepIndex, Manner>,

@@ -40,7 +40,7 @@ pub(super) struct Shape {
 }
 
 impl Shape {
-    /// The same as a frame.
+    /// Turns this shape into a frame around the shapes `inside`.
     pub(super) fn around(self, inside: Siblings) -> Self {
         let (columns, height) = inside.size();
         let members = inside.shapes.iter().map(|shape| shape.id.clone()).collect();

@@ -30,7 +30,7 @@ struct Times {
 
 /// How the prompt of a recorded request has been changed.
 pub(super) struct Edit {
-    /// The same for all requests with these two prompts.
+    /// A hash of the old and the new prompt. It is equal for all requests with these two prompts.
     pub(super) hash: u128,
     /// The tools that are gone, or through which an answer has another schema now.
     pub(super) lost_tools: Vec<String>,

@@ -33,7 +33,7 @@ pub(in crate::run::workflow) struct Replacement {
 }
 
 impl<'r> Position<'r> {
-    /// That of an entry. The replay of an evaluation has none, since it asks nobody.
+    /// The position of a function when it sends an entry. The replay of an evaluation has none, since it asks nobody.
     pub(super) fn of(run: &'r Run, workflow: StepIndex, unreached: &[Arc<str>]) -> Option<Self> {
         let record = run.record(workflow).filter(|_| !run.is_replay())?;
         let unreached = unreached.iter().filter_map(|id| Some(record.find(id)?.0));
@@ -47,8 +47,8 @@ impl<'r> Position<'r> {
         })
     }
 
-    /// That of a request to a model, if a recorded question may still be ahead. Only the waits that the function has
-    /// passed are known to be reached.
+    /// The position of a function when it sends a request to a model, if a recorded question may still be ahead. Only
+    /// the waits that the function has passed are known to be reached.
     pub(in crate::run::workflow) fn of_request(run: &'r Run, workflow: StepIndex) -> Option<Self> {
         let mut position = Self::of(run, workflow, &[])?;
         let (record, passed) = (position.record, run.live.functions.passed.get(&workflow));
@@ -132,8 +132,8 @@ impl<'r> Position<'r> {
         noted.filter(|step| self.is_result(*step) && self.is_reached(*step))
     }
 
-    /// The questions that it has reached, and that a person has answered or may answer. Silence counts if it means yes.
-    /// Those that an earlier entry has found unreplaced are left out.
+    /// The questions that the function has reached, and that a person has answered or may answer. Silence counts if it
+    /// means yes. A question is left out if an earlier entry found nothing replaced in it.
     pub(super) fn questions(&self) -> impl Iterator<Item = StepIndex> {
         let run = self.run;
         let counts = move |step: &StepIndex| match run.status_of(*step) {

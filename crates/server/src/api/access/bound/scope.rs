@@ -48,7 +48,7 @@ impl Scope {
         })
     }
 
-    /// That of the caller of a request, if it is bound.
+    /// The scope of a request's caller; `None` if the caller is not bound to a tenant.
     pub(in crate::api) fn of(parts: &Parts, api: &Api) -> Result<Option<Self>, ApiError> {
         let bound = parts.extensions.get::<Bound>();
         bound.map(|bound| Self::new(api, bound)).transpose()

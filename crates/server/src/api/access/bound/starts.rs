@@ -59,7 +59,7 @@ impl Scope {
         )))
     }
 
-    /// The same for a workflow, which must also be declared.
+    /// Refuses a workflow that is not in `starts`, or that no worker has declared.
     pub(in crate::api) async fn check_workflow(&self, name: &str) -> Result<(), ApiError> {
         self.check_start(name)?;
         let plan = Box::pin(self.api.node.runtime().workflow_plan(name)).await;
@@ -71,7 +71,7 @@ impl Scope {
         Err(ApiError::invalid(&[Finding { path, message }]))
     }
 
-    /// The same for a turn of the threads with this name, which a workflow in `starts` may have in place of its own.
+    /// Refuses a turn of the threads called `name`, unless `starts` has that name or a workflow whose threads have it.
     pub(in crate::api) fn check_thread(&self, name: &str) -> Result<(), ApiError> {
         let has_thread = |workflow: &str| {
             let declared = self.api.node.runtime().tool(workflow)?.declared?;

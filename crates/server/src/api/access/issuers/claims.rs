@@ -24,7 +24,7 @@ impl Claims {
         find(&self.0, name)
     }
 
-    /// The same if it is a string that is not empty.
+    /// The claim with this name or path, if it is a string that is not empty.
     pub(super) fn text(&self, name: &str) -> Option<&str> {
         self.get(name)?.as_str().filter(|text| !text.is_empty())
     }

@@ -15,7 +15,7 @@ use crate::token::issuer::{DISCOVERY, is_local_http, is_loopback};
 
 /// The media type of most documents.
 pub(super) const JSON: &str = "application/json";
-/// Those of a set of keys. Kubernetes offers only the second.
+/// The media types of a set of keys. Kubernetes offers only the second.
 const KEY_SET: &str = "application/json, application/jwk-set+json";
 
 /// What a provider says of itself. Those that only issue tokens to programs have no endpoints.

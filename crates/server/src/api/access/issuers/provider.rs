@@ -31,7 +31,7 @@ pub(crate) fn describe_metrics() {
 /// An identity provider.
 #[derive(Debug)]
 pub(super) struct Provider {
-    /// That of its first entry.
+    /// The name of the provider's first entry in `api.issuers`.
     name: String,
     url: String,
     /// The entries of `api.issuers` with its URL.

@@ -59,7 +59,7 @@ impl Issuers {
     /// Exchanges a code at the provider of the entry `name`, and returns the ID token.
     ///
     /// # Errors
-    /// Those of [`Self::verify`], also for a code that the provider refuses and for a provider that is down.
+    /// The errors of [`Self::verify`]. They are also used when the provider refuses the code or is down.
     pub(crate) async fn sign_in(&self, name: &str, code: &SignInCode) -> Result<String, ApiError> {
         let found = self.clients().find(|(own, ..)| *own == name);
         let (_, client, provider) = found.ok_or_else(|| {

@@ -86,7 +86,7 @@ impl Stage {
 }
 
 impl Baseline {
-    /// That of a page which has got all parts of `answer` in another way.
+    /// The baseline of a page that has received all parts of `answer` in another way.
     pub(super) fn of(answer: &Answer) -> Self {
         let parts = answer.parts.iter().filter_map(|part| match part {
             Part::Text(text) => Some(Had::text(text, text.text.len(), text.is_done)),

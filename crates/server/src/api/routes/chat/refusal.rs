@@ -1,6 +1,6 @@
 //! Errors as a page gets them.
 //!
-//! Those of the runtime are written for a backend, and may quote inputs, labels, the key of a thread or the names of
+//! The runtime's errors are written for a backend, and may quote inputs, labels, the key of a thread or the names of
 //! steps. So a page gets only their kind, with a text that is written here.
 
 use crane_api_types::ErrorType;
@@ -44,7 +44,8 @@ pub(super) fn of(error: impl Into<RouteError>) -> ApiError {
     refusal.because(error.cause.unwrap_or(error.message))
 }
 
-/// The same for the submission of a message. A conflict without details names nothing, and says what to do.
+/// The error that a page gets when the submission of its message fails. A conflict without details keeps its text,
+/// which names nothing and says what to do.
 pub(super) fn of_submission(error: RouteError) -> ApiError {
     let has_details = error
         .details

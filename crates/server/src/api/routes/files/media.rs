@@ -77,7 +77,8 @@ pub(super) fn type_of(headers: &HeaderMap, name: &str) -> Result<String, ApiErro
     }
 }
 
-/// The same for a type that was `given` in another way; `None` if it is malformed.
+/// The media type `given` in lower case, with no parameter but its charset; `None` if it is malformed. If `given` is
+/// empty or generic, the type follows from the file's `name`.
 pub(in crate::api) fn normalized(given: &str, name: &str) -> Option<String> {
     let essence = essence(given);
     // What clients send that were not told a type.

@@ -37,7 +37,7 @@ impl Html {
         self.element(tag, &[], |html| html.text(text));
     }
 
-    /// The same with a class.
+    /// Writes an element that has a class and contains nothing but text.
     pub(super) fn classed(&mut self, tag: &'static str, class: &'static str, text: &str) {
         self.element(tag, &[("class", class)], |html| html.text(text));
     }

@@ -30,7 +30,7 @@ pub(super) struct Question {
     pub(super) text: String,
     /// Its files, each once.
     pub(super) files: Vec<FileRef>,
-    /// Those of the call that it is about.
+    /// The arguments of the call that the question is about.
     pub(super) arguments: Map<String, Value>,
 }
 

@@ -105,9 +105,9 @@ struct Shown {
     summary: bool,
     /// What the response still has room for.
     budget: ValueBudget,
-    /// Those that are not read yet.
+    /// The runs of the page that are not read yet.
     runs: VecDeque<ListedRun>,
-    /// Those that are read and not written yet.
+    /// The JSON texts of the runs that are read but not written yet.
     texts: VecDeque<Bytes>,
     /// How long the reads have taken so far.
     read_time: Duration,

@@ -98,7 +98,8 @@ impl ScoresOfRuns {
         Ok(Self(api.node.runtime().scores(runs).await?))
     }
 
-    /// The same, but none if they cannot be read: a node whose store has closed still returns the runs of other nodes.
+    /// Reads the scores of `runs`, or returns no scores if that fails. So a node whose store has closed still returns
+    /// the runs of other nodes.
     pub(super) async fn read_or_none(api: &Api, runs: Vec<RunId>) -> Self {
         Self::read(api, runs).await.unwrap_or_else(|error| {
             tracing::warn!(%error, "runs are shown without their scores");

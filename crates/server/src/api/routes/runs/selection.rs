@@ -20,7 +20,7 @@ impl IntoParams for AllFilters {
     }
 }
 
-/// Those that the stream of changes takes.
+/// The filters that the stream of changes takes, as the parameters of a route.
 pub(super) struct FeedFilters;
 
 impl IntoParams for FeedFilters {

@@ -34,7 +34,7 @@ struct Sent {
     entries: Vec<Entry>,
 }
 
-/// The same for an [`EntriesResponse`].
+/// An [`EntriesResponse`], written straight from the types of the run machine.
 #[derive(Serialize)]
 struct Answered {
     entries: Vec<Answer>,

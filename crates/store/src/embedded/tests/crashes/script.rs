@@ -160,7 +160,8 @@ pub(super) async fn fail(plan: Plan, seed: u64, mortal: bool) -> (bool, Vec<Stri
     fail_in(plan, mortal, None, script).await
 }
 
-/// The same for any script, which may need larger segments.
+/// Plays any `script` against a store that fails as planned, and returns what `fail` does. `segment_bytes` is for a
+/// script that needs larger segments.
 pub(super) async fn fail_in(
     plan: Plan,
     mortal: bool,

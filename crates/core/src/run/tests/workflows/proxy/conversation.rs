@@ -61,7 +61,8 @@ impl Flow {
         self.settle_with(requests, "later")
     }
 
-    /// The same with this answer to each new request.
+    /// Sends requests at once, and lets time pass while any waits. Each new request is answered with `text`. Returns
+    /// what each request gets, and the seconds that passed.
     fn settle_with(&mut self, requests: &[ProxyInput], text: &str) -> (Vec<String>, u64) {
         let inputs = requests.iter().map(|it| Input::Proxy(Box::new(it.clone())));
         let mut answers = BTreeMap::from_iter(self.turn(inputs).proxied.clone());

@@ -1,5 +1,5 @@
-//! The turn for which a message waits. If that asks the page something, the message would wait forever, so its response
-//! has to show the question.
+//! Watches the turn that holds a thread's line while a new message waits behind it. If that turn asks the chat page a
+//! question, the message would wait forever, so the response to the message has to show the question.
 
 use bytes::Bytes;
 use crane_actors::passes::Pass;
@@ -24,7 +24,8 @@ pub(super) enum Watch {
 }
 
 impl Watch {
-    /// The holder, if it asks this page something while `own` waits.
+    /// The run of the turn that holds the thread's line, if it has a question or an approval open for this page while
+    /// the turn `own` waits behind it.
     pub(super) async fn asking(
         &mut self,
         api: &Api,

@@ -35,7 +35,8 @@ pub(super) struct Turn {
 #[derive(Clone, Copy)]
 pub(super) struct Current<'a> {
     pub(super) run: RunId,
-    /// Those of the user are empty, since they may be large and only a snapshot has them.
+    /// The turn's messages. The user's messages are empty here, since they may be large and only a snapshot includes
+    /// them.
     messages: &'a [Message],
     pub(super) has_ended: bool,
 }
