@@ -1,7 +1,7 @@
 //! What the model proxy and a run say to each other.
 //!
 //! ```text
-//!   request ── RequestDigest ──> Input::Proxy ──> Turn::proxied ─┬─ Recorded: the stored answer
+//!   request ── RequestDigest ─> Command::Proxy ─> Turn::proxied ─┬─ Recorded: the stored answer
 //!                                                                ├─ Running:  follow that call; a new one has an effect
 //!                                                                └─ Refused, UnknownKey
 //!   Effect::StartStep with Forwarding ──> provider ──> Outcome::Forwarded or Outcome::Unanswered

@@ -1,4 +1,132 @@
-//! What one feature reads of another. Features never call each other, so the machine passes these questions on.
+//! The points at which the kernel calls features, in the order of a turn.
+//!
+//! Each heading names a file of the kernel, and lists the functions with which a feature decides something there, or
+//! changes the run. `tests/it/architecture/hooks.rs` compares this list with the source. Questions that only read a run
+//! are left out, as is a feature's state that the kernel calls directly.
+//!
+//! The functions in this file pass on the few questions that one feature has for another.
+//!
+//! # `machine/turn.rs`: a turn begins, commits a decision, does what is due, and ends
+//!
+//! * budget: `run_out_of_time`
+//! * calls: `record_untaken`
+//! * child: `order_children`
+//! * doubts: `intercept_failures`
+//! * replays: `skip_idle_time`
+//! * rewinds: `follow_marks`
+//! * threads: `look_for_messages`
+//! * workflow: `after_proxied`, `answer_functions`, `end_claims`, `remember_response`, `serve_waiting`
+//!
+//! # `machine/decide.rs`: a command goes to its handler
+//!
+//! * abort: `abort`
+//! * approvals: `judge_validated`
+//! * budget: `planner_call`
+//! * calls: `moved`, `recovered`
+//! * child: `child_changed`, `child_reported`, `order_again`, `ordered`
+//! * doubts: `look_up_reported`, `take_answer`, `take_late_output`
+//! * retry: `try_all_now`, `try_now`
+//! * rewinds: `clear`
+//! * threads: `admit_turn`, `end_join`, `gathered`, `join`, `stop_turn`
+//! * undo: `undo_again`
+//! * waits: `arrived`
+//! * workflow: `follow_awaiting`, `raise_all_news`, `take_entry`, `take_proxied`, `try_versions`
+//!
+//! # `machine/start.rs`: a call is about to start, and a feature may hold it or make it in another way
+//!
+//! * agent: `start_model`
+//! * approvals: `hold_for_approval`
+//! * budget: `lack_budget`, `start_held`
+//! * child: `start_child`
+//! * fork: `intercept`, `intercept_local`, `try_keep`
+//! * rewinds: `doubt_lost_attempt`, `may_have_been_made`
+//!
+//! # `machine/advance.rs`: a wait, a group or a loop can go on
+//!
+//! * agent: `keep_conversation`
+//! * fork: `inherit_next`, `replay_wait`, `try_keep`
+//! * threads: `begin_inbox`
+//! * waits: `answered`
+//!
+//! # `machine/report.rs`: an attempt has ended
+//!
+//! * agent: `settle_with_grounds`
+//! * workflow: `settle_proxied`
+//!
+//! # `machine/overdue.rs`: a deadline has passed
+//!
+//! * doubts: `look_up_is_due`
+//! * waits: `end_wait`
+//!
+//! # `machine/ending.rs`: a run is about to end
+//!
+//! * replays: `end_diverged`
+//!
+//! # `machine/check.rs`: an event is checked
+//!
+//! * replays: `accepts`
+//! * threads: `accepts`
+//!
+//! # `machine/fold.rs`: an event about the run is folded
+//!
+//! * budget: `reserve_planning`, `settle_planning`
+//! * child: `take_order`
+//! * fork: `begin_memory`, `remember`, `remember_call`, `remember_changes`, `take_inherited`
+//! * replays: `begin_replay`, `note_miss`, `note_rehearsed`
+//! * retry: `reopen`
+//! * rewinds: `track`
+//! * threads: `apply`, `forget_stopped_texts`
+//! * undo: `begin_undoing`, `reopen_undos`
+//! * waits: `receive`
+//! * workflow: `absorb_note`, `forget_last_times`, `inherit_own_requests`, `offer_ready_calls`, `read_caller`,
+//!   `release_versions`, `restage_all`
+//!
+//! # `machine/fold/step.rs`: an event about a step is folded
+//!
+//! * agent: `forfeit`, `reserve`, `settle_call`
+//! * approvals: `lapse_approval`, `note_consent`
+//! * calls: `enqueue`, `enter_tool_queue`, `give_out`, `leave_tool_queue`
+//! * child: `accept_child`, `close_child`, `request_child`
+//! * fork: `inherit_record`, `keep`, `note_fresh`, `reuse_calls`, `take_inherited`, `take_source_children`
+//! * replays: `note_approximate`
+//! * retry: `make_due`, `reopen_call`, `restore_kept`, `resume_group`
+//! * threads: `hurry_inbox`, `note_sent_answer`, `track_inbox`
+//! * undo: `begin_undo`, `keep_late_output`, `track_undo`
+//! * waits: `name_approvers`, `note_planned_approvers`, `pass_signal`, `receive`, `take_signal`
+//! * workflow: `add_call`, `add_value`, `cancel_question`, `close_proxy`, `hold_code`, `inherit_request`, `note_match`,
+//!   `note_response`, `note_unmatched`, `note_version`, `open_proxy`, `receive_request`, `release_version`,
+//!   `repeat_call`, `resolve_divergence`, `restage`, `resume_code`, `show_ends`, `suspend`, `track`
+//!
+//! # `machine/additions.rs`: an added event is checked and folded
+//!
+//! * approvals: `note_terms`
+//! * doubts: `allows`, `fold_call_in_doubt`, `fold_call_settled`, `fold_child_in_doubt`, `fold_child_reconciles`,
+//!   `fold_look_up_ended`, `fold_look_up_requested`, `fold_look_up_started`, `fold_outcome_asked`, `fold_reconcile_set`
+//! * rewinds: `fold_rewind_cleared`, `fold_run_rewound`
+//! * threads: `keep_grounds`, `keep_stopped_text`
+//!
+//! # `graph/grow.rs`: steps are added to a run
+//!
+//! * child: `update_command`
+//! * retry: `fill_places`, `resume_group`
+//! * workflow: `begin_workflow`, `enter_code`
+//!
+//! # `machine/hold.rs`: a held call is released
+//!
+//! * waits: `forget_approvers`
+//!
+//! # `machine/pause.rs`: a run is paused or resumed
+//!
+//! * child: `update_commands`
+//!
+//! # `machine/round.rs`: a step starts over in a new round
+//!
+//! * approvals: `lapse_approval`
+//! * fork: `release_kept`
+//!
+//! # `values/reference.rs`: a call gets another input
+//!
+//! * approvals: `lapse_approval`
 
 use std::sync::Arc;
 
