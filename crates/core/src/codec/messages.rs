@@ -4,17 +4,18 @@
 //! |---|---|---|---|
 //! | a late output | 0 | the step | the answer `assume`, with the attempt and the output |
 //! | the clearing of a rewind | 1 | the name `rewind` | `null` |
-//! | the stop of a turn | 2 | the name `:stop` | `null` |
+//! | the stop of a turn | 2 | the name `:stop` | `null`, or a list of `[step, attempt, event]` |
 //!
 //! The key of a user's signal is a hash, so it is none of these.
 
 use std::sync::Arc;
 
 use serde::Deserialize;
+use serde_json::json;
 
 use crate::ids::Attempt;
 use crate::json::Json;
-use crate::run::{LateOutput, RunMessage, Signal, SignalKind, SignalTo};
+use crate::run::{LateOutput, RunMessage, Signal, SignalKind, SignalTo, Streamed};
 use crate::workflow::present;
 
 const LATE_KEY: u128 = 0;
@@ -29,6 +30,24 @@ struct Assumption {
     attempt: Attempt,
     #[serde(default, deserialize_with = "present")]
     output: Option<Json>,
+}
+
+impl Streamed {
+    /// The data of a stop that has these texts.
+    pub(crate) fn pack_all(texts: Vec<Self>) -> Json {
+        let pack = |text: Self| json!([text.step, text.attempt, text.addition]);
+        Json::from_value(&texts.into_iter().map(pack).collect())
+    }
+
+    fn unpack_all(data: &Json) -> Vec<Self> {
+        let texts: Vec<_> = serde_json::from_str(data.as_str()).unwrap_or_default();
+        let unpack = |(step, attempt, addition)| Self {
+            step,
+            attempt,
+            addition,
+        };
+        texts.into_iter().map(unpack).collect()
+    }
 }
 
 impl RunMessage {
@@ -60,7 +79,14 @@ impl RunMessage {
                 )
             }
             Self::ClearRewind { by } => carrier(CLEAR_KEY, named(CLEAR_NAME), Json::null(), by),
-            Self::StopTurn { by } => carrier(STOP_KEY, named(STOP_NAME), Json::null(), by),
+            Self::StopTurn { by, streamed } => {
+                let data = if streamed.is_empty() {
+                    Json::null()
+                } else {
+                    Streamed::pack_all(streamed)
+                };
+                carrier(STOP_KEY, named(STOP_NAME), data, by)
+            }
         }
     }
 
@@ -82,9 +108,10 @@ impl RunMessage {
             (Some(CLEAR_KEY), SignalTo::Name(name)) if **name == *CLEAR_NAME => {
                 Self::ClearRewind { by: signal.by }
             }
-            (Some(STOP_KEY), SignalTo::Name(name)) if **name == *STOP_NAME => {
-                Self::StopTurn { by: signal.by }
-            }
+            (Some(STOP_KEY), SignalTo::Name(name)) if **name == *STOP_NAME => Self::StopTurn {
+                streamed: Streamed::unpack_all(&signal.data),
+                by: signal.by,
+            },
             _ => Self::Signal(signal),
         }
     }
@@ -93,7 +120,8 @@ impl RunMessage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::Address;
+    use crate::event::AddedEvent;
+    use crate::ids::{Address, StepIndex};
 
     /// The signals are literal because nodes of earlier releases send and expect them in this form.
     #[test]
@@ -102,6 +130,11 @@ mod tests {
             step: Address::new("pay.1"),
             attempt: Attempt(2),
             output: Json::from_trusted("1.50"),
+        };
+        let text = Streamed {
+            step: StepIndex(3),
+            attempt: Attempt(1),
+            addition: AddedEvent::TextStopped { text: "Hel".into() },
         };
         let by = Some(Arc::from("anna"));
         for (message, packed) in [
@@ -114,7 +147,17 @@ mod tests {
                 r#"{"to":{"name":"rewind"},"data":null,"by":"anna","key":1,"kind":"any"}"#,
             ),
             (
-                RunMessage::StopTurn { by },
+                RunMessage::StopTurn {
+                    by: None,
+                    streamed: vec![text],
+                },
+                r#"{"to":{"name":":stop"},"data":[[3,1,{"text_stopped":{"text":"Hel"}}]],"by":null,"key":2,"kind":"any"}"#,
+            ),
+            (
+                RunMessage::StopTurn {
+                    by,
+                    streamed: Vec::new(),
+                },
                 r#"{"to":{"name":":stop"},"data":null,"by":"anna","key":2,"kind":"any"}"#,
             ),
         ] {

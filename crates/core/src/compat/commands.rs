@@ -2,11 +2,8 @@
 
 use std::sync::Arc;
 
-use serde_json::json;
-
 use crate::command::RunCommand;
 use crate::delta::{Channel, reasoning_index};
-use crate::event::AddedEvent;
 use crate::ids::{Address, Attempt, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
@@ -18,9 +15,6 @@ use crate::time::Timestamp;
 
 /// In [`RetryOptions::repeat`], this says that the retry is guarded. It is no step's address.
 const GUARDED: &str = ":guarded";
-
-/// The data of the signal that stops a turn, once [`Run::add_streamed`] has filled it.
-type StreamedInSignal = Vec<(StepIndex, Attempt, AddedEvent)>;
 
 impl From<Input> for Command {
     #[expect(clippy::too_many_lines, reason = "one arm for each input")]
@@ -91,7 +85,7 @@ impl From<Input> for Command {
                 attempt,
                 until,
             },
-            Input::Signal(signal) => of_signal(signal),
+            Input::Signal(signal) => RunMessage::unpack(signal).into(),
             Input::Loaded(payloads) => Self::Loaded(payloads),
             Input::Recalled(agent, history) => Self::Recalled(agent, history),
             Input::Entry(entry) => Self::Entry(entry),
@@ -113,20 +107,6 @@ impl From<Input> for Command {
             Input::Poison(reason) => Self::Poison(reason),
         }
     }
-}
-
-fn of_signal(signal: Box<Signal>) -> Command {
-    let data = signal.data.clone();
-    let mut command = Command::from(RunMessage::unpack(signal));
-    if let Command::StopTurn { streamed, .. } = &mut command {
-        let texts: StreamedInSignal = serde_json::from_str(data.as_str()).unwrap_or_default();
-        streamed.extend(texts.into_iter().map(|(step, attempt, addition)| Streamed {
-            step,
-            attempt,
-            addition,
-        }));
-    }
-    command
 }
 
 impl From<RetryOptions> for Retry {
@@ -213,16 +193,11 @@ impl Run {
         stop: &mut Signal,
         text_of: impl Fn(StepIndex, Attempt) -> Option<String>,
     ) {
-        let streamed = self
-            .streamed(|step, channel, attempt| match channel {
-                Channel::Text => text_of(step, attempt),
-                Channel::Reasoning => text_of(reasoning_index(step), attempt),
-            })
-            .into_iter();
-        let texts: StreamedInSignal = streamed
-            .map(|text| (text.step, text.attempt, text.addition))
-            .collect();
-        stop.data = Json::from_value(&json!(texts));
+        let streamed = self.streamed(|step, channel, attempt| match channel {
+            Channel::Text => text_of(step, attempt),
+            Channel::Reasoning => text_of(reasoning_index(step), attempt),
+        });
+        stop.data = Streamed::pack_all(streamed);
     }
 }
 
@@ -259,7 +234,11 @@ impl Signal {
 
     /// The signal with which a page stops a turn. It is accepted and refused as a cancel is.
     pub fn stop_turn(by: Arc<str>) -> Self {
-        RunMessage::StopTurn { by: Some(by) }.pack()
+        RunMessage::StopTurn {
+            by: Some(by),
+            streamed: Vec::new(),
+        }
+        .pack()
     }
 
     /// Whether it is the signal that stops a turn.

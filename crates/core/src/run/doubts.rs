@@ -21,7 +21,8 @@
 //!   step_completed, step_attempt_failed (another attempt follows) or step_failed
 //! ```
 //!
-//! Each of the four stages has one file, which holds its decisions and the fold of its events. Read them in this order:
+//! The kernel ends the attempt, and then each of the four stages has one file, which holds its decisions and the fold of its
+//! events. Read them in this order:
 //!
 //! | file | what happens | how the kernel gets there |
 //! |---|---|---|

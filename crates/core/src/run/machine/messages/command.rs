@@ -196,7 +196,7 @@ pub struct ValidatedInput {
 
 /// The text or the reasoning that a running attempt had streamed when its turn was stopped.
 #[doc(hidden)]
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Streamed {
     /// The step.
     pub step: StepIndex,
@@ -224,6 +224,8 @@ pub enum RunMessage {
     StopTurn {
         /// The name of the page's pass.
         by: Option<Arc<str>>,
+        /// The texts so far. A page sends none, since only the run's actor has them.
+        streamed: Vec<Streamed>,
     },
 }
 
@@ -233,10 +235,7 @@ impl From<RunMessage> for Command {
             RunMessage::Signal(signal) => Self::Signal(signal),
             RunMessage::SettleLate(late) => Self::SettleLate(late),
             RunMessage::ClearRewind { by } => Self::ClearRewind { by },
-            RunMessage::StopTurn { by } => Self::StopTurn {
-                by,
-                streamed: Vec::new(),
-            },
+            RunMessage::StopTurn { by, streamed } => Self::StopTurn { by, streamed },
         }
     }
 }

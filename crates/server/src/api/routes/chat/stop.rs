@@ -130,7 +130,13 @@ async fn cancel(api: &Api, pass: &Pass, run: RunId) -> Result<(), RouteError> {
     let (router, by) = (api.node.router(), pass.name());
     match api.node.runtime().check_option("stop").await {
         Ok(()) => router
-            .deliver(run, RunMessage::StopTurn { by: Some(by) })
+            .deliver(
+                run,
+                RunMessage::StopTurn {
+                    by: Some(by),
+                    streamed: Vec::new(),
+                },
+            )
             .await
             .map(drop),
         Err(SubmitError::Invalid(_)) => router.cancel(run, Some(by)).await.map(drop),
