@@ -336,7 +336,10 @@ export interface components {
             error?: string | null;
             /** @description Taken over from the source. */
             kept: string[];
-            /** @description Those of `called` that may still be kept or skipped: they depend on a new output, or are child runs that keep steps. */
+            /**
+             * @description The steps in `called` that may still be kept or skipped. They depend on a new output, or are child runs that
+             *     keep steps.
+             */
             uncertain: string[];
             /** @description The calls of the source with an unknown outcome that the fork would or may make again, by their addresses in the source. */
             unknown_outcomes?: string[];
@@ -1009,7 +1012,7 @@ export interface components {
         RunPreview: {
             /** @description At most 200 characters of its input, unless that is empty or very large. */
             input?: string | null;
-            /** @description The same of its result. */
+            /** @description At most 200 characters of the run's result, unless that is empty or very large. */
             result?: string | null;
         };
         /** @description What a replay shows in addition. */
@@ -1219,7 +1222,7 @@ export interface components {
         SkippedTick: {
             /** @description The tick. */
             at: string;
-            /** @description The same in words. */
+            /** @description Why the tick was skipped, in words. */
             detail: string;
             /** @description `overlap`, `missed` or `refused`. */
             reason: string;

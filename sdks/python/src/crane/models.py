@@ -332,7 +332,9 @@ class RunPreview(BaseModel):
     input: Annotated[
         str | None, Field(description="At most 200 characters of its input, unless that is empty or very large.")
     ] = None
-    result: Annotated[str | None, Field(description="The same of its result.")] = None
+    result: Annotated[
+        str | None, Field(description="At most 200 characters of the run's result, unless that is empty or very large.")
+    ] = None
 
 
 class RunReplay(BaseModel):
@@ -442,7 +444,7 @@ class SkippedTick(BaseModel):
         protected_namespaces=(),
     )
     at: Annotated[str, Field(description="The tick.")]
-    detail: Annotated[str, Field(description="The same in words.")]
+    detail: Annotated[str, Field(description="Why the tick was skipped, in words.")]
     reason: Annotated[str, Field(description="`overlap`, `missed` or `refused`.")]
 
 
@@ -843,7 +845,7 @@ class ForkPreview(BaseModel):
     uncertain: Annotated[
         list[str],
         Field(
-            description="Those of `called` that may still be kept or skipped: they depend on a new output, or are child runs that keep steps."
+            description="The steps in `called` that may still be kept or skipped. They depend on a new output, or are child runs that\nkeep steps."
         ),
     ]
     unknown_outcomes: Annotated[
