@@ -44,12 +44,12 @@ pub struct Live {
     is_verbose: bool,
     /// Whether people are asked on the same terminal: then a question needs no line.
     asks: bool,
-    /// Of a single run.
+    /// The progress of the run, if the view has only one.
     progress: Progress,
     loops: Shown,
     calls: Calls,
     versions: workflows::Versions,
-    /// Of running steps, oldest first.
+    /// The streamed text of running steps, oldest first.
     texts: Vec<StepText>,
     bars: Option<Bars>,
     /// Lines that wait until a person has answered; the events of a run bound their number.
@@ -184,7 +184,7 @@ impl Live {
             let line = sentence::of(run, record, self.paint);
             lines.extend(line.map(|line| self.named(run, record, line)));
         }
-        // On a terminal the run's bar has the same counts all the time.
+        // On a terminal, the run's bar already shows these counts.
         if let Some(counts) = self.calls.count(run, record)
             && self.bars.is_none()
             && index.is_none()
@@ -256,7 +256,7 @@ impl Live {
                 None => line,
             });
         }
-        // On a terminal the loop's bar shows the same all the time.
+        // On a terminal, the loop's bar already shows this.
         if let Some(standing) = standing
             && self.bars.is_none()
             && self.loops.is_due(key, standing)

@@ -2,7 +2,8 @@
 
 use std::process::ExitCode;
 
-// 27 % (chains) to 60 % (diamonds) more runs a second than with the system's allocator.
+// mimalloc gives 27 % (chain-shaped plans) to 60 % (diamond-shaped plans) more runs per second than the system's
+// allocator.
 #[cfg(feature = "mimalloc")]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -1,4 +1,6 @@
-//! Whether a run or a call may start, and if not, why. Only `caps`, `tenants` and `quarantine` wait or write.
+//! Decides whether a run or a call may start, and if not, why. A run needs one of the node's *slots*. A call must pass
+//! the *gate* of its tool or endpoint, which applies this node's limits. Both must then pass the *caps*, which are
+//! cluster-wide limits. Only `caps`, `tenants` and `quarantine` wait or write.
 //!
 //! ```text
 //!   a run ───> Slots ──────────────────────────────────> caps ──> RunPermit
@@ -42,12 +44,12 @@ pub use request::Cause;
 pub(crate) use request::{Blocked, Request};
 use slots::Slots;
 
-/// What all queues of a node decide by, and its room for runs.
+/// The state that all queues of a node share: its tenants, its caps and its capacity for runs.
 #[derive(Clone)]
 pub(crate) struct Admission {
-    /// For runs that have an actor.
+    /// Limits the number of runs that have an actor.
     pub(crate) slots: Arc<Slots>,
-    /// For accepted runs that wait for a slot.
+    /// Limits the number of accepted runs that wait for a slot.
     pub(crate) places: Arc<Places>,
     pub(crate) clock: Clock,
     tenants: Arc<Tenants>,
@@ -78,7 +80,7 @@ impl Admission {
         self.tenants.weight(tenant)
     }
 
-    /// For whom the calls of a run with these labels wait.
+    /// The tenant and priority under which the calls of a run with these labels are queued.
     pub(crate) fn share(&self, labels: &Labels, priority: Priority) -> Share {
         let tenant = self.tenants.of(labels);
         Share { tenant, priority }
@@ -114,7 +116,7 @@ impl Admission {
         }
     }
 
-    /// Makes the permit of a step or a function a place, which it may lend to its own calls.
+    /// Wraps the permit of a step or a workflow function in a `Place`, so that it can be lent to nested calls.
     pub(crate) fn place(&self, request: Request<'_>, permit: CapPermit) -> Arc<Place> {
         self.caps.place(request.resource(), permit)
     }
@@ -124,12 +126,12 @@ impl Admission {
         !request.lenders.is_empty() && self.caps.can_borrow(request.resource(), request.lenders)
     }
 
-    /// Where a call waits for that; `None` if none of its lenders has a place that it needs.
+    /// The queue in which a call waits to borrow a place; `None` if none of its lenders has a place that it needs.
     pub(crate) fn line(&self, request: Request<'_>) -> Option<Arc<Line>> {
         self.caps.line(request.resource(), request.lenders)
     }
 
-    /// Counts a call as one that its lenders wait for, as long as the result is kept.
+    /// Records that a call's lenders are waiting for it, until the returned value is dropped.
     pub(crate) fn note_wait(&self, request: Request<'_>) -> Option<Arc<InnerCall>> {
         (self.caps).note_wait((request.resource(), request.lenders), &request.share.tenant)
     }

@@ -1,4 +1,5 @@
-//! Packs and unpacks what must keep its bytes on disk or between versions.
+//! Converts between this crate's types and the packed forms that are stored or sent to other nodes. The bytes of those
+//! forms must stay the same across releases.
 
 pub(crate) mod definitions;
 mod text_cursor;

@@ -75,7 +75,7 @@ pub use runtime::{Leased, Options, Owning, Restore, Runtime};
 pub use support::{clock, files, memory, payloads, supervised};
 pub use triggers::{hooks, notify, passes, schedules, stored_plans};
 
-// These stand in public folders, where `pub mod` would give each a second public path.
+// These live inside folders that are public themselves, where `pub mod` would give each a second public path.
 
 /// Limits on calls that hold for a whole cluster.
 pub mod caps {

@@ -1,4 +1,6 @@
-//! The language models of a node: the port behind which a provider stands, and the way of one call.
+//! Calls language models. Each call passes the model's *gate* (its circuit breaker and its limits on concurrency and
+//! rate), reserves money from the daily budgets of the run's labels, and goes to the provider through the trait
+//! `Model`.
 //!
 //! ```text
 //!   call ──> key ──> gate ──> budgets of the run's labels ──> Model::complete ──> secrets hidden
@@ -6,8 +8,9 @@
 //!                     └───────── report <──────────┴──────────── settle <──────────────┘
 //! ```
 //!
-//! Architecture Invariant: a provider works on at most one request of a call. A request whose form it has refused
-//! goes the whole way again in the form that was learned from that; only the run repeats anything else.
+//! Architecture Invariant: a provider works on at most one request of a call. If it refuses the form of a request, and
+//! the client learns another form from that, the request goes through all stages again. Only the run repeats anything
+//! else.
 
 mod call;
 mod files;

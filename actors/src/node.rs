@@ -140,7 +140,7 @@ impl Actor for NodeSupervisor {
         for (index, inherited) in unfinished.into_iter().enumerate() {
             state.start_shard(&myself, index, Some(inherited)).await?;
         }
-        // The starter waits for this and for nothing else.
+        // The caller that starts the node waits only for this signal.
         let _ = started.send(());
         Ok(())
     }
@@ -222,7 +222,8 @@ impl NodeState {
         let shard = Mailbox::new(actor, depth);
         self.shards.put(index, Some(shard.clone()));
         if again {
-            // Once it can be found: from now on it gets the messages about shards that open or stop.
+            // Sent only after the shard is registered, since from then on it gets all messages about shards that open
+            // or stop.
             shard.send(ShardMsg::Owned);
         }
         Ok(())

@@ -1,4 +1,5 @@
-//! What other crates give a node: its options, tools, models, planner and secrets, and what their calls get in return.
+//! The traits and options through which other crates configure a node: its tools, models, planner and secrets, and the
+//! context that their calls receive.
 
 pub mod courier;
 pub mod links;

@@ -76,7 +76,7 @@ pub(crate) struct RunActor;
 pub(crate) struct RunArgs {
     pub(crate) services: Arc<Services>,
     pub(crate) shards: Arc<Shards>,
-    /// In which the run was created or loaded.
+    /// The period of shard ownership (*term*) in which the run was created or loaded.
     pub(crate) term: Arc<ShardTerm>,
     pub(crate) shard: Mailbox<ShardMsg>,
     /// Whether its steps may start; otherwise it was only woken to record its inputs.
@@ -94,7 +94,7 @@ pub(crate) struct RunArgs {
 struct Batch {
     seq: Seq,
     records: Vec<Record>,
-    /// What waits for it; no turn is taken meanwhile.
+    /// What waits for this batch to be durable. No turn is taken meanwhile.
     waiting: Option<Waiting>,
 }
 
@@ -103,7 +103,7 @@ struct Batch {
 struct Waiting {
     effects: Vec<Effect>,
     replies: Replies,
-    /// The functions that have something to fetch.
+    /// The workflow functions whose workers have new results to fetch.
     news: Vec<(StepIndex, Attempt)>,
 }
 
@@ -128,7 +128,7 @@ pub(crate) struct RunState {
     /// Set once the actor was asked to stop or its run has ended.
     stopping: bool,
     ending: Ending,
-    /// Set while starts are put off for want of a lease, and somebody waits for that.
+    /// Set while no step may start because the node lacks its lease, and a task is waiting for the lease.
     put_off: bool,
     /// Set while the run is in the quarantine; dropping it gives up the run's place there.
     quarantined: Option<oneshot::Sender<()>>,
@@ -192,7 +192,7 @@ struct OpenWork {
     has_tasks: bool,
     /// When a worker or a child run has last completed a step, or a function has sent an entry.
     worked_at: Option<tokio::time::Instant>,
-    /// Orders for child runs, and looks for messages, that have no response yet.
+    /// The number of unanswered requests to child runs and checks for a thread's messages.
     open_orders: usize,
     /// Only a run that has got requests of the model proxy has these.
     proxy: Option<Box<ProxyCalls>>,
@@ -212,7 +212,7 @@ pub(crate) enum Ending {
     NeedsSlot,
 }
 
-/// How the actor that left this behind ended.
+/// How an actor ended, read from the state that it left behind.
 pub(crate) fn ending(left: Option<BoxedState>) -> Ending {
     left.and_then(|mut left| left.take::<Kept>().ok())
         .map_or_else(Ending::default, |kept| kept.ending)
@@ -240,7 +240,7 @@ impl RunState {
             && (self.work.open_orders == 0 || self.term.is_closing())
     }
 
-    /// Whether the run is durable as it is here.
+    /// Whether all of the run's events so far are durable.
     fn is_saved(&self) -> bool {
         self.unsaved.held.is_empty() && self.unsaved.saving.is_empty()
     }

@@ -237,7 +237,7 @@ impl Runtime {
         Ok(Some(self.with_waiting_calls(run)))
     }
 
-    /// What `show` makes of a long run that has an actor here, without a copy of it.
+    /// Applies `show` to a long run inside its actor on this node, without copying the run.
     async fn view_long_run<T: Send + 'static>(
         &self,
         id: RunId,
@@ -371,8 +371,8 @@ impl Runtime {
         self.services.is_stopping()
     }
 
-    /// Ends the grace of everything that is being closed, by [`Runtime::shutdown`] or
-    /// [`Runtime::close_shard`], now and from now on.
+    /// Ends the grace period of everything that [`Runtime::shutdown`] or [`Runtime::close_shard`] is closing, now or
+    /// later.
     pub fn hurry(&self) {
         self.services.hurry.send_replace(true);
     }

@@ -1,12 +1,11 @@
-//! A run shard: carries the runs of many logical shards.
+//! A shard actor, which manages the runs of many logical shards.
 //!
-//! Which of these the node owns, and in which epoch, is written in [`crate::support::term::ShardTerms`]; the
-//! shard follows that table, also when messages are lost or reordered ([`ownership`]).
+//! [`crate::support::term::ShardTerms`] says which logical shards the node owns, and in which epoch; each such period
+//! of ownership is a *term*. The actor follows that table, even if messages are lost or reordered ([`ownership`]).
 //!
-//! It admits runs to slots, spawns and restarts their actors, keeps their timers, puts waiting
-//! ones to sleep and wakes them. For each run it has to do with it knows in which state its actor
-//! is ([`Slot`]); messages for a run without a running actor are buffered here, since a stopping
-//! actor drops its queue.
+//! It admits runs to the node's limited slots for active runs, spawns and restarts their actors, keeps their timers,
+//! stops (*passivates*) the actors of waiting runs, and wakes them again. It tracks the state of each run's actor
+//! ([`Slot`]). Messages for a run without a running actor are buffered here, since a stopping actor drops its queue.
 //!
 //! ```text
 //!   Submit ──> slot free? ── yes ──> Active <──────── loaded <── Loading <── timer, message, retry
@@ -59,11 +58,11 @@ pub(crate) struct ShardArgs {
     pub(crate) shards: Arc<Shards>,
     /// Which of the node's shards it is.
     pub(crate) index: usize,
-    /// What it takes up, when that was read already; else the shard reads it.
+    /// The unfinished runs to resume, if they were already read; otherwise the shard reads them.
     pub(crate) inherited: Option<Vec<Unfinished>>,
 }
 
-/// How a shard stands to one run's actor.
+/// The state of one run's actor, as its shard sees it.
 #[derive(Debug)]
 enum Slot {
     /// The actor runs.
@@ -76,10 +75,10 @@ enum Slot {
     Backoff(Hold),
 }
 
-/// What is held for a run.
+/// What a shard keeps for a run in every state of its actor, such as its slot and its buffered messages.
 #[derive(Debug)]
 struct Hold {
-    /// In which epoch of its shard all this happens.
+    /// Counts the run as active in the current term of its shard.
     under: UnderWay,
     /// Its slot; `None` for a run that was only woken to be cancelled, or to record what was sent to it.
     permit: Option<RunPermit>,

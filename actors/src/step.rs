@@ -1,4 +1,5 @@
-//! Attempts of steps, one at a time.
+//! The step actor, which makes the attempts of a run's steps, one at a time. It shares a *tray* with its run actor,
+//! which holds the attempts to make and the reports of their outcomes.
 //!
 //! ```text
 //!   run actor ── attempts ──> step actor ── reports ──> tray ── StepEnded, StepWaits ──> run actor
@@ -7,13 +8,13 @@
 //!                 killed, or the tool panicked ──────────┘ also read when the actor ends
 //! ```
 //!
-//! A step actor carries out the attempts of its run one after the other, so that a chain of short steps
-//! costs one actor; those that start while another runs end with their attempt. When its tool panics, it fails
-//! alone; when the run is cancelled, it is killed, which gives its permit back.
+//! A step actor is reused for the attempts of its run, so that a chain of short steps costs one actor. An actor that is
+//! spawned while another one is busy ends after its attempts. When its tool panics, only that actor fails. When the run
+//! is cancelled, the actor is killed, which gives its permit back.
 //!
-//! Steps that start together get an actor each, unless they are [quick](Work::is_quick): spawning an actor takes
-//! longer than such a call, so they share one. If one of them waits or takes long after all, the actor leaves the
-//! rest to the run actor, which gives each its own.
+//! Steps that start together get an actor each, unless they are [quick](Work::is_quick): spawning an actor takes longer
+//! than such a call, so they share one. If one of them waits or takes long after all, the actor leaves the rest to the
+//! run actor, which gives each its own.
 
 pub(crate) mod services;
 mod tray;
@@ -167,7 +168,7 @@ impl StepState {
         }
     }
 
-    /// Makes an attempt, and lets it hold up no other.
+    /// Makes one attempt. If it has to wait or takes long, the other attempts go back to the run actor.
     async fn attempt(&self, work: &Work, actor: ActorId) -> Report {
         let recorder = self.run.as_ref().map(|run| WaitRecorder {
             run,
@@ -240,8 +241,8 @@ pub(crate) fn report_of_panic(reason: &str) -> Report {
     }
 }
 
-/// Sends an attempt of a step that calls nothing through an actor, as every attempt goes. Whether it
-/// came to its end in time.
+/// Sends an attempt that calls nothing through a step actor, along the same path as any other. Returns whether it ended
+/// in time.
 pub(crate) async fn self_test(services: Arc<Services>, deadline: Duration) -> bool {
     let id = "self_test";
     let work = Box::new(Work {

@@ -1,4 +1,4 @@
-//! What every other folder builds on: time, memory, stored values, and the terms of shards.
+//! What every other folder builds on: time, memory, stored values, and the ownership of shards.
 
 pub(crate) mod alarms;
 pub(crate) mod background;

@@ -1,4 +1,5 @@
-//! Declared tools, the queues of their tasks, and the messages about them. [`crate::workers`] fills and serves the queues.
+//! The data structures behind external workers: the tools that they declare, the queues of *tasks* (step attempts that
+//! a worker executes), and the messages that nodes exchange about them. [`crate::workers`] fills and serves the queues.
 
 #[doc(hidden)]
 pub mod assignment;

@@ -1,4 +1,5 @@
-//! The tools of a node: which there are, when each may be called, and the call itself.
+//! The tools of a node: the registry, the limits on calling each tool, and the call itself. A call needs a permit from
+//! a *gate*, which combines a circuit breaker, a concurrency limit and a rate limit.
 //!
 //! ```text
 //!   Registry ── changes ──> ToolSupervisor ──> ToolActor per tool     grants, alarms, stored breakers

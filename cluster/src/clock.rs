@@ -1,9 +1,9 @@
-//! Elapsed time as leases need it.
+//! The monotonic clock by which leases are measured.
 
 use crate::ownership::protocol::Elapsed;
 
-/// Time since the machine was started, in which it was suspended included: a lease runs on while
-/// its holder sleeps. (`std::time::Instant` stands still then.)
+/// The time since the machine booted, including time in which it was suspended, because a lease keeps running while its
+/// holder sleeps. `std::time::Instant` stands still during a suspension.
 pub fn boot_time() -> Elapsed {
     Elapsed(crane_system::boot_time())
 }

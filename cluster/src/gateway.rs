@@ -1,4 +1,5 @@
-//! How a node asks another: one remotable actor a node, over ractor_cluster, which is only a pipe.
+//! Remote calls between nodes. Each node has one remotable actor, its *gateway*, and ractor_cluster serves only as the
+//! transport.
 //!
 //! ```text
 //!   Peers::call ──> frames <= 64 KiB ──> session ──> GatewayActor ──> Dispatch (the node)
@@ -44,7 +45,7 @@ use driver::Driver;
 use listener::Listener;
 use tls::Tls;
 
-/// Another node to be connected with, as gossip knows it.
+/// A node to stay connected to, as gossip knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wanted {
     /// Its name.
@@ -53,12 +54,12 @@ pub struct Wanted {
     pub boot: String,
     /// Host and port of its gateway.
     pub address: String,
-    /// Whether gossip finds it down: its session is stopped, and its address is tried, to learn
-    /// whether the process is gone.
+    /// Whether gossip considers the node down. Its session is then stopped, and its address is probed to learn whether
+    /// the process is gone.
     pub down: bool,
 }
 
-/// A process is gone: nobody listens at the address of its gateway any more.
+/// Evidence that a node's process is gone: its gateway's address refuses connections.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused {
     /// The node.
@@ -101,12 +102,12 @@ pub enum Error {
         /// The system's error.
         source: std::io::Error,
     },
-    /// ractor refused.
+    /// ractor could not spawn an actor.
     #[error("the gateway does not start: {0}")]
     Spawn(String),
 }
 
-/// A gateway, to call others with.
+/// The handle of a running gateway, through which other nodes are called.
 #[derive(Clone, Debug)]
 pub struct Gateway {
     peers: Peers,
@@ -142,19 +143,19 @@ impl Gateway {
             .await
             .map_err(spawn)?;
         groups::join(&actor.get_cell(), &options.node, &options.boot);
-        // No secret: a node whose connection comes this far has proved that it knows one (`greeting`).
+        // The cookie need not be secret, since the handshake (`greeting`) has already authenticated the peer.
         let cookie = options.cluster.clone();
         let server = ractor_cluster::NodeServer::new(
             0,
             cookie,
             format!("{}#{}", options.node, options.boot),
-            // ractor takes a peer with the same host and port for itself, and never connects. Its port is
-            // a random one, so the host must differ between nodes; nobody looks it up.
+            // ractor mistakes a peer with the same host and port for itself, and never connects. Its port is random, so
+            // the host must differ between nodes. Nobody resolves this name.
             format!("{:x}", crate::random()),
             None,
             Some(ractor_cluster::node::NodeConnectionMode::Isolated),
         )
-        // It insists on listening itself; connections come in through our own listener.
+        // ractor insists on opening a listener, but connections come in through our own.
         .with_listen_addr(IpAddr::from([127, 0, 0, 1]))
         .with_max_inbound_frame_size(FRAME_BYTES);
         let (server, server_ends) = ractor::Actor::spawn(None, server, ())

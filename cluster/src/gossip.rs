@@ -1,4 +1,5 @@
-//! Who is there and how are they: chitchat over sealed datagrams. A hint, never a decision.
+//! Cluster membership and failure detection, by gossip: the chitchat library over encrypted (*sealed*) UDP datagrams.
+//! Its view is only a hint, and never decides who owns a shard.
 //!
 //! ```text
 //!   update(info) ─> Driver ──> chitchat ──> sealed UDP ──> peers
@@ -41,7 +42,7 @@ pub struct Options {
     pub cluster: String,
     /// Name of this node.
     pub node: NodeName,
-    /// Which life of it; must be higher at each start.
+    /// The generation of this node, which must be higher at each start.
     pub generation: Generation,
     /// Where to listen.
     pub listen: SocketAddr,
@@ -73,7 +74,7 @@ pub struct Gossip {
     info: Arc<watch::Sender<NodeInfo>>,
     members: Arc<watch::Sender<Arc<Members>>>,
     leaving: Arc<watch::Sender<bool>>,
-    /// Starts of chitchat in this life of the node.
+    /// How often chitchat was started in this generation of the node.
     incarnations: Arc<AtomicU64>,
     hurry: Arc<Notify>,
 }
@@ -155,7 +156,8 @@ impl Gossip {
         });
     }
 
-    /// Ends the rest of gossip, because a node may have failed: it is found down sooner then.
+    /// Switches gossip from its idle pace to fast rounds, because a node may have failed. A failure is then detected
+    /// sooner.
     pub fn hurry(&self) {
         self.hurry.notify_one();
     }
@@ -176,7 +178,7 @@ impl Gossip {
     }
 }
 
-/// The way to others, over the network.
+/// Creates the encrypted UDP transport, and its metrics.
 fn sealed(options: &Options) -> (Box<SealedTransport>, Arc<GossipMetrics>) {
     let metrics = Arc::new(GossipMetrics::new());
     let transport = SealedTransport {

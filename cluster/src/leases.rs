@@ -1,4 +1,6 @@
-//! The store's side of ownership, on a store of `crane-store` that several nodes share.
+//! Connects the shard ownership state machine to a shared store. It carries out the machine's actions (registering,
+//! renewing the lease, taking and handing over shards) as calls to the store, and returns each result as an event. A
+//! *life* is one generation of a node's lease.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,7 +23,7 @@ pub struct SharedStore {
 }
 
 impl SharedStore {
-    /// On `store`.
+    /// Creates the adapter for `store`.
     pub fn new(store: Arc<dyn Leases>) -> Self {
         Self {
             store,
@@ -54,7 +56,7 @@ async fn ask(store: &dyn Leases, action: Action) -> Result<Event, Error> {
             let before = store.owner();
             let owner = store.join().await?;
             if before.as_ref() == Some(&owner) {
-                // A lease that was there already began before `sent`.
+                // An existing lease began before `sent`, so renew it to make it last from then.
                 store.renew().await?;
             }
             let generation = owner.generation;
@@ -75,8 +77,8 @@ async fn ask(store: &dyn Leases, action: Action) -> Result<Event, Error> {
         }
         Action::Take { by, rows } => {
             let shards = rows.iter().map(|(shard, _)| *shard).collect();
-            // A store without a lease takes out another one automatically: shards acquired under that
-            // one do not belong to this life.
+            // A store that has lost its lease takes out a new one automatically. Shards that were acquired under the
+            // new lease do not belong to the generation `by`.
             let rows = pairs(store.acquire(shards).await?);
             match holds(store, by) {
                 true => Event::Taken { by, rows },
@@ -93,13 +95,14 @@ async fn ask(store: &dyn Leases, action: Action) -> Result<Event, Error> {
     })
 }
 
-/// Whether the store acts for this life.
+/// Whether the store's current lease has the generation `by`.
 fn holds(store: &dyn Leases, by: Generation) -> bool {
     let owner = store.owner();
     owner.is_some_and(|owner| owner.generation == by)
 }
 
-/// One statement for each next owner. If a later one fails, what went before it shows in the table.
+/// Hands shards over, with one call for each new owner. If a later call fails, the shard table shows what the earlier
+/// ones did.
 async fn hand(store: &dyn Leases, rows: Vec<Handover>) -> Result<Vec<Handover>, Error> {
     let mut by_owner: Vec<(Option<Owner>, Vec<Fence>)> = Vec::new();
     for Handover { shard, epoch, to } in rows {

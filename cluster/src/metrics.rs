@@ -11,7 +11,7 @@ use metrics::{
 use crate::gossip::seal::Dropped;
 use crate::ownership::protocol::{Liveness, Reason};
 
-/// Handles of gossip.
+/// The metric handles of gossip.
 #[derive(Debug)]
 pub(crate) struct GossipMetrics {
     pub(crate) sent: Counter,
@@ -56,7 +56,7 @@ impl GossipMetrics {
 
 const STATES: [Liveness; 3] = [Liveness::Alive, Liveness::Suspect, Liveness::Down];
 
-/// Handles of ownership; all are there from the start, so that a rate has something to begin with.
+/// The metric handles of shard ownership. All are registered at the start, so that rates have an initial value.
 #[derive(Debug)]
 pub(crate) struct OwnershipMetrics {
     placed: [Counter; Reason::ALL.len()],
@@ -82,7 +82,7 @@ impl OwnershipMetrics {
         self.placed[reason as usize].increment(1);
     }
 
-    /// A shard of a node that was found down so long ago is this node's now.
+    /// Records the takeover of a shard, `after` this much time since its owner was found to be down.
     pub(crate) fn taken_over(&self, after: Duration) {
         self.takeover.record(after);
     }

@@ -1,4 +1,5 @@
-//! Who acts for which shard, and when: the ownership machine of one node, without input or output.
+//! The pure state machine with which one node acquires, keeps and hands over shards. It does no I/O. A *life* of a node
+//! is one generation of its lease in the store, and the *host* is the runtime that executes the runs of its shards.
 //!
 //! ```text
 //!                 Event                              Action
@@ -43,7 +44,7 @@ use peers::Peers;
 use protocol::{Action, Call, Death, Elapsed, Event, How, Owner, Phase, Reason, ShardRow};
 use table::View;
 
-/// The numbers of the protocol.
+/// The parameters of the ownership protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Config {
     /// Number of shards.
@@ -52,14 +53,14 @@ pub struct Config {
     pub ttl: Duration,
     /// How long a node must have been seen live before it is given shards.
     pub settle: Duration,
-    /// Shards that are being handed over at the same time.
+    /// The most shards that are handed over at the same time.
     pub transfers: usize,
     /// How long a drained node stays to forward late messages.
     pub linger: Duration,
 }
 
 impl Config {
-    /// The numbers for leases of `ttl`.
+    /// The parameters for leases of length `ttl`.
     pub fn new(ttl: Duration) -> Self {
         Self {
             shards: SHARD_COUNT,
@@ -71,7 +72,7 @@ impl Config {
     }
 }
 
-/// What a shard that this node owns is doing here.
+/// The state of a shard that this node owns.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Stage {
     /// Its runs are running.
@@ -99,11 +100,11 @@ pub struct Machine {
     phase: Phase,
     lease: Lease,
     held: BTreeMap<ShardId, Held>,
-    /// Epochs up to this one are over for this node.
+    /// For each shard, the highest epoch that is over for this node.
     floor: BTreeMap<ShardId, Epoch>,
     view: View,
     peers: Peers,
-    /// Wanted owners, over the nodes that may own.
+    /// The desired owner of each shard, among the nodes that may own shards.
     wanted: Assignment,
     /// Calls to the store that are not answered yet; at most one of a kind.
     busy: BTreeSet<Call>,
@@ -111,9 +112,10 @@ pub struct Machine {
     loads: BTreeMap<ShardId, u32>,
     life: life::State,
     balance: balance::State,
-    /// Nobody is declared dead for a lease before that, after one was found to last.
+    /// No node is declared dead for an expired lease before this time. It is set after a lease turned out to be still
+    /// valid.
     declare_at: Elapsed,
-    /// The ground of the declaration that is in progress.
+    /// The reason for the declaration of death that is in progress.
     declared_on: Option<Death>,
     drain: drain::State,
     published: Option<(Phase, Option<Generation>, u64)>,
@@ -196,7 +198,7 @@ impl Machine {
         }
     }
 
-    /// This life of this node; `None` until the store has given it a generation.
+    /// This node with the generation of its lease; `None` until the store has given it one.
     pub fn owner(&self) -> Option<Owner> {
         let generation = self.lease.generation?;
         Some(Owner {
@@ -205,7 +207,7 @@ impl Machine {
         })
     }
 
-    /// Where this node is in its life.
+    /// This node's lifecycle phase.
     pub fn phase(&self) -> Phase {
         self.phase
     }

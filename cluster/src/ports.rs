@@ -1,4 +1,4 @@
-//! What the cluster asks of its node, and of the store: small traits, so that it sees neither
+//! The traits through which this crate uses the node's runtime, the store and messaging, so that it depends on neither
 //! actors nor SQL.
 
 use std::collections::BTreeMap;

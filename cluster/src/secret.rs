@@ -1,4 +1,5 @@
-//! What is derived from the one secret of a cluster.
+//! The shared secrets of a cluster, and the keys that are derived from them for gossip, gateway sessions and
+//! replication.
 
 use std::fmt;
 use std::net::IpAddr;

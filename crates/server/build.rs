@@ -1,9 +1,9 @@
-//! Builds the files of the console into the library.
+//! Embeds the static files of the web console in the library.
 
 use std::path::PathBuf;
 use std::{fs, io};
 
-/// From the directory of this package.
+/// The console's folder, relative to this package.
 const CONSOLE: &str = "../../console";
 
 fn main() -> io::Result<()> {

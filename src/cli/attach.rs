@@ -1,4 +1,6 @@
-//! `crane attach`: gives a script the node of its data directory, for as long as the script lives.
+//! `crane attach`: the internal command through which an SDK gives a *script* (the user's program) an embedded node. It
+//! finds or starts the node of the data directory, and keeps it running for as long as the script lives. A script's
+//! *note* is a file that lets its next process rejoin its runs after a kill.
 //!
 //! ```text
 //!   script ── pipes ──> crane attach ── starts, restarts ──> crane attach --node      one for the directory
@@ -6,9 +8,9 @@
 //!                            └── locks its note, which outlives a script that was killed
 //! ```
 //!
-//! An SDK starts this command, and reads one line of JSON: a [`Greeting`], or `{"error": TEXT}`. When its process
-//! exits on its own it writes the line `done`, which clears the note. All that counts as alive holds a file lock, so
-//! nothing has to be cleaned up after `kill -9`.
+//! An SDK starts this command, and reads one line of JSON: a [`Greeting`], or `{"error": TEXT}`. When the script exits
+//! normally, the SDK writes the line `done`, which removes the note. Every process that counts as alive holds a file
+//! lock, so nothing has to be cleaned up after `kill -9`.
 
 mod keeper;
 mod node;
@@ -115,7 +117,7 @@ async fn attach(arguments: &Arguments, data: &Data) -> Result<u8, Failure> {
         is_done = ended => is_done,
         failure = Box::pin(keep(&mut keeper, &note, is_known)) => return Err(failure),
     };
-    // The note first, since the next process of the script may already be looking for it.
+    // Release the note first, since the script's next process may already be looking for it.
     let session = note.session().to_owned();
     note.release(is_done);
     end_sessions(keeper.contact(), &[session]).await;
@@ -126,7 +128,8 @@ async fn attach(arguments: &Arguments, data: &Data) -> Result<u8, Failure> {
 /// Takes a note for the script, and finds or starts the node.
 async fn begin(arguments: &Arguments, data: &Data) -> Result<(Keeper, Note), Failure> {
     let loaded = data.loaded()?;
-    // The user has never written these entries, and does not read the node's log. A script is told once.
+    // These models come from the environment, so the user never wrote their entries, and does not read the node's log.
+    // Print the warnings once per script.
     if arguments.session.is_none() {
         for warning in loaded.warnings_about("models.from_env") {
             output::note(&format!("crane: {warning}"));
@@ -143,7 +146,7 @@ async fn begin(arguments: &Arguments, data: &Data) -> Result<(Keeper, Note), Fai
     folder.create().map_err(|error| folder.unusable(&error))?;
     let path = arguments.script.clone().unwrap_or_default();
     let script = Script::new(folder.group(&path), &arguments.arguments);
-    // The node first, so that a start that fails leaves no note.
+    // Start the node first, so that a failed start leaves no note.
     let keeper = Keeper::start(folder.clone(), arguments.config.file()).await?;
     let note = Note::take(&folder.notes(), &script, arguments.session.as_deref()).await;
     Ok((keeper, note.map_err(|error| folder.unusable(&error))?))
@@ -154,7 +157,7 @@ fn greet(contact: &Contact, note: &Note) -> io::Result<()> {
     output::print_data(&serde_json::to_string(&Greeting {
         server,
         token,
-        // A browser sends the part behind `#` to no server.
+        // A browser does not send the part after `#` to the server.
         console: format!("{server}/#/?token={token}"),
         group: note.group(),
         session: note.session(),
@@ -163,8 +166,8 @@ fn greet(contact: &Contact, note: &Note) -> io::Result<()> {
     })?)
 }
 
-/// Restarts the node whenever it ends, until that cannot help the script. `is_known`: the node knows which sessions are
-/// dead. It forgets that in a restart.
+/// Restarts the node whenever it ends, until a restart cannot help the script. `is_known` says whether the node was
+/// told which sessions are dead; it forgets them in a restart.
 async fn keep(keeper: &mut Keeper, note: &Note, mut is_known: bool) -> Failure {
     loop {
         sleep(LOOK).await;

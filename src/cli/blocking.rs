@@ -1,4 +1,4 @@
-//! Runs a command to its end on the threads of the operating system that it needs.
+//! Starts a Tokio runtime, with several threads or one, and runs an async command to its end.
 
 use std::pin::Pin;
 

@@ -1,4 +1,5 @@
-//! `crane caps`: puts, lists, shows and deletes caps.
+//! `crane caps`: stores, lists, shows and deletes *caps*, which limit the rate, tokens or parallel calls of the whole
+//! cluster or of each tenant.
 
 use clap::{Args, Subcommand};
 use crane_api_types::{Cap, CapSettings};

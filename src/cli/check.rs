@@ -227,7 +227,7 @@ impl Checked {
             findings,
         } = &self.report;
         let more = match self.medium {
-            // An event counts in each of the places that have it.
+            // An event is counted once for each file that has it.
             Medium::Files => format!(" read, {records} journal records in {frames} frames"),
             Medium::Tables => format!(" in {frames} rows"),
             Medium::Api => String::new(),

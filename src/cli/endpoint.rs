@@ -1,4 +1,5 @@
-//! How commands reach the node that has their data directory open: `node.json` in that directory.
+//! Lets other commands reach the node of the process that has a data directory open. That process writes its address
+//! and a token to `node.json` in the directory.
 //!
 //! ```text
 //!   crane serve ── at the address where it listens; with TLS on a port of its own ──┐
@@ -34,14 +35,15 @@ use crate::token::{self, Caller, TokenHash, Tokens};
 
 /// The file in the data directory.
 const FILE: &str = "node.json";
-/// The last port of its own. It is used again if it is free, since links to waiting runs contain it.
+/// The file that remembers the node's last loopback port. The port is reused if it is free, since links to waiting runs
+/// contain it.
 const PORT_FILE: &str = "node.port";
-/// How often a command that is done looks whether runs of other commands have ended.
+/// How often a finished command checks whether the runs of other commands have ended.
 const LOOK: Duration = Duration::from_millis(50);
-/// After this time it prints what it waits for.
+/// After waiting this long, the command prints what it is waiting for.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// What the file contains.
+/// The content of `node.json`.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Contact {
     /// The URL of the node.
@@ -72,7 +74,7 @@ pub(super) enum Holder {
 impl Contact {
     /// Removes the file that a killed process has left.
     pub(super) fn remove(data: &Path) {
-        // What stays is ignored.
+        // If the removal fails, the stale file is ignored.
         let _ = fs::remove_file(data.join(FILE));
     }
 
@@ -85,7 +87,7 @@ impl Contact {
     }
 }
 
-/// The file, which is removed with this value.
+/// Owns `node.json`, and removes it when dropped.
 struct NodeFile {
     path: PathBuf,
     content: String,
@@ -101,7 +103,7 @@ impl NodeFile {
             holder,
         };
         let content = serde_json::to_string(&contact)?;
-        // Its mode is 0600. It gets its name when it is complete.
+        // The temporary file has mode 0600, and is renamed once it is complete.
         let mut file = tempfile::NamedTempFile::new_in(data)?;
         writeln!(file, "{content}")?;
         let path = data.join(FILE);
@@ -119,7 +121,7 @@ impl Drop for NodeFile {
     fn drop(&mut self) {
         let is_own = |content: String| content.trim_end() == self.content;
         if fs::read_to_string(&self.path).is_ok_and(is_own) {
-            // What stays is ignored.
+            // If the removal fails, the stale file is ignored.
             let _ = fs::remove_file(&self.path);
         }
     }
@@ -129,7 +131,7 @@ impl Drop for NodeFile {
 pub(super) struct LocalEndpoint {
     file: NodeFile,
     life: Life,
-    /// What answers on a port of its own, if it has one.
+    /// The task that serves the node's own loopback port, if it has one.
     serving: JoinSet<()>,
 }
 
@@ -160,8 +162,8 @@ impl LocalEndpoint {
         Self::listen(Holder::Scripts, node, config, life, token)
     }
 
-    /// The endpoint of a server that listens at `address` and accepts `tokens`, and from now on one more. With
-    /// TLS it is a port of its own, since the certificate names another host.
+    /// The endpoint of a server that listens at `address`. It adds a token for local commands to `tokens`. With TLS, it
+    /// listens on a separate loopback port, since the certificate names another host.
     pub(super) fn of_server(
         node: &Node,
         config: &Config,
@@ -175,7 +177,7 @@ impl LocalEndpoint {
         }
         let url = config.api.url(reachable(address));
         let written = new_token().and_then(|token| {
-            // Without any tokens nobody needs one.
+            // A server without tokens accepts everybody, so none is added.
             if !tokens.is_empty() {
                 tokens.add(TokenHash::of(token.as_bytes()), owner());
             }
@@ -200,7 +202,8 @@ impl LocalEndpoint {
         access.tls = None;
         access.tokens = Tokens::default();
         let hash = TokenHash::of(token.as_bytes());
-        // Where other callers are configured, an approval that names some of them is meant for those.
+        // The scripts' token may decide any approval only if no other tokens are configured. Otherwise, an approval
+        // that names its approvers is meant for them.
         match matches!(holder, Holder::Scripts) && config.api.tokens.is_empty() {
             true => access.tokens.add_owner(hash, owner()),
             false => access.tokens.add(hash, owner()),

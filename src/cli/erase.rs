@@ -1,4 +1,5 @@
-//! The command `erase` of runs, threads and tenants: starts the job, follows it, and prints what it has done.
+//! The `erase` subcommand of `crane runs`, `crane threads` and `crane tenants`: starts the erasure job, follows it, and
+//! prints what it did.
 
 use clap::Args;
 use crane_client::Client;

@@ -1,4 +1,5 @@
-//! The files by which processes share the node that scripts have started in a data directory.
+//! The folder `attach/` of a data directory. Through its lock files, the users' scripts and other commands share one
+//! embedded node.
 //!
 //! ```text
 //!   attach/users      each process that needs the node shares this lock; the node ends when it gets it alone
@@ -67,7 +68,8 @@ impl Folder {
         self.path("node.log")
     }
 
-    /// The worker group that stands for a script. It stays when the script moves together with the data directory.
+    /// The name of a script's worker group. It does not change when the script is moved together with the data
+    /// directory.
     pub(super) fn group(&self, script: &Path) -> String {
         let whole = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
         let (path, data) = (whole(script), whole(&self.data));
@@ -96,7 +98,8 @@ impl Folder {
         let mut private = DirBuilder::new();
         private.recursive(true).mode(0o700).create(self.notes())?;
         if is_new {
-            // It appears beside the user's source without being asked for, and holds a token.
+            // The directory appears beside the user's source without being asked for and holds a token, so keep it out
+            // of Git.
             fs::write(self.data.join(".gitignore"), "*\n")?;
         }
         Ok(())

@@ -7,7 +7,7 @@ const EXAMPLE: &str =
   crane run --workflow hello --input name=Ada   # in a second terminal
   crane runs show last";
 
-/// Each title ends in "commands", by which the scripts that read the help find its list.
+/// The groups of commands. Each title ends in "commands", which is how scripts that parse the help find the lists.
 const GROUPS: [(&str, &str); 6] = [
     ("Usual commands", "serve run runs waits rehearse"),
     ("Agent commands", "threads models tools work files eval mcp"),

@@ -1,4 +1,5 @@
-//! What all commands do that start a run or continue one: follow it on the screen, and report its end.
+//! The shared flow of the commands that start or continue a run: they follow it in the live view, and report how it
+//! ended.
 
 use std::cell::Cell;
 
@@ -117,7 +118,8 @@ impl Launch {
     }
 }
 
-/// Prints what has become of the run after Ctrl-C, and how to continue. `lacks_worker`: nothing here serves its workflow.
+/// Prints the state of the run after Ctrl-C, and how to continue it. `lacks_worker` means that no worker here serves
+/// its workflow.
 fn note_interrupted(target: &Target, accepted: Option<RunId>, lacks_worker: bool) {
     let option = target.option_with_workers() + if lacks_worker { watch::WORK } else { "" };
     output::note(&match (target, accepted) {

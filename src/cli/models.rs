@@ -169,7 +169,8 @@ fn table(models: &[PricedModel]) -> String {
 
 async fn try_model(one: One, prompt: ModelPrompt) -> Result<u8, Failure> {
     let (name, target) = (&one.name, one.place.find()?);
-    // A breaker in a data directory must not hide that a changed configuration works.
+    // Use a node in memory, so that an open breaker in the data directory cannot hide that a changed configuration
+    // works.
     let tried = target.call(Access::Memory, async |client| {
         let trial = client.try_model(name, &prompt).await?;
         // The pause of a node in memory ends with this command.

@@ -1,4 +1,5 @@
-//! Which data and which configuration a command works with.
+//! The command-line options that select a data directory and a configuration file (`--data`, `--config`), and the
+//! loading of that configuration.
 
 use std::path::{Path, PathBuf};
 
@@ -8,7 +9,7 @@ use super::failure::Failure;
 use crate::config::{Config, Loaded, Origin, Purpose, Refused, Sources};
 use crate::output;
 
-/// How to get from the state of a data directory to that of a node.
+/// The hint that a command read a data directory, and how to ask a running node instead.
 pub(super) const NO_NODE: &str = "no node was asked; to ask one, add --server URL (such as http://127.0.0.1:8080) or set CRANE_SERVER";
 
 /// The environment variable for `--log`.
@@ -75,19 +76,20 @@ impl Data {
         self.directory.is_some() || self.config.is_typed()
     }
 
-    /// Notes that an empty or new state is not that of a node, unless the user has chosen this directory.
+    /// Tells the user that no running node was asked, in case an empty result surprises them. Says nothing if the user
+    /// chose this directory.
     pub(super) fn note_no_node(&self) {
         if !self.is_given() {
             output::note(&format!("note: {NO_NODE}"));
         }
     }
 
-    /// The configuration that holds there, with the directory as its `node.data`.
+    /// The configuration for this directory, with the directory as its `node.data`.
     pub(super) fn find(&self) -> Result<Config, Failure> {
         Ok(self.loaded()?.config)
     }
 
-    /// The configuration that holds there, with its origins and warnings.
+    /// The configuration for this directory, with its origins and warnings.
     pub(super) fn loaded(&self) -> Result<Loaded, Refused> {
         self.load(Vec::new(), Purpose::Work)
     }
@@ -107,7 +109,7 @@ impl Data {
             purpose,
         })?;
         if let Some(path) = &self.directory {
-            // A directory need not have a name in UTF-8, as settings have.
+            // Settings are UTF-8, but a directory's name need not be, so set the exact path again.
             loaded.config.node.data.clone_from(path);
         }
         Ok(loaded)
@@ -159,7 +161,7 @@ impl Service {
     }
 }
 
-/// Where a filter was asked for.
+/// Where a log filter came from: the environment or `--log`.
 pub(super) fn log_origin(filter: &str) -> Origin {
     let variable = std::env::var_os(LOG_VARIABLE);
     match variable.is_some_and(|value| value == filter) {
@@ -168,17 +170,18 @@ pub(super) fn log_origin(filter: &str) -> Origin {
     }
 }
 
-/// The options of [`Data::option`] for a command whose `--data` is what it sends.
+/// Rewrites the options of [`Data::option`] for a command that uses `--data` for its payload, and `--data-dir` for the
+/// directory.
 pub(super) fn sender_option(option: &str) -> String {
     option.replace("--data ", "--data-dir ")
 }
 
-/// As a shell reads it.
+/// Quotes a path for a shell.
 pub(super) fn quoted(path: &Path) -> String {
     quoted_word(path.display())
 }
 
-/// Any argument of a hint as a shell reads it: a host, or the name of a tool, step, signal or node.
+/// Quotes an argument of a suggested command for a shell: a host, or the name of a tool, step, signal or node.
 pub(super) fn quoted_word(word: impl std::fmt::Display) -> String {
     let word = word.to_string();
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:,@%".contains(c);

@@ -156,7 +156,8 @@ async fn list(arguments: List) -> Result<u8, Failure> {
 }
 
 impl One {
-    /// Sends a request about the plan. For an unknown one the failure has the words of the node, which name the nearest.
+    /// Sends a request about the stored plan. If the plan is unknown, the failure keeps the node's message, which
+    /// suggests the closest name.
     async fn call<T>(
         &self,
         request: impl AsyncFnOnce(&Client, &str) -> Result<T, Error>,

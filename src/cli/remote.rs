@@ -1,4 +1,5 @@
-//! A server as the target of a command: its options, its client, and its errors.
+//! Connects a command to a server: the options `--server`, `--token-file` and `--ca-cert`, the client built from them,
+//! and the conversion of its errors.
 
 use std::path::{Path, PathBuf};
 
@@ -55,12 +56,12 @@ impl Remote {
     /// The node of another process that has this data directory open, if it can be reached.
     pub(super) fn at_work_on(data: &Data) -> Result<Option<Self>, Failure> {
         let path = data.find()?.node.data;
-        // It fails where no script has ever started a node.
+        // This fails, harmlessly, if no script ever started a node in this directory.
         let hold = Folder::of(&path).hold_node();
         let Some(contact) = Contact::find(&path) else {
             return Ok(None);
         };
-        // A node that scripts have started stays until this process has ended, too.
+        // Keep the lock, so that a node that scripts started stays until this process ends.
         std::mem::forget(hold);
         let client = Client::new(Options {
             token: Some(contact.token.clone()),

@@ -1,4 +1,5 @@
-//! From arguments to a run message: the plan file, the inputs, the labels, and their errors.
+//! Builds the request for a new run from command-line arguments: reads and checks the plan file, parses inputs and
+//! labels, and formats their errors.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -96,7 +97,7 @@ pub(super) fn one_of<T: Copy>(
     })
 }
 
-/// Whether a server has refused the body of a request as a whole, as an older one does if it lacks a member.
+/// Whether a server refused a request's body as a whole, as an older server does when it does not know a field.
 pub(super) fn refuses_whole_body(error: &Error) -> bool {
     matches!(error, Error::Refused(refusal) if refusal.findings.iter().any(|found| found.path.is_empty()))
 }
@@ -173,7 +174,7 @@ pub(super) fn read_document(path: &Path, limits: &Limits) -> Result<Document, Fa
     plan_file::read(path, limits.request_bytes).map_err(|error| Failure::usage(error.to_string()))
 }
 
-/// The limits of files that a server gets, which checks them by its own.
+/// Generous limits for reading files that are sent to a server, which applies its own limits.
 pub(super) fn server_limits() -> Limits {
     Limits {
         request_bytes: SERVER_BYTES,
@@ -287,7 +288,7 @@ fn line(finding: &Finding, document: &Document) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// Several errors, one a line; the first one gets its mark from [`Failure::message`].
+/// Joins errors, one per line. The first one gets its `error:` prefix from [`Failure::message`].
 pub(super) fn errors(lines: impl Iterator<Item = String>) -> String {
     lines.collect::<Vec<_>>().join("\nerror: ")
 }

@@ -197,7 +197,7 @@ impl StartOptions {
                 }
                 failure => failure,
             })?;
-            // With a random key, the earlier request was this command's own.
+            // Without `--key` the key is random, so an existing run comes from this command's own earlier attempt.
             let is_existing = exists && key.is_some();
             if let Some(local) = connection.local {
                 mention_others(
@@ -268,7 +268,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// `is_resumed`: the command's own run is one of the unfinished ones.
+/// Tells the user about other unfinished runs in the directory. `is_resumed` means that the command's own run is among
+/// the unfinished ones.
 fn mention_others(local: &LocalNode, is_resumed: bool, option: &str) {
     let others = local.unfinished().saturating_sub(usize::from(is_resumed));
     if others > 0 {

@@ -1,4 +1,5 @@
-//! What people see of the runs that a command follows, and what they are asked.
+//! The terminal interface of a command that follows runs: it shows their live view, and asks the user the questions
+//! that they wait for.
 //!
 //! ```text
 //!   watch ──> event ──┬─> live view

@@ -82,7 +82,7 @@ pub(super) async fn run(arguments: Arguments, log: Option<String>) -> Result<u8,
         .map_err(|error| cannot_listen(config.api.listen, &error))?;
     let address = bound.address()?;
     warn(&loaded);
-    // Before the node, which looks up its handles when it is opened.
+    // Install the metrics before the node opens, since the node looks up its metric handles then.
     metrics::install().map_err(|error| Failure::failed(error.to_string()))?;
     let node = tokio::select! {
         node = Box::pin(Node::serve(config, url(config, address))) => node.map_err(cannot_open)?,
@@ -90,7 +90,7 @@ pub(super) async fn run(arguments: Arguments, log: Option<String>) -> Result<u8,
         // No run was accepted yet, and recovery may be interrupted at any point.
         () = interrupt.next() => return Ok(0),
     };
-    // Steps that were restored may need it already, and wait.
+    // Restored steps may already be waiting for the public URL.
     node.runtime().set_public_url(&public_url(config, address));
     let workers = match SupervisedWorkers::start(&node, config, &arguments.work) {
         Ok(workers) => workers,
@@ -134,7 +134,7 @@ fn record_start(node: &Node, name: &str) {
     node.runtime().activity().audit.record(note);
 }
 
-/// The failure of a node that does not open. One cannot serve a directory of another process.
+/// The failure for a node that cannot be opened. A directory that another process has open cannot be served.
 fn cannot_open(error: OpenError) -> Failure {
     match error {
         OpenError::Store(crane_store::Error::InUse { path, holder }) => Failure::failed(format!(
@@ -257,7 +257,7 @@ fn url(config: &Config, address: SocketAddr) -> String {
 fn public_url(config: &Config, address: SocketAddr) -> String {
     match &config.api.public_url {
         Some(url) => url.clone(),
-        // Nobody can open the address that stands for all addresses of a machine.
+        // A wildcard address such as 0.0.0.0 cannot be opened in a browser.
         None if address.ip().is_unspecified() => url(config, address),
         None => config.api.url(address),
     }
@@ -351,7 +351,7 @@ async fn reload(tls: Option<Tls>, hangups: Option<Signal>) {
 async fn watch(node: &Node) {
     systemd::watch(async || {
         let probed = node.runtime().probe().await;
-        // A restart brings no majority back, and until then this node still serves reads from its copy.
+        // A restart would not bring back a lost majority, and meanwhile this node still serves reads from its copy.
         let lacks_majority = node
             .replicated()
             .is_some_and(|store| store.status().leader.is_none());

@@ -83,7 +83,7 @@ impl LocalNode {
             config.mcp.clear();
         }
         if access == Save {
-            // A run needs one of these slots for its steps, and none to save something.
+            // With no slots for active runs, no step can start. Saving a message needs no slot.
             config.limits.active_runs = 0;
         }
         let is_in_memory = matches!(access, Memory | Declare | Isolated)

@@ -1,4 +1,5 @@
-//! `crane stats`: the figures of the stored runs that match a filter.
+//! `crane stats`: prints statistics (*figures*) of the stored runs that match a filter: counts, durations, tokens,
+//! costs and scores.
 
 use std::time::Duration;
 

@@ -183,7 +183,7 @@ impl SupervisedWorkers {
         Ok(())
     }
 
-    /// Lets requests with a plan wait as [`Self::declared`] does.
+    /// Makes requests that contain a plan wait until the workers have declared their tools, as [`Self::declared`] does.
     pub(super) fn hold_plans(&self, router: Router) -> Router {
         if self.is_empty() {
             return router;

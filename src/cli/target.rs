@@ -197,7 +197,7 @@ impl Target {
         }
     }
 
-    /// Whether runs stand still when the command has ended.
+    /// Whether the node runs in this process, so that its runs stop when the command ends.
     pub(super) fn is_local(&self) -> bool {
         self.data().is_some()
     }
@@ -208,7 +208,8 @@ impl Target {
         Ok(config.is_some_and(|config| !session::has_state(&config)))
     }
 
-    /// Notes that an empty or new state is not that of a node, unless the user has chosen this target.
+    /// Tells the user that no running node was asked, in case an empty result surprises them. Says nothing if the user
+    /// chose this target.
     pub(super) fn note_no_node(&self) {
         self.data().inspect(|data| data.note_no_node());
     }

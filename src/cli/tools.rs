@@ -116,7 +116,8 @@ pub(super) async fn run(command: Command) -> Result<u8, Failure> {
     }
 }
 
-/// The target of a command that shows tools, with a note if those are only the tools of a new node.
+/// Finds the target of a command that shows tools. If nothing is stored there, it may note that no running node was
+/// asked.
 fn find(place: &Place) -> Result<Target, Failure> {
     let target = place.find()?;
     if target.is_empty()? {
@@ -204,7 +205,7 @@ fn hints(tool: &Tool) -> Vec<String> {
     let hosts = tool.origins.iter();
     let hosts =
         hosts.filter(|host| host.breaker.state != State::Closed || host.paused_until.is_some());
-    // Unlike `--waiting-for`, this also finds a run in the moment in which it runs.
+    // Unlike `--waiting-for`, this filter also finds a run while one of its attempts is running.
     let selections = hosts.map(|host| {
         let host = host_of(&host.origin);
         let text = quoted_word(format_args!("//{host}/"));

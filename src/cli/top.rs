@@ -37,9 +37,9 @@ use crate::output;
 use overview::Overview;
 use state::{Intent, TopState};
 
-/// The pause between two looks at the node.
+/// The pause between two refreshes.
 const REFRESH: Duration = Duration::from_secs(2);
-/// One of so many looks counts the paused runs, however many runs wait.
+/// One in this many refreshes counts the paused runs even if many runs are waiting.
 const THOROUGH_EVERY: u64 = 15;
 
 /// Watch runs, nodes and breakers on one screen
@@ -70,7 +70,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         }
         let mut keys = read_keys();
         while let Some(id) = show(&client, &mut state, &mut keys).await? {
-            // The order to leave the alternate screen is still in the buffer.
+            // The escape sequence that leaves the alternate screen is still in the buffer.
             io::stdout().flush()?;
             follow(&client, id, &mut keys).await;
         }

@@ -1,4 +1,5 @@
-//! `crane waits`: what runs wait for and somebody can send, in a data directory or at a server.
+//! `crane waits`: lists the steps that wait for an approval, an answer, a signal or a person's decision, in a data
+//! directory or on a server.
 
 mod blocked;
 
@@ -184,7 +185,8 @@ fn shown_kind(wait: &OpenWait) -> String {
     }
 }
 
-/// The waits, a line each, and below them the whole of each question that its line has cut, or that says more.
+/// A table with a line for each wait. Below it, questions are printed in full if the table cut them or if they have
+/// more details.
 fn table(waits: &[ListedWait]) -> String {
     let columns = ["RUN", "STEP", "KIND", "SINCE", "EXPIRES", "TEXT"];
     let mut table = Table::new(columns)

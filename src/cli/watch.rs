@@ -162,7 +162,8 @@ pub(super) async fn as_json(client: &Client, id: RunId) -> Result<Json, Error> {
 
 /// The JSON of a run that was followed to its end, if `shape` asks for it. `node` is the node that has the run.
 ///
-/// Events leave out other large values than a run does, so the node is asked. A server may be gone by now.
+/// The events omit different large values than the API's view of a run does, so a node in this process is asked for
+/// that view. A remote server may be gone by now, so its run is built from the events.
 pub(super) async fn shown(
     client: &Client,
     run: &Run,
@@ -233,8 +234,8 @@ pub(super) fn advise(run: &Run, target: &Target, fork: Option<(RunId, RunStatus)
     }
 }
 
-/// The command for a fork that makes the `unknown` calls of a run again, if it surely does: a fork keeps the failed calls
-/// of a completed agent.
+/// The command for a fork that repeats the `unknown` calls of a run. It is `None` if a call is nested, since a fork
+/// keeps the failed calls of a completed agent and might not repeat them.
 pub(super) fn repeat_command(id: RunId, option: &str, unknown: &[String]) -> Option<String> {
     let steps = Vec::from_iter(unknown.iter().map(quoted_word)).join(" --repeat ");
     let is_nested = steps.contains('.');

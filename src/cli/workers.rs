@@ -33,7 +33,7 @@ pub(super) struct Arguments {
 
 /// Executes the command.
 pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
-    // Open runs have their versions also while no node runs.
+    // The code versions of open runs are stored, so they can be listed without a running node.
     let target = arguments.place.find()?;
     if arguments.versions && target.is_local() && !target.is_empty()? {
         let read = target.call(Access::Read, async |client| client.code_versions().await);
@@ -46,7 +46,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     }
     let read = async { Ok((client.workers().await?, client.code_versions().await)) };
     let (workers, versions) = attend(read).await?;
-    // Workers are known without the store, and also to nodes that know no versions.
+    // Listing workers needs no store, and also works on older nodes without code versions, so this error is not fatal.
     let versions = versions.unwrap_or_else(|error| {
         if workers.iter().any(|worker| worker.code_version.is_some()) {
             output::note(&format!("warning: cannot count the open runs: {error}"));

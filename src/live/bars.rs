@@ -25,12 +25,12 @@ const TEXT_CHARS: usize = 60;
 struct Text {
     name: String,
     what: String,
-    /// Of a loop: items that have ended, and all.
+    /// For a loop: the number of items that have ended, and the total.
     progress: Option<(u32, u32)>,
 }
 
 impl Text {
-    /// Shows it on a bar, but for the name, which does not change.
+    /// Shows this text on a bar, except for the name, which does not change.
     fn show_on(&self, bar: &ProgressBar) {
         if let Some((ended, all)) = self.progress {
             bar.set_length(u64::from(all));

@@ -1,4 +1,5 @@
-//! Calls as text for the person who decides about them: those to approve, and those in doubt.
+//! Formats calls for the person who must decide about them: calls that need an approval, and *calls in doubt*, which
+//! may or may not have had their effect.
 
 use crane_api_types::OutcomeQuestion;
 use crane_core::event::{AddedEvent, Settled};
@@ -88,7 +89,7 @@ pub(crate) fn rewound(run: &Run, rewound: &Rewound) -> String {
     text
 }
 
-/// How a doubt has ended.
+/// Describes how a call in doubt was settled.
 pub(crate) fn settled(how: Settled) -> &'static str {
     match how {
         Settled::Reconciled => "reconciled by its look-up",

@@ -1,4 +1,5 @@
-//! Loops: one line shows how far all items or turns are, instead of a line for each step inside.
+//! Summarizes loops in the live view: one line shows the progress of all items or iterations, instead of a line for
+//! each step inside.
 //!
 //! Everything is read from counts that the run keeps, so that an event costs the same in a loop over 100,000
 //! items as in one over three.
@@ -13,7 +14,7 @@ use crate::output::counted;
 
 /// Failed steps inside of a loop that have lines of their own; further ones are only counted.
 const FAILURES: u32 = 20;
-/// Parts of the way after which a loop has a line.
+/// A loop's progress is divided into this many parts, and a line is printed after each.
 const PARTS: u64 = 10;
 
 /// A step of a run.
@@ -36,14 +37,14 @@ pub(super) fn outermost(run: &Run, step: StepIndex) -> Option<StepIndex> {
     found
 }
 
-/// How far a loop is.
+/// The progress of a loop.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Standing {
     /// In words, such as `34 of 200 done, 1 failed, 10 running`.
     pub(super) text: String,
     /// Items or turns that have ended, and the most there can be.
     pub(super) progress: (u32, u32),
-    /// Nothing new begins in it.
+    /// Whether the loop starts nothing new.
     is_stopped: bool,
 }
 
@@ -118,7 +119,7 @@ pub(super) struct Shown(HashMap<Key, Lines>);
 
 #[derive(Debug, Default)]
 struct Lines {
-    /// Parts of the way that had a line.
+    /// How many parts of the loop's progress already had a line.
     parts: u64,
     /// Failures inside.
     failures: u32,

@@ -1,4 +1,6 @@
-//! The steps that Crane adds around the calls of a workflow, and the names that people see for steps and statuses.
+//! Chooses the names that people see for steps and statuses. Crane adds internal steps around a workflow's calls: a
+//! *wrapper* for the workflow of a run, and a `:code` step for its function. A function is shown under its workflow's
+//! name.
 
 use crane_core::{Address, Run, StepIndex};
 

@@ -1,4 +1,4 @@
-//! How far a run is: the steps of its plan, or the calls that its workflow makes itself.
+//! Counts a run's progress for the live view: the steps of its plan, or the calls that its workflow makes directly.
 
 use std::collections::HashSet;
 
@@ -36,7 +36,7 @@ impl Progress {
             (Event::RunAccepted(_) | Event::RunPlanned { .. } | Event::RunReopened { .. }, _) => {
                 *self = Self::of(run)
             }
-            // Their steps were counted before.
+            // The steps of these events were already counted.
             (Event::StepUndoing | Event::ChildAccepted | Event::ChildEnded(_), _) | (_, None) => {}
             (event, Some((step, _))) if is_own_call(run, step) => {
                 self.own.insert(step);

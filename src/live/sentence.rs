@@ -1,4 +1,4 @@
-//! Each event as one line for people.
+//! Turns each event of a run into a human-readable line for the live view.
 
 use std::time::Duration;
 
@@ -82,7 +82,7 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
         Event::StepRetryRequested if run.has_skipped_wait(step) => "its wait is skipped".to_owned(),
         Event::StepRetryRequested => "the next attempt is due now".to_owned(),
         Event::StepCancelled { .. } => paint.step(StepStatus::Cancelled),
-        // For most others, the events before and after them have the news.
+        // Most other events need no line, since the events before and after them say the same.
         _ => calls::sentence(run, step, record, paint)?,
     };
     Some(format!("{}: {text}", paint.bold(address(run, step))))
@@ -150,7 +150,8 @@ fn work(run: &Run) -> String {
     }
 }
 
-/// Of the call of an agent or a workflow, the plan shows neither the tool nor the input.
+/// The text for a step that started. A call of an agent or a workflow gets its tool and input, since the plan shows
+/// neither.
 fn started(run: &Run, step: StepIndex, input: &Json, paint: Paint) -> String {
     let calls = |name: &str, input| {
         one_line(

@@ -1,4 +1,4 @@
-//! The text of running steps as it comes, each line behind the name of its step.
+//! Prints the text that running steps stream, such as a model's answer, with each line prefixed by its step's name.
 //!
 //! On a terminal, whole lines go above the bars, and each unfinished line is redrawn among them. Elsewhere the oldest
 //! step writes each piece at once and the others write whole lines, so that their words do not alternate.

@@ -1,4 +1,5 @@
-//! Workflows: the first calls of a run have lines of their own. Later ones are counted, unless they fail or wait.
+//! Keeps the live view of a long workflow short. The first calls of a run get their own lines. Later calls are only
+//! counted (they are *quiet*), unless they fail or wait.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,9 +10,9 @@ use crane_core::{Event, Record, Run, RunId, StepIndex};
 use super::names;
 use crate::output::counted;
 
-/// Calls of a run that have all their lines.
+/// The number of a run's calls that get all their lines.
 const DETAILED: usize = 50;
-/// Failed attempts and waits behind those that have lines; questions always have one.
+/// The most failures and waits of quiet calls that still get a line. Questions always get one.
 const NOTABLE: usize = 20;
 
 /// How many calls the workflows of each run have made since the view has begun.
@@ -78,7 +79,7 @@ impl Calls {
         from.is_some_and(|from| step.position() >= from) && run.recorded_call(step).is_some()
     }
 
-    /// Whether an event of such a call has a line all the same.
+    /// Whether an event of a quiet call still gets a line.
     pub(super) fn is_notable(&mut self, run: &Run, record: &Record) -> bool {
         match &record.event {
             Event::StepWaiting { kind, .. } if WaitKind::ANSWERABLE.contains(kind) => true,
@@ -100,7 +101,8 @@ impl Calls {
 pub(super) struct Versions(HashMap<RunId, Arc<str>>);
 
 impl Versions {
-    /// Notes an event. Returns whether it gives a function that has run before to a version that may be another one.
+    /// Notes an event. Returns whether it hands a function that ran before to a code version that may be a different
+    /// one.
     pub(super) fn is_news(&mut self, run: RunId, record: &Record) -> bool {
         let Event::StepTaken {
             code_version: Some(version),
@@ -114,7 +116,7 @@ impl Versions {
     }
 }
 
-/// Whether an event of a function or a wrapper tells nothing that those of the run and its calls do not.
+/// Whether an event of a workflow's function or wrapper step only repeats what the events of the run and its calls say.
 pub(super) fn is_routine(run: &Run, record: &Record) -> bool {
     let Some((step, attempt)) = record.step.filter(|(step, _)| {
         run.executor(*step).is_body_of_parent() || names::is_wrapper(run, *step)

@@ -1,8 +1,8 @@
-//! The calls of a tool that are in progress, with when each has begun.
+//! Tracks the start times of a tool's calls in progress, to count the calls and find the oldest.
 
 use crane_core::Timestamp;
 
-/// Places of calls; one that is free is used again.
+/// A slab of start times. A call's *place* is its index, which is reused after the call ends.
 #[derive(Debug, Default)]
 pub(super) struct Calls {
     begun: Vec<Option<Timestamp>>,
@@ -34,7 +34,7 @@ impl Calls {
         self.begun.len() - self.free.len()
     }
 
-    /// When the oldest of them has begun.
+    /// When the oldest call in progress began.
     pub(super) fn oldest(&self) -> Option<Timestamp> {
         self.begun.iter().flatten().min().copied()
     }

@@ -1,4 +1,6 @@
-//! This node's part in the caps of its cluster. [`crane_core::cap`] decides; this adds a lock, a clock and a task.
+//! Enforces *caps*, the cluster-wide limits on rate, tokens and parallel calls, on this node. One node, the *owner*,
+//! issues grants. Every node has a *holder*, which asks for grants and spends them. [`crane_core::cap`] decides; this
+//! module adds a lock, a clock and a background task.
 //!
 //! ```text
 //!   admission ── take ──> Holder ──┬── this node owns the caps: a call ──> Owner <── other nodes
@@ -40,12 +42,12 @@ pub(crate) use stalled::{InnerCall, Stalls};
 pub(crate) use state::CapWaker;
 use state::State;
 
-/// The cap that keeps a call from starting. Its time is the time of day.
+/// The cap that keeps a call from starting. The time in it is wall-clock time.
 pub type CapBlocked = Obstacle;
 
 type Weights = Box<dyn Fn(&Tenant) -> u32 + Send + Sync>;
 
-/// The caps, as one node has them. Clones share it.
+/// This node's handle to the caps. Clones share their state.
 #[derive(Clone)]
 pub struct Caps(Arc<Inner>);
 
@@ -55,14 +57,14 @@ struct Inner {
     places: Mutex<Places>,
     inner_calls: Mutex<Vec<Weak<InnerCall>>>,
     clock: Clock,
-    /// The time of day may be corrected, so grants and buckets count from here.
+    /// The origin of the monotonic time that grants and buckets use, since the wall clock may be corrected.
     started: Instant,
     weights: OnceLock<Weights>,
-    /// For the task.
+    /// Wakes the background task.
     has_work: Arc<Notify>,
-    /// For the link: a report may be due.
+    /// Wakes the router's link when a report to the owner may be due.
     has_report: Notify,
-    /// For the link: other nodes may have to be asked for theirs.
+    /// Wakes the router's link when other nodes may have to be asked for their reports.
     has_nudges: Notify,
     permits: Counter,
     expired: Counter,
@@ -114,7 +116,7 @@ impl Caps {
         });
     }
 
-    /// Does what is due, and wakes waiters. Returns when time alone makes more due.
+    /// Does the work that is due, and wakes waiters. Returns when it must run again if nothing else happens.
     fn step(&self) -> Option<Instant> {
         let (mut state, now) = self.lock();
         state.holder.advance(now);
@@ -139,7 +141,8 @@ impl Caps {
         next.map(|at| self.0.started + at.since(Timestamp::default()))
     }
 
-    /// The state with the present caps, and its time. Both are read under the lock, so neither goes back.
+    /// Locks the state, updates it with the current caps, and reads the time. Both are read under the lock, so neither
+    /// goes backward.
     fn lock(&self) -> (MutexGuard<'_, State>, Timestamp) {
         let mut state = self.0.state.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Timestamp::default().after(self.0.started.elapsed());
@@ -151,7 +154,7 @@ impl Caps {
         &self.0.rows
     }
 
-    /// This node has begun to own a shard.
+    /// Records that this node now owns a shard.
     pub(crate) fn own(&self, term: Arc<ShardTerm>) {
         let (mut state, now) = self.lock();
         let until = now.after(limits::CAP_ADOPTION);
@@ -162,7 +165,7 @@ impl Caps {
         }
     }
 
-    /// All tasks that workers hold in a shard of this node have their places.
+    /// Records that all tasks that workers hold in this shard are now counted against their caps.
     pub(crate) fn count_shard(&self, fence: Fence) {
         let (mut state, _) = self.lock();
         state.holder.count_shard(fence.shard, fence.epoch);

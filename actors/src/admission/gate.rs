@@ -1,5 +1,6 @@
-//! What decides when an endpoint may be called once more: its breaker, its permits, its rate, and the
-//! pauses that it asks for. A value: no lock, no clock.
+//! A *gate* decides whether one more call to an endpoint may start. It combines the circuit breaker, the concurrency
+//! limit (permits), the rate limit and any pause that the endpoint asked for. It is a plain value, without a lock or a
+//! clock.
 //!
 //! ```text
 //!   admit ──> pause? ──> breaker open? ──> a permit free? ──> rate used up? ──> a cap reached? ──> Passed
@@ -23,7 +24,7 @@ use super::request::{Blocked, Cause};
 use super::throttle::{Throttle, round_up};
 use crate::admission::caps::{CapBlocked, CapPermit};
 
-/// What a call has taken at a gate.
+/// The permits that a call took when it passed a gate.
 #[derive(Debug)]
 pub(super) struct Passed {
     pub(super) permit: Permit,
@@ -53,13 +54,13 @@ pub struct EndpointView {
 /// The last failure of an endpoint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastError {
-    /// When.
+    /// When the call failed.
     pub at: Timestamp,
     /// What the call failed with.
     pub message: Arc<str>,
 }
 
-/// What a call means for the endpoint that it reached.
+/// The outcome of a call, as it affects the gate of its endpoint.
 #[derive(Clone, Debug)]
 pub(crate) struct Verdict {
     pub(crate) outcome: CallOutcome,
@@ -83,9 +84,9 @@ pub(super) struct Gate {
     pub(super) breaker: Breaker,
     /// Spreads the opening times of breakers that open together.
     seed: u64,
-    /// Transitions of the breaker that were made known.
+    /// The number of breaker transitions that `take_change` has already reported.
     known_changes: u64,
-    /// The throttle that was last passed on to be stored.
+    /// The pause and used-up quota that were last reported for saving.
     known_throttle: Throttle,
     /// Calls that may run at once.
     permits: usize,
@@ -93,7 +94,7 @@ pub(super) struct Gate {
     pub(super) waiting: usize,
     pub(super) rate: Rate,
     paused_until: Option<Timestamp>,
-    /// Calls that may run at once while the endpoint comes back.
+    /// A lower concurrency limit while the endpoint recovers. It grows by one with each success.
     ramp: Option<usize>,
     last_error: Option<LastError>,
     used_at: Timestamp,
@@ -160,7 +161,8 @@ impl Gate {
         })
     }
 
-    /// If the clock was set back since the last call, the times that hold calls back move with it.
+    /// Records the time of a call. If the clock was set back since the last one, all deadlines move back by the same
+    /// amount.
     fn note_use(&mut self, now: Timestamp) {
         let back = std::mem::replace(&mut self.used_at, now).since(now);
         // Callers read the clock before they get the lock, so their times are not quite in order.
@@ -205,12 +207,12 @@ impl Gate {
         Blocked::at_gate(cause, until)
     }
 
-    /// Calls that may run at once now.
+    /// The current concurrency limit, which is lower while the endpoint recovers.
     fn places(&self) -> usize {
         self.ramp.unwrap_or(self.permits).min(self.permits)
     }
 
-    /// After a pause the endpoint is called carefully again.
+    /// Ends a pause that has expired, and ramps up again from one call at a time.
     fn end_pause(&mut self, now: Timestamp) {
         if self.paused_until.is_some_and(|until| until <= now) {
             self.paused_until = None;
@@ -246,7 +248,7 @@ impl Gate {
         before != after || (verdict.pause.is_some() && self.has_new_throttle())
     }
 
-    /// Forces the breaker, or gives it back to its own rules; that also ends a pause.
+    /// Forces the breaker open or closed, or returns it to automatic mode, which also ends a pause.
     pub(super) fn force(&mut self, mode: Mode, now: Timestamp) {
         self.breaker.force(mode, now);
         if mode == Mode::Auto {
@@ -266,7 +268,8 @@ impl Gate {
         self.throttle() != self.known_throttle
     }
 
-    /// How many transitions were known, if there are others by now or the throttle has changed.
+    /// Marks the changes of the breaker and the throttle as reported. If there were any, returns the number of
+    /// transitions that had been reported before.
     pub(super) fn take_change(&mut self, now: Timestamp) -> Option<u64> {
         self.breaker.advance(now);
         let changes = self.breaker.changes();

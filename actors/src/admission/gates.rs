@@ -1,5 +1,6 @@
-//! The gates of a tool behind one short lock: one for the tool itself, and one for each endpoint that
-//! its calls reach.
+//! Holds the gates of one tool behind one short lock: one for the tool itself, and one for each endpoint that its calls
+//! reach. A *gate* admits calls by its circuit breaker, concurrency limit and rate limit. Its *throttle* is the pause
+//! and the used-up quota, which are saved across restarts.
 //!
 //! An *endpoint* is a service outside this node, such as scheme, host and port of a URL. Each has a
 //! gate of its own, so that one that is down or slow stops no call to another. Their number is bounded:
@@ -29,7 +30,8 @@ pub(crate) struct Gates(Mutex<Inner>);
 
 struct Inner {
     spec: Arc<ToolSpec>,
-    /// For calls without an endpoint. It remembers as well what an operator has ordered for all.
+    /// The tool's own gate, for calls without an endpoint. It also remembers the breaker mode that an operator forced
+    /// on all gates.
     own: Gate,
     endpoints: HashMap<Arc<str>, Gate>,
     calls: Calls,
@@ -42,7 +44,7 @@ struct Inner {
 #[derive(Debug)]
 pub(crate) struct Admitted {
     permit: Permit,
-    /// Its place among the calls of the tool.
+    /// The call's index in the tool's `Calls`.
     place: usize,
     /// Its number in the quota, if the gate has one.
     number: Option<usize>,
@@ -55,11 +57,11 @@ pub(crate) struct Change {
     pub(crate) breaker: Snapshot,
     pub(crate) last_error: Option<LastError>,
     pub(crate) throttle: Throttle,
-    /// How many of its transitions were known.
+    /// How many of the breaker's transitions were reported before.
     pub(crate) known: u64,
 }
 
-/// The calls of all gates of a tool.
+/// Statistics of the calls at all gates of a tool.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Load {
     pub(crate) running: usize,
@@ -91,8 +93,8 @@ impl Gates {
         }))
     }
 
-    /// The gate for calls to this endpoint: its own, or that of the tool when as many as there may be
-    /// are in use. Returns as well whether another was forgotten for it.
+    /// Chooses the gate for calls to this endpoint: its own, or the tool's if the maximum number of gates is in use.
+    /// Also returns whether an idle gate was evicted to make room.
     pub(crate) fn of(&self, endpoint: Arc<str>, now: Timestamp) -> (Endpoint, bool) {
         let mut inner = self.lock();
         if inner.endpoints.contains_key(&endpoint) || inner.endpoints.len() < limits::TOOL_ENDPOINTS
@@ -198,21 +200,21 @@ impl Gates {
         self.lock().gate(endpoint, now).obstacle(now)
     }
 
-    /// Forces the breakers of all endpoints, or gives them back to their own rules.
+    /// Forces the breakers of all endpoints open or closed, or returns them to automatic mode.
     pub(crate) fn force(&self, mode: Mode, now: Timestamp) {
         for (_, gate) in self.lock().gates() {
             gate.force(mode, now);
         }
     }
 
-    /// A peer's breaker is open until then: here the endpoint is put on trial, see
-    /// [`crane_core::breaker::Breaker::advise`]. Returns whether the state changed.
+    /// Passes on that another node's breaker for this endpoint is open until `until`; see
+    /// [`crane_core::breaker::Breaker::advise`]. Returns whether the state of this node's breaker changed.
     pub(crate) fn advise(&self, endpoint: &Endpoint, until: Timestamp, now: Timestamp) -> bool {
         let mut inner = self.lock();
         let is_known = endpoint
             .as_ref()
             .is_none_or(|endpoint| inner.endpoints.contains_key(endpoint));
-        // What this node has not called needs no gate yet.
+        // An endpoint that this node has not called needs no gate yet.
         is_known && inner.gate(endpoint, now).breaker.advise(until, now)
     }
 
@@ -254,7 +256,7 @@ impl Gates {
         changes.collect()
     }
 
-    /// When time alone changes a breaker next, and the worst state that one is in.
+    /// The next time at which a breaker changes its state on its own, and the worst state of any breaker.
     pub(crate) fn outlook(&self) -> (Option<Timestamp>, State) {
         let mut inner = self.lock();
         let mut next = None;

@@ -1,4 +1,4 @@
-//! What each tenant has in the queues of a node.
+//! Counts each tenant's active and waiting runs and calls on this node, by summing over the node's queues.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use crane_core::Timestamp;
 use crane_core::fair::Load;
 use crane_core::tenant::Tenant;
 
-/// What one tenant has on one node.
+/// The numbers of runs and calls that one tenant has on one node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TenantLoad {
     /// Runs that have a slot. A run that only waits for a timer, a person or a worker has none.

@@ -1,4 +1,5 @@
-//! Places for accepted runs that wait for a slot, as many as the node may hold of them.
+//! Bounds the number of pending runs on a node. Each accepted run that waits for a slot holds one *place* in that
+//! backlog.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -18,7 +19,7 @@ pub(crate) struct Places {
 #[derive(Debug, Default)]
 struct Taken {
     all: usize,
-    /// Only with a reserve, and without zeros.
+    /// The number of places of each tenant. It is kept only if there is a reserve, and has no zero entries.
     by_tenant: HashMap<Tenant, usize>,
 }
 
@@ -35,7 +36,7 @@ impl Places {
         })
     }
 
-    /// Takes a place however many are taken: for a run that is there anyway.
+    /// Takes a place even above the limit, for a run that already exists.
     pub(crate) fn take(self: &Arc<Self>, tenant: &Tenant) -> Place {
         self.count(&mut self.lock(), tenant)
     }

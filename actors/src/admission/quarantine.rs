@@ -1,4 +1,6 @@
-//! Holds back the runs that were lost in several crashes in a row, and restarts them as [`crane_core::quarantine`] decides.
+//! Breaks crash loops. Runs that were lost in several crashes in a row are held back, and then restarted one at a time,
+//! as [`crane_core::quarantine`] decides. A restarted run may be *on trial*: if the node crashes during that time, the
+//! run is blamed.
 //!
 //! ```text
 //!   loaded run ── admit ──> gathered for the quiet time ──> schedule ──> release, one after the other
@@ -6,8 +8,8 @@
 //!                     row of the shard: "this run is on trial" <── written before it, removed before the next
 //! ```
 //!
-//! From the row, the node that loads the run after a crash or a takeover knows whether to blame it. It names attempts,
-//! so one that is left behind blames nothing else, and the next trial in its shard replaces it.
+//! From the row, the node that loads the run after a crash or a takeover knows whether to blame it. The row names
+//! attempts, so a stale row blames nothing else, and the next trial in its shard replaces it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -104,7 +106,8 @@ impl Quarantine {
         self.gathered.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Restarts the runs that arrive within the quiet time. Later ones, as of another takeover, get a schedule of their own.
+    /// Restarts the runs that arrive within the quiet time. Runs that arrive later, for example after another takeover,
+    /// get their own schedule.
     async fn restart_all(self: Arc<Self>, began: Instant) {
         sleep_until(began + limits::QUARANTINE_QUIET).await;
         let mut runs = std::mem::take(&mut *self.gathered());
@@ -124,7 +127,7 @@ impl Quarantine {
         }
     }
 
-    /// Ends the trial that is in progress, and lets a run continue: on trial for this time, if there is one.
+    /// Ends the current trial and lets a run continue. With a `trial_time`, that run is on trial for so long.
     async fn release(self: &Arc<Self>, held: Held, trial_time: Option<Duration>) {
         // It was cancelled, or has moved to another node.
         if held.release.is_closed() {

@@ -1,4 +1,6 @@
-//! The calls that wait for the gates of one tool or model of the node, in fair order.
+//! The fair queue of the calls that wait for one tool or model on this node, because a gate (a local limit) or a cap (a
+//! cluster-wide limit) refused them. A *line* has the calls to one endpoint, with a *lane* for each tool. A tenant that
+//! a cap blocks is *parked*: the queue skips it until it is woken.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -10,10 +12,11 @@ use super::Admission;
 use super::load::Loads;
 use super::request::{Blocked, Endpoint, Request};
 
-/// The tools of a group share a gate, but not their caps.
+/// A subqueue for one endpoint and tool. The tools of a group share a gate but not their caps, so each needs its own
+/// lane.
 type Lane = (Endpoint, ToolName);
 
-/// The time of a call, and the number of its arrival.
+/// The sort key of a call: when it began to wait, and its arrival number.
 type Key = (Timestamp, u64);
 
 /// Finds a waiting call in its queue.
@@ -25,7 +28,7 @@ pub(crate) struct CallQueue<A> {
     calls: FairQueue<Lane, Key, (u64, A)>,
     /// The endpoints for which calls wait.
     lines: HashMap<Endpoint, Line>,
-    /// Where tenants wait for a cap.
+    /// The lanes in which each tenant is parked because of a cap.
     parked: HashMap<Tenant, Vec<Lane>>,
     arrivals: u64,
 }
@@ -37,11 +40,11 @@ struct Line {
     len: usize,
     /// The calls that are refused, and do not wait, when a breaker or a pause blocks the endpoint.
     impatient: BTreeMap<Key, Ticket>,
-    /// When the next of them can be tried again, if time alone decides that.
+    /// When the next call to this endpoint can be tried again, if that depends only on time.
     until: Option<Timestamp>,
 }
 
-/// A place that a tenant has in use, to be given to [`CallQueue::release`].
+/// Counts one call in progress for a tenant, until it is passed to [`CallQueue::release`].
 #[derive(Debug)]
 pub(crate) struct InUse(Lane, Tenant);
 
@@ -189,7 +192,7 @@ impl<A> CallQueue<A> {
         self.calls.release(lane, tenant);
     }
 
-    /// Gives a tenant its turns again. Returns the endpoints at which it has waited for a cap.
+    /// Lets a parked tenant compete again. Returns the endpoints at which it was waiting for a cap.
     pub(crate) fn unpark(&mut self, tenant: &Tenant) -> Vec<Endpoint> {
         let lanes = self.parked.remove(tenant).unwrap_or_default();
         for lane in &lanes {
@@ -207,8 +210,8 @@ impl<A> CallQueue<A> {
         }
     }
 
-    /// The endpoints for which calls wait. They share the limit of their tool, so those come first whose next call is
-    /// of a tenant with few calls in progress.
+    /// The endpoints for which calls wait. They share their tool's limit, so an endpoint comes first if its next call
+    /// belongs to a tenant with few calls in progress.
     pub(crate) fn endpoints(&self, admission: &Admission) -> Vec<Endpoint> {
         let mut endpoints: Vec<_> = self.lines.keys().cloned().collect();
         endpoints.sort_by_cached_key(|endpoint| {
@@ -219,7 +222,7 @@ impl<A> CallQueue<A> {
         endpoints
     }
 
-    /// When time alone lets a call through next.
+    /// The earliest time at which a waiting call should be tried again.
     pub(crate) fn next_try(&self) -> Option<Timestamp> {
         self.lines.values().filter_map(|line| line.until).min()
     }

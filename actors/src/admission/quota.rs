@@ -1,4 +1,5 @@
-//! Limits requests and tokens in any minute, as the providers of models do. A value: no lock, no clock.
+//! A sliding-window limit on requests and tokens per minute, like the limits of model providers. It is a plain value,
+//! without a lock or a clock.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -21,11 +22,11 @@ pub(super) struct Quota {
     used_tokens: u128,
     /// When the request that was last refused can be tried again.
     pub(super) full_until: Option<Timestamp>,
-    /// Until when the requests from before a restart use it up.
+    /// Until when the quota counts as used up by requests from before a restart.
     closed_until: Option<Timestamp>,
     /// When all requests before the latest refusal are a minute old.
     used_until: Option<Timestamp>,
-    /// Whether it survives a restart.
+    /// Whether the quota is saved, so that it survives a restart.
     pub(super) is_stored: bool,
 }
 
@@ -47,7 +48,8 @@ impl Quota {
         }))
     }
 
-    /// When to try again, if a request does not fit now. One above the limit fits into an empty minute.
+    /// Returns when to try again if a request does not fit now. A request with more tokens than the limit fits only
+    /// into an empty window.
     pub(super) fn full(&mut self, tokens: u64, now: Timestamp) -> Option<Timestamp> {
         while let Some((_, old)) = self.window.pop_front_if(|(until, _)| *until <= now) {
             self.first += 1;

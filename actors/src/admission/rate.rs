@@ -1,4 +1,5 @@
-//! The rate of a gate, however it is counted. A value: no lock, no clock.
+//! The rate limit of a gate: a token bucket per second for a tool, or a quota per minute for a model. It is a plain
+//! value, without a lock or a clock.
 
 use std::time::Duration;
 
@@ -46,7 +47,8 @@ impl Rate {
         }
     }
 
-    /// Until when it is the reason for which calls wait. A bucket fills too soon to be that at a gate that `is_busy`.
+    /// Until when the rate limit is the reason why calls wait. If the gate `is_busy`, a bucket is not reported as the
+    /// reason, because it refills too soon.
     pub(super) fn obstacle(&mut self, is_busy: bool, now: Timestamp) -> Option<Timestamp> {
         match self {
             Self::Unlimited => None,
@@ -100,7 +102,7 @@ impl Rate {
 }
 
 impl Bucket {
-    /// Fills up. Returns when there is a token again, if it is empty now.
+    /// Refills the bucket. If it is still empty, returns when it will have a token again.
     fn empty(&mut self, now: Timestamp) -> Option<Timestamp> {
         let passed = now.since(self.filled_at).as_secs_f64();
         self.tokens = (self.tokens + passed * self.per_second).min(self.per_second);

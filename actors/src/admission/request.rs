@@ -1,4 +1,5 @@
-//! What a call asks for, and why it has to wait.
+//! The types of a call's request for a permit, and of the reason why it has to wait. A call is refused either by a
+//! *gate*, which applies this node's limits to an endpoint, or by a *cap*, which is a cluster-wide limit.
 
 use std::sync::Arc;
 
@@ -20,7 +21,7 @@ pub(crate) struct Request<'a> {
     pub(crate) tool: &'a ToolName,
     pub(crate) endpoint: &'a Endpoint,
     pub(crate) share: &'a Share,
-    /// The most that a call to a model may use; otherwise 0.
+    /// The most tokens that a call to a model may use; 0 for other calls.
     pub(crate) tokens: u64,
     /// The steps that wait for this call, innermost first. They lend it their places under caps.
     pub(crate) lenders: &'a [Lender],
@@ -78,7 +79,7 @@ impl Cause {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Blocked {
     pub(crate) cause: Cause,
-    /// When that changes by time alone, as far as it is known.
+    /// When the obstacle ends on its own, if that is known.
     pub(crate) until: Option<Timestamp>,
     /// The cap that holds up this tenant. Without one, the gate holds up everybody.
     pub(crate) cap: Option<CapBlocked>,
@@ -90,7 +91,7 @@ impl Blocked {
         Self { cause, until, cap }
     }
 
-    /// The wait as readers see it.
+    /// The kind of wait that views of the run show.
     pub(crate) fn kind(&self) -> WaitKind {
         match self.cause {
             Cause::Busy => WaitKind::AllBusy,

@@ -1,7 +1,8 @@
-//! The slots of a node's runs, and one fair queue for the runs of all its shards that wait for one.
+//! Limits the number of active runs on a node. A run needs a *slot* to have an actor, and the runs of all shards wait
+//! for slots in one fair queue.
 //!
-//! Whoever frees a slot or adds a run hands out what can be handed out, so no task or timer is needed. Only one thread
-//! does that at a time: a permit that cannot be delivered comes back at once, and must not start another round.
+//! Whoever frees a slot or adds a run also hands out the free slots, so no task or timer is needed. Only one thread
+//! does that at a time, because a permit that cannot be delivered comes back at once and must not start another round.
 
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,7 +18,7 @@ use super::load::Loads;
 use crate::admission::caps::{CapWaker, Caps};
 use crate::admission::tenants::Tenants;
 
-/// Who comes first among the runs of one tenant and priority.
+/// The order among the runs of one tenant and priority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Rank {
     /// It was active on the node that has just handed it over.
@@ -64,7 +65,7 @@ pub(crate) struct Ticket {
     arrival: u64,
 }
 
-/// Takes the slot to the shard of a run. It is called with no lock held.
+/// A callback that delivers a slot to the run's shard. It is called with no lock held.
 pub(crate) type Recipient = Arc<dyn Fn(RunId, RunPermit) + Send + Sync>;
 
 type Key = (Rank, Timestamp, u64);
@@ -84,7 +85,8 @@ pub(crate) struct Slots {
 struct State {
     queue: FairQueue<Need, Key, (RunId, Recipient)>,
     arrivals: u64,
-    /// Parked because only the reserve is left. Each has a hundredth of the slots, so they are few.
+    /// The tenants that are skipped because only the slots reserved for small tenants are left. Each holds at least a
+    /// hundredth of the slots, so the list is short.
     crowded: Vec<(Need, Tenant)>,
     is_handing_out: bool,
 }
@@ -222,7 +224,7 @@ impl Slots {
         has_room(self.limit, self.taken(), state.queue.in_use(tenant))
     }
 
-    /// Counts a start at the caps. After a refusal they will call the waker.
+    /// Counts a run's first start against the caps (cluster-wide limits). If they refuse, they call the waker later.
     fn passes_caps(&self, need: Need, share: &Share) -> bool {
         need == Need::Resume || (self.caps.take(Resource::Runs, share, 0, &self.waker)).is_ok()
     }
@@ -267,7 +269,7 @@ impl fmt::Debug for Slots {
 }
 
 impl RunPermit {
-    /// A slot that is not one of the node's.
+    /// A permit that does not count against the node's slots.
     pub(crate) fn extra() -> Self {
         Self {
             slots: None,
@@ -276,7 +278,7 @@ impl RunPermit {
         }
     }
 
-    /// Counts the slot for this tenant. That of a run which has waited under its id alone is known once it is loaded.
+    /// Reassigns the slot to this tenant. A run that was queued by its id alone has no known tenant until it is loaded.
     pub(crate) fn assign(&mut self, tenant: &Tenant) {
         if let Some(slots) = self.slots.clone().filter(|_| self.tenant != *tenant) {
             let mut state = slots.lock();

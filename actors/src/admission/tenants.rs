@@ -57,7 +57,7 @@ impl Tenants {
         name.map(|name| Tenant::new(name)).unwrap_or_default()
     }
 
-    /// For whom a run waits.
+    /// The tenant and priority under which a run is queued.
     pub(crate) fn share(&self, run: &Run) -> Share {
         let labels = run.accepted.as_deref().map(|accepted| &accepted.labels);
         Share {

@@ -1,4 +1,5 @@
-//! The part of a gate's pause and quota that survives a restart. It is stored in the row of the gate's breaker.
+//! A *throttle* is the state of a gate that survives a restart: the pause that its endpoint asked for, and a used-up
+//! quota. It is stored in the row of the gate's circuit breaker.
 //!
 //! The journal cannot replace that row: a start does not load the runs that sleep through a pause, and other runs may
 //! call before a waiting one is loaded.
@@ -21,7 +22,7 @@ pub(crate) struct Throttle {
 pub(crate) struct UsedQuota {
     /// When the requests that have used it up are all a minute old.
     pub(super) until: Timestamp,
-    /// Its requests and tokens a minute.
+    /// The quota's limits on requests and tokens per minute.
     pub(super) limits: (u64, u64),
 }
 

@@ -1,4 +1,5 @@
-//! The stand-in of a testing kit in the released [`ModelOptions`], which cannot get a field. It is the entry `*`.
+//! Stores a testing kit's *stand-in*, the model that answers for every name without an entry, in [`ModelOptions`]. That
+//! type is released and cannot get a new field, so the stand-in is the entry `*`.
 
 use std::sync::Arc;
 

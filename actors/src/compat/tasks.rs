@@ -94,7 +94,7 @@ fn claimed(reply: ClaimReply) -> Claimed {
 }
 
 impl TaskService {
-    /// Takes what this node has for a poll that has `taken` so many tasks from others. Tasks that do not reach
+    /// Claims this node's tasks for a poll that has already `taken` that many from other nodes. Tasks that do not reach
     /// the worker are given to its next poll.
     ///
     /// # Errors

@@ -28,7 +28,7 @@ static PLAN: LazyLock<Json> = LazyLock::new(|| {
     };
     Json::from_value(&json!({
         "name": "bulk",
-        // The default budget of the node is not meant for it.
+        // The node's default budget is not meant for this job.
         "budget": { "tool_calls": 10 * limits::BULK_BATCHES, "time": "24h" },
         "steps": [
             apply("first", "${input.first_batches}", &[]),
@@ -138,7 +138,7 @@ pub(crate) async fn call(services: &Services, start: &StartStep) -> Result<Json,
     Ok(Json::from_value(&output))
 }
 
-/// Whether a run has joined a turn of its thread, so that actions are for that turn.
+/// Whether a run was merged into another turn of its thread, in which case actions must target that turn.
 async fn has_joined(services: &Services, id: RunId) -> bool {
     matches!(services.load(id).await, Ok(Some(run)) if run.joined().is_some())
 }

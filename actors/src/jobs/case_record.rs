@@ -19,7 +19,8 @@ impl Services {
         self.record_within(id, &mut 0, &mut 0).await
     }
 
-    /// `bytes` and `runs` count what has been read for the outermost run.
+    /// Reads the record of a run and, recursively, its children. `bytes` and `runs` are the totals read so far for the
+    /// outermost run.
     fn record_within<'a>(
         &'a self,
         id: RunId,

@@ -1,4 +1,5 @@
-//! Erasing a run, a thread or a tenant. The job is a run, like a bulk action: a loop whose turns each erase for a while.
+//! Erases a run, a thread or a tenant. Like a bulk action, the job is itself a run. Its plan is a loop, and each
+//! iteration, or *turn*, erases for a limited time.
 //!
 //! ```text
 //!   find the runs ──> abort the unfinished ones, parents first ──> erase pages of them ──> a tenant's rows and files
@@ -43,7 +44,7 @@ static PLAN: LazyLock<Json> = LazyLock::new(|| {
     let total = |name: &str| format!("${{steps.turns.output.{name}}}");
     Json::from_value(&json!({
         "name": "erase",
-        // The default budget of the node is not meant for it.
+        // The node's default budget is not meant for this job.
         "budget": { "tool_calls": 10 * limits::ERASURE_TURNS, "time": "24h" },
         "steps": [{
             "id": "turns", "until": "${output.done}", "max_turns": limits::ERASURE_TURNS,
@@ -57,7 +58,7 @@ static PLAN: LazyLock<Json> = LazyLock::new(|| {
     }))
 });
 
-/// What a job has done so far. A turn that a crash has interrupted is missing.
+/// What a job has done so far. The work of a turn that a crash interrupted is not counted.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Counts {

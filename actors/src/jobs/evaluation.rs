@@ -1,4 +1,7 @@
-//! An evaluation is a run, like a bulk action. [`crane_core::evaluation`] decides, and its steps act.
+//! Runs an evaluation, which replays recorded runs (its *cases*) with a change and scores the results. Like a bulk
+//! action, it is itself a run: [`crane_core::evaluation`] decides, and the steps here act. The *order* is the checked
+//! request. Cases run in *waves*, or batches: `deal` picks the next cases and their budgets, and `settle` accounts for
+//! their results.
 //!
 //! ```text
 //!   begin ──> waves: deal ──> a step for each case ──> settle ──> report
@@ -50,7 +53,7 @@ static PLAN: LazyLock<Json> = LazyLock::new(|| {
     report["depends_on"] = json!(["waves"]);
     Json::from_value(&json!({
         "name": "evaluation",
-        // The default budget of the node is not meant for it.
+        // The node's default budget is not meant for this job.
         "budget": { "tool_calls": 10 * limits::EVALUATION_CASES, "time": "24h" },
         "steps": [
             begin,
@@ -182,12 +185,13 @@ pub(crate) async fn call(
     }))
 }
 
-/// An error that another attempt may not have.
+/// Wraps an error as transient, so that the step is retried.
 fn again(error: impl std::fmt::Display) -> ToolError {
     ToolError::transient(error.to_string())
 }
 
-/// What has come of the tasks of an evaluation so far. Its journal is the only place that has those of all waves.
+/// The results of an evaluation's finished tasks. They are read from its journal, the only place that has the results
+/// of all waves.
 pub(crate) async fn finished_tasks<T: DeserializeOwned>(
     services: &Services,
     id: RunId,
@@ -197,7 +201,7 @@ pub(crate) async fn finished_tasks<T: DeserializeOwned>(
     };
     let mut finished = Vec::new();
     for record in codec::decode(&image.events)? {
-        // The list of a wave repeats the outputs of its cases.
+        // A wave's list of results only repeats the outputs of its cases.
         if let Event::StepCompleted { output, .. } = &record.event
             && output.reference().is_none_or(|payload| payload.items == 0)
         {

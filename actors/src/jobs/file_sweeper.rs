@@ -37,7 +37,7 @@ async fn keep_sweeping(
     }
     while let Some(services) = services.upgrade().filter(|node| !node.is_stopping()) {
         let mut times = SweepTimes::at(services.clock.now());
-        // On a node that is alone, every upload from before its start is abandoned.
+        // On a single node, every unfinished upload from before its start is abandoned.
         times.abandoned_before = alone_since.take().unwrap_or(times.abandoned_before);
         fail_point("file sweeper");
         let swept = sweep(&services, times).await;
@@ -48,7 +48,7 @@ async fn keep_sweeping(
             Err(error) => tracing::warn!(%error, "retention of files waits for its next turn"),
         }
         drop(services);
-        // Only its own uploads bring files to a node that is alone, so it needs no timer until then.
+        // A single node gets files only through its own uploads, so it needs no timer until the next one.
         if is_alone && matches!(swept, Ok(None)) && uploads.changed().await.is_err() {
             return;
         }

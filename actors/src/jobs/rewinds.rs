@@ -1,7 +1,8 @@
-//! Wakes the open runs that have yet to record a mark of the store, or its clearing.
+//! Wakes all unfinished runs after a *rewind*, when the store has gone back to an earlier state such as a backup. The
+//! rewind leaves a *mark* in the store, and each run must record that mark, and later its clearing, in its own journal.
 //!
-//! Once all runs of a shard have done so, the row `woken/SHARD` beside the marks says that. Until then, each owner of
-//! the shard begins anew.
+//! Once all runs of a shard have done so, the row `woken/SHARD` beside the marks says that. Until then, each new owner
+//! of the shard starts over.
 
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
@@ -29,7 +30,7 @@ pub(crate) fn open_runs() -> Filter {
     }
 }
 
-/// Wakes runs from when the store has a mark until the node goes down.
+/// Starts a task that waits for the store's first mark, and then wakes runs until the node stops.
 pub(crate) fn start_waking(services: &Arc<Services>, shards: &Arc<Shards>) {
     let mut marks = services.rewinds.changes();
     let (services, shards) = (Arc::downgrade(services), Arc::downgrade(shards));
@@ -63,7 +64,8 @@ struct Waking {
 }
 
 impl Waking {
-    /// `done` has the terms of the shards whose runs know the marks.
+    /// Wakes the runs of the owned shards that are not in `done`. That set has the shards, with their epochs, whose
+    /// runs have all recorded the marks.
     async fn wake_new(self, done: &mut HashSet<Fence>) -> Result<(), Error> {
         let owned: HashSet<Fence> = HashSet::from_iter(self.services.fences());
         let Some(last) = self.marks.all().last().filter(|_| !owned.is_subset(done)) else {
@@ -96,7 +98,8 @@ impl Waking {
         Ok(())
     }
 
-    /// A node that has lived through the rewind goes on using its key and declarations, so the store must have them.
+    /// Saves this node's key for links and its tool declarations. A node that kept running through the rewind still
+    /// uses them, so the store must have them again.
     async fn save_known(&self) -> Result<(), Error> {
         let services = &self.services;
         services.links.save_key(services.store.as_ref()).await?;
@@ -107,7 +110,7 @@ impl Waking {
         Ok(())
     }
 
-    /// Returns the shards with a run that was not reached.
+    /// Wakes the unfinished runs of these shards. Returns the shards in which some run was not reached.
     async fn wake_shards(&self, shards: BTreeSet<ShardId>) -> Result<BTreeSet<ShardId>, Error> {
         let mut left = BTreeSet::new();
         if shards.is_empty() {
@@ -117,14 +120,14 @@ impl Waking {
             (self.services.store).list_of_shards(shards, open_runs(), limits::BULK_PAGE);
         while let Some(page) = pages.next().await {
             let mut page = page?;
-            // Those that wait for their first slot keep their places, and learn the marks with it.
+            // Runs that wait for their first slot stay queued, and learn the marks when they start.
             page.retain(|(_, run)| run.status != RunStatus::Pending || run.rest() != Rest::Busy);
             let runs = Vec::from_iter(page.into_iter().map(|(run, _)| run));
             let each = stream::iter(runs).map(|run| async move { (run, self.wake(run).await) });
             let mut each = each.buffer_unordered(limits::BULK_PARALLEL);
             while let Some((run, is_done)) = each.next().await {
                 left.extend((!is_done).then(|| run.shard()));
-                // Runs in memory are read without a pause.
+                // Reading a run from memory never yields, so let other tasks run.
                 tokio::task::yield_now().await;
             }
         }

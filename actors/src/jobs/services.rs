@@ -1,4 +1,5 @@
-//! What jobs use beyond the services of triggers.
+//! The jobs' layer of the node's shared state. It adds the state of erasures and evaluations to the `Services` of
+//! `triggers`.
 
 use std::sync::Arc;
 

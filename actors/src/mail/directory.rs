@@ -1,4 +1,4 @@
-//! Ways to the actors of some runs that do not lead through their shards.
+//! A registry of direct handles to run actors, which bypass the shard's mailbox.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use crane_core::RunId;
 use ractor::ActorId;
 
-/// What the actors of runs have listed under their ids.
+/// Maps a run's id to its actor and the handle that the actor registered.
 pub(crate) struct Directory<T>(Mutex<HashMap<RunId, (ActorId, T)>>);
 
 /// Keeps an actor in a [`Directory`] until it is dropped.
@@ -52,7 +52,7 @@ impl<T> fmt::Debug for Listing<T> {
 impl<T> Drop for Listing<T> {
     fn drop(&mut self) {
         let mut runs = self.0.lock();
-        // The run may have its next actor already.
+        // A newer actor of the run may have replaced the entry.
         if runs.get(&self.1).is_some_and(|(actor, _)| *actor == self.2) {
             runs.remove(&self.1);
         }

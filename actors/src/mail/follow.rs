@@ -1,4 +1,6 @@
-//! Following a run: all its events from a given one on, without gap or repeat.
+//! Streams a run's events to a reader, from a given event on, without gaps or repeats. Stored events come from the
+//! store, and new ones from the *hub*, which broadcasts them in memory. The stream stops when the run ends, which
+//! closes a *round*; a retry opens the next one.
 //!
 //! ```text
 //!   subscribe to the hub ──> read the store ──> stored events ──> events from the hub ──> end of round
@@ -62,7 +64,7 @@ impl Follower {
         &self.run
     }
 
-    /// Whether everything that was stored so far is handed out, and the run has ended.
+    /// Whether all events that were stored so far have been returned, and the run has ended.
     pub fn is_at_end(&self) -> bool {
         self.piece.is_none() && self.tail.is_at_end()
     }
@@ -106,7 +108,7 @@ impl Follower {
                         on_text(piece.delta);
                     }
                 }
-                // The next look finds the gap and reads the store.
+                // The next read finds the gap and fills it from the store.
                 TailItem::Lagged => {}
                 TailItem::Ended => return Ok(None),
             }

@@ -1,4 +1,5 @@
-//! Follow links: what somebody without a token of the API may see of one run, and for how long.
+//! Follow links are signed URLs that let somebody without an API token watch one run for a limited time. A link has a
+//! *grant*, which says what it allows, and a *proof*, which is the grant's signature.
 //!
 //! ```text
 //!   https://crane.example/follow/eyJydW4iOi....5f0c...       a Grant and its proof
@@ -25,7 +26,8 @@ pub const PATH: &str = "/follow/";
 /// What the token of a link to one question begins with. That of any other answer link begins with the id of its run.
 pub const QUESTION: &str = "q.";
 
-/// What a follow link allows. Links in use have it as it stands here: new fields need `#[serde(default)]`.
+/// What a follow link allows. Links already issued contain this struct in serialized form, so new fields need
+/// `#[serde(default)]`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
     /// The run.
@@ -38,16 +40,16 @@ pub struct Grant {
     pub steps: Option<Vec<String>>,
 }
 
-/// What the link to one question allows; the same holds for its fields.
+/// What the link to one question allows. As in `Grant`, new fields need a serde default.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuestionGrant {
     /// The run.
     pub run: RunId,
     /// When the link expires.
     pub until: Timestamp,
-    /// The position of the step that asks. Its address would be a part of the plan.
+    /// The index of the step that asks. Its address is not used, because that would reveal part of the plan.
     pub step: u32,
-    /// When it has asked; it may ask again later.
+    /// When the step asked, which distinguishes this question from a later one of the same step.
     pub since: Timestamp,
 }
 
@@ -88,7 +90,7 @@ pub fn open_questions(run: &Run) -> Vec<OpenQuestion> {
 }
 
 impl Grant {
-    /// What is wrong with its `steps`.
+    /// Checks the grant's `steps` against the run, and returns the problems.
     pub fn check(&self, run: &Run) -> Vec<Finding> {
         let steps = StepNames::new(self.steps.as_deref().unwrap_or_default());
         steps.check(|step| check_step(run, step))
@@ -110,7 +112,7 @@ impl Grant {
         Some((step, Some(StepNames::new(named).around(run, address)?)))
     }
 
-    /// What allows answering an open question; `None` for an approval, and for a link that only shows.
+    /// Derives the grant for answering an open question; `None` for an approval, and for a read-only link.
     pub fn to_answer(&self, question: &OpenQuestion) -> Option<QuestionGrant> {
         (self.answer && question.kind == WaitKind::Ask).then_some(QuestionGrant {
             run: self.run,

@@ -1,8 +1,9 @@
-//! The states of small runs whose actors have stopped, and that will soon be needed: new runs that wait for a key or
-//! a turn, and children that have ended.
+//! Caches the state of small runs whose actors have stopped but that will be needed soon, which saves loading them from
+//! the store. These *parked* runs are new runs that wait for a concurrency key or for their turn in a thread, and child
+//! runs that have ended.
 //!
-//! Architecture Invariant: a parked run equals the stored one. Its actor has written its last event, only a next actor
-//! can write more in that term, and loading the run for that actor takes it out.
+//! Architecture Invariant: a parked run equals the stored one. Its actor has written its last event, only a new actor
+//! can write more while this node owns the shard, and loading the run for that actor removes it from the cache.
 
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use crate::support::term::ShardTerm;
 pub(crate) struct ParkedRuns(Recent<(Run, Arc<ShardTerm>, Instant), { limits::PARKED_RUNS }>);
 
 impl ParkedRuns {
-    /// Keeps a durable run, if `is_last` confirms that no next actor can have been started.
+    /// Caches a run whose events are all durable, if `is_last` confirms that no newer actor can have been started.
     pub(crate) fn park(&self, run: &Run, term: &Arc<ShardTerm>, is_last: impl FnOnce() -> bool) {
         let most = limits::PARKED_RUN_SIZE;
         if run.seq.0 < most as u64 && run.steps.len() < most {
@@ -29,7 +30,8 @@ impl ParkedRuns {
         }
     }
 
-    /// Takes a run out for its next actor. An ended one may have been erased, so the store has to tell.
+    /// Removes an unfinished run from the cache for its next actor. An ended run may have been erased, so it must be
+    /// read from the store.
     pub(crate) fn take_open(&self, id: RunId) -> Option<Run> {
         let (run, term, _) = self.0.lock().pop(&id)?;
         (term.may_call() && !run.status().is_ended()).then_some(run)

@@ -1,4 +1,5 @@
-//! Acknowledgements of the store that reach an actor which has ended meanwhile.
+//! Handles the case in which a run actor stops before the store acknowledges its last write. The events may be durable
+//! by then, but the actor can neither publish them nor continue the run.
 
 use std::sync::Arc;
 
@@ -7,9 +8,9 @@ use crane_core::RunId;
 use crate::mail::shards::{ShardMsg, Shards};
 use crate::tools::services::Services;
 
-/// Travels with the store's acknowledgement of a run's events. If the run actor ends before it has
-/// handled that, the followers read the store, and the shard takes the run up unless it has done so
-/// already: what has just become durable may be more than a restarted shard has read.
+/// A guard that travels with the store's acknowledgement of a run's events. If it is dropped unhandled, the run's
+/// followers read the store again, and the shard resumes the run unless it already has. A restarted shard may have read
+/// the store before these events became durable.
 #[derive(Debug)]
 pub(crate) struct PendingAck(Option<(Arc<Services>, Arc<Shards>, RunId)>);
 
@@ -18,7 +19,7 @@ impl PendingAck {
         Self(Some((services.clone(), shards.clone(), run)))
     }
 
-    /// The run actor has handled it, and published the events.
+    /// Disarms the guard, after the run actor has handled the acknowledgement and published the events.
     pub(crate) fn handled(mut self) {
         self.0 = None;
     }

@@ -1,4 +1,5 @@
-//! An input for a run on its way through the actors, with the caller who waits for its verdict.
+//! The envelope in which a command travels to a run's actor, with the channel on which its sender waits for the
+//! response.
 
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use crate::support::error::ChangeError;
 use crate::tasks::queues::text::TextPlace;
 use crate::tasks::token::TaskId;
 
-/// An input and who waits for its verdict.
+/// A command for a run, with its sender's reply channel.
 #[derive(Debug)]
 pub(crate) struct Queued {
     pub(crate) input: Command,
@@ -32,7 +33,7 @@ impl Queued {
         }
     }
 
-    /// What has to hold of the run when it takes the input.
+    /// The condition that the run must meet for the command to apply.
     pub(crate) fn precondition(&self) -> Option<Precondition> {
         match &self.reply {
             Reply::Verdict(viewer) => viewer.precondition,
@@ -46,7 +47,7 @@ impl Queued {
     }
 }
 
-/// Who waits for the verdict on an input; answered once it is durable.
+/// The caller that waits for the result of a command. It is answered once that result is durable.
 #[derive(Debug)]
 pub(crate) enum Reply {
     /// Nobody.
@@ -57,7 +58,7 @@ pub(crate) enum Reply {
     Durable(oneshot::Sender<Result<(), ChangeError>>),
     /// Somebody who submitted the run.
     Accepted(oneshot::Sender<Result<Run, SubmitError>>),
-    /// The function with this task, whose entry is not decided yet.
+    /// A workflow's function, identified by its task, whose request (an *entry*) is not decided yet.
     Entry(TaskId, oneshot::Sender<Answer>),
     /// A workflow's function whose entry is decided, with its task and the answer that it will get.
     Answer(TaskId, oneshot::Sender<Answer>, Box<Answer>),
@@ -70,7 +71,7 @@ pub(crate) enum Reply {
 }
 
 impl Reply {
-    /// Answers a caller that wants a change why it is not made. The caller may have gone.
+    /// Tells a caller why its change was refused. The caller may have gone.
     pub(crate) fn refuse(self, error: ChangeError) {
         match self {
             Self::Verdict(viewer) => viewer.show(Err(error)),

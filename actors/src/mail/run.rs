@@ -17,7 +17,7 @@ pub(crate) enum RunMsg {
     Input(Queued),
     /// A batch up to this event is durable, or was refused.
     Durable(Seq, Result<(), crane_store::Error>, PendingAck),
-    /// Events have been held for long enough.
+    /// The buffered events have waited long enough, and must be written.
     Save,
     /// This step actor has left its reports, and may take other attempts.
     StepEnded(ActorId),
@@ -25,7 +25,7 @@ pub(crate) enum RunMsg {
     StepWaits(ActorId),
     /// This step actor reports on the call that it is about to make.
     StepInput(ActorId, Queued),
-    /// The response to an order for a child run, or to a look for messages.
+    /// A child run responded to its parent's request, or a check for messages returned.
     Responded(Command),
     /// Stop if there is nothing to do until the next timer.
     Passivate,
@@ -33,26 +33,26 @@ pub(crate) enum RunMsg {
     Drain,
     /// The shard is closing and does not wait any longer: cut off what runs.
     Interrupt,
-    /// The lease is back: start what was put off.
+    /// The node has its lease again: start the work that was put off.
     Leased,
-    /// Its time in the quarantine is over.
+    /// The run's quarantine is over.
     Released,
-    /// The actor has stayed for a while though it could sleep.
+    /// The time for which an idle actor stays in memory is over.
     Lingered,
     /// There is room in memory for the payloads of these references.
     Room(Vec<Json>),
-    /// The run has had its large values in memory for another while.
+    /// The timer for how long the run has kept its large values in memory has fired.
     MemoryTurn,
-    /// Somebody has acted in the actor's place, and left the rest to it.
+    /// Another task processed an input for the run directly, and left the remaining work to the actor.
     Proceed,
-    /// Tell how the run stands, once that is durable.
+    /// Respond with the run's state, once that is durable.
     Describe(Viewer),
     /// Panic, for tests of supervision.
     #[cfg(any(test, feature = "testing"))]
     Panic,
 }
 
-/// A run that takes an input on the caller's thread.
+/// A direct way into a loaded run, which processes an input on the caller's thread and so bypasses the mailboxes.
 pub(crate) trait Inlet: Send + Sync {
     /// Takes the input as its actor would; returns it if it has to go through the shard.
     fn take(&self, queued: Queued) -> Option<Queued>;

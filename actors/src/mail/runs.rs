@@ -29,19 +29,19 @@ pub struct Unreached {
     pub is_gone: bool,
 }
 
-/// A message that saves another node from waiting for its timer; it may be lost.
+/// A best-effort notice that lets another node act without waiting for its timer. It may be lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Hint {
     /// A schedule has changed.
     Schedules,
-    /// This line has a free place.
+    /// The queue (*line*) with this id has a free place.
     Line(RunId),
     /// The thread with this line has changed, or waits for a run of the receiver.
     Thread(RunId),
 }
 
-/// How a run stands that somebody waits for.
+/// The state of a run, as reported to somebody who waits for its end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
     /// It has ended.
@@ -125,7 +125,7 @@ pub trait Runs: fmt::Debug + Send + Sync + 'static {
         Box::pin(async { Vec::new() })
     }
 
-    /// Waits some seconds for the end of a run, and tells how it stands then.
+    /// Waits a few seconds for a run to end, and returns its state.
     fn standing(&self, id: RunId) -> BoxFuture<'_, Result<Standing, Unreached>>;
 
     /// Ends a run without undos; succeeds as well when the run has ended already, or is gone.

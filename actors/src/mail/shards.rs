@@ -26,7 +26,7 @@ use crate::support::error::{ChangeError, LoadError};
 pub(crate) struct Shards {
     actors: RwLock<Vec<Option<Mailbox<ShardMsg>>>>,
     counts: Box<[ShardCounts]>,
-    /// The loaded runs that have functions.
+    /// Direct handles to the loaded runs that have workflow functions.
     pub(crate) inlets: Arc<Directory<Weak<dyn Inlet>>>,
     pub(crate) parked: ParkedRuns,
 }
@@ -67,8 +67,8 @@ impl Shards {
         actors[Self::index_of(shard, actors.len())].clone()
     }
 
-    /// Sends something to the shard actor that carries a logical shard; one that is being restarted
-    /// reads the store and what the node owns.
+    /// Sends a message to the actor of a logical shard. An actor that is being restarted misses it, but then reads the
+    /// store and the node's ownership anyway.
     pub(crate) fn send(&self, shard: ShardId, message: ShardMsg) {
         if let Some(actor) = self.of(shard) {
             actor.send(message);
@@ -92,7 +92,8 @@ impl Shards {
         verdict
     }
 
-    /// Hands an entry to its run, if possible on this thread. It may overtake what was sent to the run before.
+    /// Hands an *entry*, a request from a workflow's function, to its run, if possible on this thread. It may overtake
+    /// earlier messages to the run.
     pub(crate) fn enter(&self, run: RunId, queued: Queued) {
         let left = match self.inlets.find(run).and_then(|inlet| inlet.upgrade()) {
             Some(inlet) => inlet.take(queued),
@@ -142,8 +143,8 @@ pub(crate) struct LoadedRun {
     pub(crate) was_on_trial: bool,
 }
 
-/// A message to a shard. What concerns a run may come from an epoch that is over by now, so it
-/// carries its epoch or the id of its actor.
+/// A message to a shard actor. A message about a run may be left over from an earlier ownership epoch, so it carries
+/// its epoch or the id of the run's actor.
 #[derive(Debug)]
 pub(crate) enum ShardMsg {
     /// A new run.
@@ -156,18 +157,18 @@ pub(crate) enum ShardMsg {
     Describe(RunId, Viewer),
     /// Take up an unfinished run.
     Resume(RunId),
-    /// What the node owns has changed, or may have.
+    /// The set of shards that the node owns may have changed.
     Owned,
     /// Unfinished runs of the store, each with the epoch in which it was read.
     Restored(Vec<(Epoch, Unfinished)>),
-    /// All unfinished runs of these terms were sent.
+    /// All unfinished runs of these shards, in these epochs, have been sent with `Restored`.
     Listed(Vec<Fence>),
     /// A run was read from the store.
     Loaded(RunId, Epoch, Box<Result<Option<LoadedRun>, LoadError>>),
     /// The slot for which this run has waited.
     Slot(RunId, RunPermit),
-    /// Wake this run then; replaces an earlier time. By epoch and not by actor: one that has set the
-    /// timer that wakes it may have stopped before this arrives.
+    /// Wake this run at this time, which replaces an earlier one. The message carries an epoch and not an actor's id,
+    /// because the actor that set the timer may have stopped before it arrives.
     SetTimer(RunId, Epoch, Timestamp, Share),
     /// The earliest timer may be due.
     TimersDue,
@@ -177,13 +178,13 @@ pub(crate) enum ShardMsg {
     Busy(ActorId),
     /// The back-off of a failed run's actor is over.
     Restart(RunId, Epoch),
-    /// The run could not be marked as poisoned, or was.
-    /// The flag is set if it still has undos or children.
+    /// The attempt to mark the run as poisoned has finished, successfully or not. The flag is set if the run still has
+    /// undos or children.
     Poisoned(RunId, Epoch, bool),
     /// Answer, as a sign of life.
     Probe(oneshot::Sender<()>),
-    /// Let running steps of these shards finish, start none; answer when none of their runs has an
-    /// actor, with those that are not at their end.
+    /// Let the running steps of these shards finish, and start no new ones. When none of their runs has an actor,
+    /// respond with the runs that were active or pending and have not ended.
     Close(Vec<ShardId>, oneshot::Sender<Vec<RunId>>),
     /// Cut off the steps that still run in shards where it is time for that.
     Interrupt,

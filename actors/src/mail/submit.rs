@@ -1,4 +1,4 @@
-//! The way of a request for a new run to its shard, and the responses.
+//! The types that carry a request for a new run to its shard, and the responses to it.
 //!
 //! ```text
 //!   Request ── check ──> Submission ── Submit ──> the shard ──> Submitted
@@ -122,11 +122,13 @@ pub(crate) struct Submit {
     pub(crate) submission: Box<Submission>,
     /// As [`Request::by`].
     pub(crate) by: Option<Arc<str>>,
-    /// What follows the submission at once: its thread and its delay, and its admission to an idle thread.
+    /// The commands that directly follow the submission: the run's thread, its delay, and its admission to an idle
+    /// thread.
     pub(crate) opening: Vec<Command>,
     /// What is recorded with it: the plan of a prompt that needs no network, or the order of a parent.
     pub(crate) next: Option<Command>,
-    /// The epoch of its shard for which it has a place in a thread. In a later one that place may be given up.
+    /// The shard's epoch in which the run got its place in a thread's queue. In a later epoch, that place may have been
+    /// given up.
     pub(crate) epoch: Option<Epoch>,
     pub(crate) reply: oneshot::Sender<Result<Run, SubmitError>>,
     pub(crate) watcher: Option<oneshot::Sender<Run>>,

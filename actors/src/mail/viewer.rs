@@ -1,5 +1,5 @@
-//! Looking at a run inside of its actor. That costs what the look costs, whereas the store has to be read and folded from
-//! the first event on.
+//! Reads a run's state by running a closure, a *viewer*, inside the run's actor. For a long run, that is much cheaper
+//! than loading and folding all its events from the store.
 //!
 //! Architecture Invariant: a viewer sees only what is durable, and so the same as a reader of the store.
 
@@ -22,12 +22,12 @@ pub(crate) struct Viewer {
     look: Box<Look>,
     /// Set when the run accepts the input that the viewer comes with.
     is_decided: Option<Arc<AtomicBool>>,
-    /// What the caller relies on. The run refuses that input if it does not hold.
+    /// A condition that the run must meet, or else it refuses the input that the viewer comes with.
     pub(crate) precondition: Option<Precondition>,
 }
 
 impl Viewer {
-    /// A viewer, and the receiver of what `show` makes of the run. That runs in the actor, and must be quick.
+    /// Creates a viewer, and the receiver for the result of `show`. That closure runs in the actor, and must be quick.
     pub(crate) fn new<T: Send + 'static>(
         show: impl FnOnce(&Run) -> T + Send + Sync + 'static,
     ) -> (Self, oneshot::Receiver<Result<T, ChangeError>>) {
@@ -46,7 +46,8 @@ impl Viewer {
         (viewer, shown)
     }
 
-    /// Lets the caller tell an input that may have been written from one that never had its turn, if no answer comes.
+    /// Sets the flag by which a caller that gets no answer can tell an input that may have been written from one that
+    /// was never processed.
     pub(crate) fn reporting_to(self, is_decided: Arc<AtomicBool>) -> Self {
         let is_decided = Some(is_decided);
         Self { is_decided, ..self }
@@ -69,10 +70,11 @@ impl fmt::Debug for Viewer {
     }
 }
 
-/// The actors of the runs with at least [`limits::LONG_RUN_EVENTS`] events. Shorter ones are not worth a message.
+/// A registry of the actors of runs with at least [`limits::LONG_RUN_EVENTS`] events. Shorter runs are not worth a
+/// message.
 pub(crate) type LongRuns = Directory<LongRun>;
 
-/// The actor of one of them.
+/// A handle to the actor of one long run.
 #[derive(Clone)]
 pub(crate) struct LongRun {
     /// Sends a viewer to that actor.
@@ -87,7 +89,7 @@ impl fmt::Debug for LongRun {
 }
 
 impl LongRun {
-    /// What `show` makes of the run; `None` if the store has to tell.
+    /// Applies `show` to the run inside its actor; `None` if the caller has to read the store instead.
     pub(crate) async fn view<T: Send + 'static>(
         self,
         show: impl FnOnce(&Run) -> T + Send + Sync + 'static,

@@ -1,4 +1,6 @@
-//! One call of a model: the same for a step, for the planner and for a try.
+//! Makes one call of a model: waits for a permit, reserves budget, sends the request and settles the cost. Steps, the
+//! planner and trial calls all use this. The *grounds* of an answer are its reasoning and sources, which a chat can
+//! show.
 
 use std::time::Duration;
 
@@ -35,7 +37,7 @@ pub(crate) struct Calling<'a> {
     pub(crate) origin: Option<&'a Origin>,
     /// The labels of the run, whose budgets pay for the call.
     pub(crate) labels: &'a Labels,
-    /// Whether they do so for its kind of run.
+    /// Whether the budgets of labels apply to this kind of run.
     pub(crate) is_charged: bool,
     pub(crate) priority: Priority,
     pub(crate) lenders: &'a [Lender],
@@ -137,8 +139,8 @@ async fn admit_and_send(
     }
 }
 
-/// Reports to the gate how a request has ended. Returns its time. A failure that `is_personal` says nothing about the
-/// next call.
+/// Reports the outcome of a request to the model's gate, and returns the request's duration. A failure that
+/// `is_personal` concerns only its caller, so the breaker ignores it.
 pub(super) fn report(
     permit: CallPermit,
     call: &ModelCall,
@@ -312,7 +314,7 @@ pub(super) fn named(model: &str, error: &ToolError) -> ToolError {
     }
 }
 
-/// The error as it was before it got the name of its model, whose words say nothing about its cause.
+/// Removes the model's name from an error again, so that words in that name are not mistaken for its cause.
 pub(crate) fn unnamed(model: &str, error: &ToolError) -> ToolError {
     let message = error.message.strip_prefix(&format!("model {model}: "));
     ToolError {

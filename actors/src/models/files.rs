@@ -22,7 +22,7 @@ const COPIES: usize = 4;
 /// The true type of a file and its base64, or why no model gets it.
 type Content = Result<(String, Arc<str>), String>;
 
-/// A call whose request names no stored file.
+/// A call whose references to stored files have been replaced with their contents.
 pub(crate) struct Loaded {
     pub(crate) call: ModelCall,
     _room: Option<Hold>,
@@ -35,8 +35,8 @@ fn stored(file: &Attachment) -> Option<FileId> {
     }
 }
 
-/// The call with the contents of its stored files; `None` if it has none. A wrong file in a message is an error. In a
-/// result it is not the plan's fault, and the model gets a note.
+/// Loads the contents of a call's stored files; `None` if it has none. An unusable file in a message is an error. In a
+/// tool's result it is not the plan's fault, so the model gets a note instead.
 pub(crate) async fn load(
     services: &Services,
     call: &ModelCall,

@@ -34,7 +34,8 @@ pub(crate) async fn forward(
             Ok(ended) => return ended,
             Err(refused) => refused,
         };
-    // An SDK hides a refusal by the node from its client and sends the request again, so a fallback needs another answer.
+    // An SDK hides the node's own refusals and resends the request. A program with a fallback must see the failure, so
+    // it is reported as the provider's.
     let falls_back = call.has_fallback
         && error.kind == ErrorKind::Unavailable
         && put_off != Some(PutOff::Withdrawn);

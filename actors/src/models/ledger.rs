@@ -1,4 +1,5 @@
-//! Budgets by label and day, in rows that all nodes of a store share.
+//! The ledger enforces daily spending limits for each value of a label, such as a tenant. A call reserves its highest
+//! possible cost first, and settles the real cost afterward. The accounts are rows that all nodes of a store share.
 //!
 //! ```text
 //!   DAY/LABEL=HASH              an account: what is spent, and what is reserved
@@ -82,7 +83,7 @@ struct Charge {
 
 #[derive(Clone, Copy, PartialEq)]
 enum Booking {
-    /// For a request that may take so long.
+    /// Reserves money for a request that may take this long.
     Reserve(Duration),
     Settle(Usd),
 }
@@ -173,8 +174,8 @@ impl Ledger {
         Ok(Some(reservation))
     }
 
-    /// The money that a call needs today; nothing if its run has no label with a budget. There are two charges only if
-    /// a second label has got a budget during a day that is spread.
+    /// The money that a call needs today, as one charge for each table; none if its run has no label with a budget.
+    /// There are two charges only if a second label got a budget on a day whose accounts are spread over many tables.
     async fn charges(
         self: &Arc<Self>,
         call: &ModelCall,
@@ -277,7 +278,7 @@ impl Ledger {
 }
 
 impl Charge {
-    /// Why it does not fit at the moment.
+    /// Why the charge does not fit into its budgets at the moment, if it does not.
     async fn shortfall(&self) -> Result<Option<Shortfall>, Error> {
         let now = self.ledger.clock.now();
         for account in &self.accounts {
@@ -290,7 +291,7 @@ impl Charge {
         Ok(None)
     }
 
-    /// Makes a booking durable, unless it is already or does not fit.
+    /// Writes a reservation or a settlement durably, unless it was already written or does not fit.
     async fn book(&self, booking: Booking) -> Result<Option<Shortfall>, ToolError> {
         let ordered: BTreeSet<usize> = self.accounts.iter().map(|account| account.lock).collect();
         let mut held = Vec::new();
@@ -307,7 +308,8 @@ impl Charge {
         }
     }
 
-    /// Unless it `may_be_made`, the reservation is not read: the write fails if the booking was made before.
+    /// Tries once to write a booking. Unless `may_be_made` is set, it does not read the reservation first, and the
+    /// write fails if the booking was made before.
     async fn try_book(
         &self,
         booking: Booking,
@@ -397,7 +399,7 @@ fn problem(error: impl std::fmt::Display) -> String {
 }
 
 impl LabelReservation {
-    /// The request is about to be sent.
+    /// Records that the request is about to be sent, so that dropping the reservation spends it.
     pub(crate) fn spend(&mut self) {
         self.cost = self.charges.first().map_or(Usd(0), |charge| charge.amount);
     }

@@ -1,4 +1,5 @@
-//! An outage of the store before a request is sent. It costs the call time, but no attempt.
+//! Handles an outage of the store that occurs before a model's request is sent. The call starts over later, and does
+//! not use up an attempt.
 
 use crane_core::limits;
 use crane_core::tool::{ErrorKind, ToolError};

@@ -1,4 +1,5 @@
-//! The model proxy at the owner of a run: requests in a provider's own format become model calls of a workflow.
+//! The part of the model proxy that runs on the node that owns a run. A workflow's code sends requests in a provider's
+//! own format to the proxy, which records each as a model call of that workflow.
 //!
 //! ```text
 //!   request ── parse, choose the model ──> run actor ─┬─ recorded ──────────────────────────> LiveResponse
@@ -42,9 +43,9 @@ pub(crate) struct Proxy {
     pub(crate) prefixes: Arc<prefixes::Prefixes>,
     pub(crate) replaced_keys: caller::ReplacedKeys,
     pub(crate) fallbacks: fallbacks::Fallbacks,
-    /// Counts the requests that were sent to runs.
+    /// The counter that gives each request to a run its *ticket*, a unique number.
     pub(crate) tickets: AtomicU64,
-    /// Each request that is at its provider holds a clone.
+    /// Counts the requests in progress at a provider, each of which holds a clone.
     relays: Arc<()>,
 }
 

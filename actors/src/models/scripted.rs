@@ -1,4 +1,5 @@
-//! What the node of a testing kit tells the kit about each request, so that a test can tell its calls apart.
+//! Adds headers to model requests when a testing kit plays the model, so that a test can tell which run and step made
+//! each call.
 
 use std::borrow::Cow;
 
@@ -30,7 +31,7 @@ pub(super) fn settings<'a>(
     settings
 }
 
-/// Any text as the value of a header, in which nothing reads as a reference to a secret.
+/// Encodes any text as a header value in which nothing looks like a reference to a secret.
 fn percent_encoded(text: &str) -> String {
     let encoded = |byte: u8| match byte.is_ascii_alphanumeric() {
         true => char::from(byte).to_string(),

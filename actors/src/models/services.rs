@@ -1,4 +1,5 @@
-//! What calls of models, the proxy and planning use beyond the services of tools.
+//! The models' layer of the node's shared state. It adds what model calls, the proxy and planning need to the
+//! `Services` of `tools`.
 
 use std::sync::Arc;
 

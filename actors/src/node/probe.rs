@@ -1,4 +1,5 @@
-//! Whether the node can do its work: a question that goes the real way.
+//! The node's health check. It sends a probe along the paths that real work takes: through every shard's mailbox, and
+//! through a synced write of the journal.
 //!
 //! ```text
 //!   probe ──┬──> every RunShard's mailbox ──> handled ──────────────┐
@@ -44,13 +45,13 @@ impl ProbeResult {
 /// What a probe found out.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Probed {
-    /// Of the shards: they handle messages.
+    /// Whether the shards handle messages.
     pub shards: ProbeResult,
-    /// Of the journal: a write becomes durable.
+    /// Whether a write to the journal becomes durable.
     pub journal: ProbeResult,
 }
 
-/// Asks, and remembers what was answered.
+/// Runs probes, and caches the latest result.
 #[derive(Debug, Default)]
 pub(crate) struct Prober(Mutex<State>);
 
@@ -133,7 +134,7 @@ async fn ask_shard(
     if let Some(answer) = owed
         && answer.try_recv() != Err(oneshot::error::TryRecvError::Empty)
     {
-        // It came too late for the last probe, or went down with the shard.
+        // The pending answer came too late for the last probe, or was dropped with the shard.
         *owed = None;
     }
     let answer = match owed {
@@ -166,7 +167,7 @@ async fn ask_journal(
         .and_then(futures_util::FutureExt::now_or_never)
         .is_some()
     {
-        // As above.
+        // The pending answer came too late for the last probe.
         *owed = None;
     }
     let answer = owed.get_or_insert_with(|| store.probe());

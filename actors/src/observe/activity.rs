@@ -26,9 +26,9 @@ pub use stats::{CallStats, StatsLog, StatsRange, StatsReport, Totals};
 pub struct Activity {
     /// Which runs have changed.
     pub changes: ChangeLog,
-    /// Figures over time.
+    /// Statistics over time.
     pub stats: StatsLog,
-    /// Restarts, takeovers, breakers and orders.
+    /// Restarts, takeovers, changes of breakers, and the commands of people.
     pub audit: Arc<AuditLog>,
 }
 
@@ -50,7 +50,7 @@ impl Activity {
         if run.traits().unlisted.is_none() {
             self.stats.note(run, records, last.at);
         }
-        // The order to a parent is in the log already, and may have reached thousands of children.
+        // The command to the parent is already in the log, and may have been passed on to thousands of children.
         let is_passed_on = records
             .iter()
             .any(|record| matches!(record.event, Event::ParentOrdered(_)));

@@ -137,7 +137,7 @@ pub(crate) enum Rejection {
     DiskReserve,
     Store,
     Lost,
-    /// It got to no node that could take it in.
+    /// The submission reached no node that could accept it.
     Unplaced,
     /// Its concurrency key or its schedule has no room for it.
     Occupied,
@@ -155,7 +155,7 @@ const REJECTIONS: [&str; 9] = [
     "unplaced",
     "occupied",
 ];
-/// What steps are counted under whose tool this node does not have (any more).
+/// The label for steps whose tool this node does not have, or no longer has.
 const UNKNOWN_TOOL: &str = "unknown";
 /// The tool name under which the local calls of workflows are counted, since their own names are free text. No tool can
 /// have this name.
@@ -271,8 +271,8 @@ impl RuntimeMetrics {
         &self.kinds[kind as usize]
     }
 
-    /// Counts events of a run that have become durable. Nothing else counts runs, so that those that are finished are
-    /// always those that were submitted or reopened, without those that are not finished.
+    /// Counts a run's events once they are durable. Nothing else counts runs, so the finished runs always equal the
+    /// submitted and reopened ones minus the unfinished ones.
     pub(crate) fn count(&self, run: &Run, records: &[Record]) {
         for record in records {
             let ended = match &record.event {

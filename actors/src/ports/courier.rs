@@ -1,4 +1,5 @@
-//! The port through which deliveries reach their receivers. The `http` tool implements it, so its rules hold for them.
+//! The trait that sends the notifications of subscriptions (*deliveries*) to their URLs. The `http` tool implements it,
+//! so that tool's rules apply to them.
 
 use std::time::Duration;
 

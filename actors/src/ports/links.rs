@@ -76,15 +76,15 @@ struct KeyRow {
     key: String,
 }
 
-/// Makes links, and knows its own again.
+/// Creates and verifies answer links.
 #[derive(Debug)]
 pub(crate) struct Links {
     key: OnceCell<Key>,
-    /// An HMAC that has taken in the key, which each request of a worker needs.
+    /// An HMAC that is already initialized with the key, cached because each request of a worker needs it.
     keyed: OnceLock<Hmac<Sha256>>,
     /// Where people reach the node, a URL without a slash at its end.
     address: watch::Sender<Option<Arc<str>>>,
-    /// A call needs a link, and the address is not known yet.
+    /// Notified when a call needs a link and the address is not known yet.
     wanted: Notify,
 }
 
@@ -100,7 +100,7 @@ impl Default for Links {
 }
 
 impl Links {
-    /// From now on links begin like this.
+    /// Sets the public address with which links begin from now on.
     pub(crate) fn set_address(&self, url: &str) {
         self.address.send_replace(Some(url.into()));
     }
@@ -156,7 +156,7 @@ impl Links {
         Ok(links.collect())
     }
 
-    /// An HMAC with the same key for another `purpose`, with which no link begins.
+    /// An HMAC with the same key for another `purpose`. That prefix must be one with which no link begins.
     pub(crate) async fn mac_for(
         &self,
         store: &dyn RunStore,
@@ -167,7 +167,7 @@ impl Links {
         Ok(keyed.clone().chain_update(purpose))
     }
 
-    /// Stores the key that this node uses again, if a rewind has lost it.
+    /// Writes this node's key to the store again, in case the store lost it in a rewind, such as a restore.
     pub(crate) async fn save_key(&self, store: &dyn RunStore) -> Result<(), Error> {
         match self.key.get() {
             Some(key) => keep(store, key).await.map(drop),
@@ -181,11 +181,12 @@ impl Links {
         store: &dyn RunStore,
         token: &str,
     ) -> Result<Option<(RunId, LinkPlace)>, Error> {
-        // A text that was signed for another purpose begins with that, and not with a run.
+        // A token that was signed for another purpose is rejected, since its signed text begins with that purpose and
+        // not with a run's id.
         Ok(self.verify(store, "", token).await?.and_then(read))
     }
 
-    /// A token: the text with its proof for a `purpose`, with which no link begins.
+    /// Makes a token by appending a signature for `purpose` to the text. No link may begin with that purpose.
     pub(crate) async fn sign(
         &self,
         store: &dyn RunStore,
@@ -243,7 +244,7 @@ fn read(text: &str) -> Option<(RunId, LinkPlace)> {
     };
     let words = item.map(|item| {
         let words = item.split('.').map(|word| match word {
-            // No step is called that, and a star may be taken for the mark of bold text.
+            // A link has `-` in place of `*`, which could be taken for the mark of bold text. No step has that name.
             "-" => "*",
             word => word,
         });

@@ -37,7 +37,7 @@ pub trait Model: fmt::Debug + Send + Sync + 'static {
         &[]
     }
 
-    /// How often it has learned from a refusal to send requests in another form. If this number grows while a
+    /// How many times a refusal has taught this client to send requests in another form. If the number grows while a
     /// request is refused, the caller sends that request again.
     fn lessons(&self) -> u64 {
         0
@@ -75,7 +75,8 @@ pub trait Model: fmt::Debug + Send + Sync + 'static {
     ) -> BoxFuture<'a, Result<Completion, ModelFailure>>;
 
     /// Sends exactly one request for a chat. The reasoning before the text goes to `on_reasoning` as it arrives, and
-    /// the reply [carries](crane_core::model::Reply::carry) its grounds. The default has none.
+    /// the reply [carries](crane_core::model::Reply::carry) its *grounds*, which are its reasoning and sources. The
+    /// default implementation provides none.
     fn complete_with_grounds<'a>(
         &'a self,
         request: &'a ModelRequest,
@@ -166,7 +167,7 @@ pub struct ModelSettings {
     pub spec: ModelSpec,
     /// The name of the secret that is its key.
     pub key: Option<String>,
-    /// What else each request has in its head.
+    /// Further headers for each request.
     pub headers: ModelHeaders,
     /// Most requests that this node starts in any minute.
     pub requests_per_minute: Option<u64>,

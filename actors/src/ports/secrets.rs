@@ -117,7 +117,7 @@ pub struct Secret {
 pub struct Secrets {
     configured: BTreeMap<String, Secret>,
     hooks: SecretHooks,
-    /// Finds the values of the configuration, and those that its files and commands have had since the start.
+    /// Finds secret values in text: the configured ones, and all that files and commands have supplied since the start.
     masker: Arc<RwLock<Arc<Masker>>>,
 }
 
@@ -288,7 +288,7 @@ impl Secrets {
         Arc::clone(&masker)
     }
 
-    /// Differs whenever other values are hidden.
+    /// A hash that changes whenever the set of hidden values changes.
     pub(crate) fn fingerprint(&self) -> u128 {
         self.masker().fingerprint()
     }

@@ -1,4 +1,4 @@
-//! The text that attempts have produced so far, in the memory of the node that runs them.
+//! Buffers the text that running attempts stream, such as a model's answer, in the memory of the node that runs them.
 //!
 //! ```text
 //!   TextWriter ── secrets hidden ──> Texts <── each reader takes what is behind its own position
@@ -49,7 +49,7 @@ impl TextKey {
     }
 }
 
-/// Bytes that a text takes beside its characters, about.
+/// The approximate overhead of a text in bytes, apart from its characters.
 const OVERHEAD: usize = 512;
 
 /// The text or the reasoning of an attempt.
@@ -185,8 +185,8 @@ impl Texts {
         first.is_some_and(|(key, _)| key.run == run)
     }
 
-    /// Forgets the ended texts of attempts that began after the `last` event of a run. They are of an earlier run with
-    /// its id, or of events that the store has lost.
+    /// Forgets the ended texts of attempts that began after the run's `last` event. They belong to an earlier run with
+    /// the same id, or to events that the store lost.
     pub(crate) fn forget_after(&self, run: RunId, last: Seq) {
         let mut table = lock(&self.table);
         let all = table.all.range(TextKey::first_of(run)..);

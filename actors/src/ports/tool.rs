@@ -53,7 +53,8 @@ pub trait Tool: Send + Sync + 'static {
     }
 }
 
-/// A tool that takes part in the node's [memory](crate::support::memory).
+/// A tool whose outputs may be large, and which therefore reserves room in the node's [memory](crate::support::memory)
+/// budget.
 pub trait Downloader: Send + Sync {
     /// As [`Tool::call`]. Before it reads a large value, it adds what that needs to `hold`; waiting for that is not part
     /// of the call's timeout.
@@ -169,7 +170,7 @@ impl Audience {
 }
 
 impl Followers {
-    /// The followers of an attempt, who hear of it once the run is durable up to the event `start`.
+    /// The followers of an attempt. They see its output only once the run is durable up to the event `start`.
     pub(crate) fn behind(audience: &Arc<Audience>, start: Seq) -> Self {
         Self(Some((audience.clone(), start)))
     }

@@ -1,5 +1,5 @@
-//! The traits through which the proxy reads requests and answers. All knowledge of the providers' formats is
-//! behind them.
+//! The traits through which the model proxy parses requests and answers. A *wire* is a provider's format, and all
+//! knowledge of those formats is behind these traits.
 
 use std::fmt;
 use std::sync::Arc;
@@ -150,12 +150,13 @@ pub trait ProxyResponse: Send {
         Vec::from_iter(piece.fragment.clone())
     }
 
-    /// What the reasoning before the text has gained since the last call. None is read before the first call.
+    /// The reasoning that arrived since the last call of this method, as far as it precedes the text. No reasoning is
+    /// collected before the first call.
     fn new_reasoning(&mut self) -> &str {
         Default::default()
     }
 
-    /// What the body has meant, after its last piece. Embeddings have an empty reply.
+    /// Interprets the whole body, after its last piece. Embeddings have an empty reply.
     ///
     /// # Errors
     /// The failure that its status or an event reports, or that the answer is not complete.

@@ -1,5 +1,5 @@
-//! The barrier between what the run has decided and what anybody may learn of it: events on their way
-//! to the disk, and what waits for them.
+//! The durability barrier. It buffers a run's new events, appends them in batches, and holds back replies and effects
+//! until the events that they depend on are durable.
 
 use std::sync::atomic::Ordering;
 
@@ -37,7 +37,7 @@ impl RunState {
         }
     }
 
-    /// Events have been held for long enough.
+    /// Handles the timer that fires when events have been buffered for long enough.
     pub(super) fn alarmed(&mut self) {
         self.unsaved.alarm = None;
         if !self.term.is_over() {
@@ -57,7 +57,7 @@ impl RunState {
         }
     }
 
-    /// Gives the store what is held.
+    /// Appends the buffered events to the store as one batch.
     fn save(&mut self, shortcut: Option<Shortcut>) {
         let Some(last) = self.unsaved.held.last() else {
             return;
@@ -93,8 +93,8 @@ impl RunState {
         });
     }
 
-    /// Holds this back, and all further turns, until every event so far is durable. There must be one
-    /// that is not.
+    /// Holds back `waiting`, and all further turns, until every event so far is durable. At least one event must not be
+    /// durable yet.
     pub(super) fn wait_for_disk(&mut self, mut waiting: Waiting) {
         waiting.replies.append(&mut self.unsaved.patient);
         self.save(self.shortcut());
@@ -103,7 +103,7 @@ impl RunState {
         }
     }
 
-    /// A batch is durable: what waited for it happens, except for the effects that are returned.
+    /// Handles a batch that became durable: does what was waiting for it, except for the effects, which it returns.
     pub(super) fn durable(&mut self, seq: Seq, pending: PendingAck) -> Vec<Effect> {
         self.run.saved(seq);
         self.unsaved.has_written = true;

@@ -1,4 +1,6 @@
-//! Sends the orders of a run to its children, and the hint of its end to its parent. The run repeats what is lost.
+//! Carries messages between parent and child runs. A parent sends *orders*, which tell a child the state that the
+//! parent wants, and a child sends a best-effort notice when it ends. The parent repeats its order if a message is
+//! lost.
 
 use crane_core::StepIndex;
 use crane_core::run::{ChildOrder, ChildReport, Command};
@@ -12,7 +14,7 @@ use crate::step::services::Services;
 use crate::support::background::background;
 
 impl RunState {
-    /// The actor stays until the response has come.
+    /// Sends an order to a child run. The actor stays alive until the response comes.
     pub(super) fn order_child(&mut self, step: StepIndex, order: Box<ChildOrder>) {
         self.work.open_orders += 1;
         let (services, me) = (self.services.clone(), self.me.clone());
@@ -33,16 +35,17 @@ impl RunState {
         self.queue.push_back(Queued::silent(report));
     }
 
-    /// Saves the next reader a load. This actor must take no further turn.
+    /// Caches the run's state, so that the next reader need not load it. This actor must take no further turn.
     pub(super) fn park(&self) {
-        // Unless it has written, an append of an earlier actor may have arrived since the run was loaded.
+        // If this actor has not written, an earlier actor's append may have reached the store after the run was loaded.
         if self.unsaved.has_written && self.is_saved() && self.memory.is_none() {
             let is_last = || self.shard.actor().get_status() == ActorStatus::Running;
             self.shards.parked.park(&self.run, &self.term, is_last);
         }
     }
 
-    /// The end of the run is durable, or its wait for its parent, or its first call with `reconcile`.
+    /// Notifies the parent that one of these is durable: the run's end, its wait for the parent, or its first call with
+    /// `reconcile`.
     pub(super) fn notify_parent(&self) {
         if let Some(order) = self.run.parent().cloned()
             && let Some(runs) = self.services.runs()
@@ -59,7 +62,7 @@ impl RunState {
     }
 }
 
-/// `None` without a response.
+/// Delivers an order, and returns the child's report; `None` if there was no response.
 async fn send(services: &Services, mut order: Box<ChildOrder>) -> Option<ChildReport> {
     if let Some(new) = &mut order.new {
         new.input = match services.payloads.whole(&new.input).await {

@@ -1,4 +1,5 @@
-//! Conversations over several runs: each names the one that it continues, and none is stored twice.
+//! Reassembles a conversation that spans several runs. Each part names the earlier step that it continues, so that no
+//! message is stored twice.
 //!
 //! Architecture Invariant: a conversation that does not reach back to its first message has `history_lost`.
 //!
@@ -14,8 +15,8 @@ use crane_core::tool::ToolError;
 
 use crate::mail::runs::{Runs, Unreached};
 
-/// The conversation of a step behind those that it continues, as far as their runs are still stored. It begins at the
-/// last summary unless it `is_whole`, and then it is for a model.
+/// Prepends the conversations that this one continues, as far as their runs are still stored. Unless `is_whole` is set,
+/// the result is meant for a model and begins at the last summary.
 ///
 /// # Errors
 /// When an earlier run cannot be reached at the moment, or a model would miss the answer to the last message.
@@ -60,7 +61,8 @@ async fn gather(
             break;
         }
         let mut earlier = match runs.conversation(&step, is_whole).await {
-            // A step that was refused for that still passes on what it was to continue.
+            // Another tenant's messages are never used. A step that was refused for that reason still names the
+            // conversation that it was to continue.
             Ok(earlier) if earlier.tenant == conversation.tenant => earlier,
             Err(error) if error.is_retryable => return Err(Gap::Outage(error)),
             Ok(_) | Err(_) => {
@@ -72,7 +74,7 @@ async fn gather(
             if !has_messages {
                 return Err(not_ended(&step));
             }
-            // The chat has gone on without its end, or a retry has opened it again.
+            // The chat continued although this step had not ended, or a retry reopened the step.
             earlier.drop_open_calls();
         }
         has_messages |= !earlier.messages.is_empty();

@@ -1,4 +1,5 @@
-//! The turn: queued inputs become one batch of events.
+//! The main loop of a run actor. In each *turn*, it gives the queued inputs to the run machine, gets one batch of
+//! events, and answers the callers once that is durable. It also decides when an idle actor stops.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -30,7 +31,7 @@ use crate::workers::look_ups::ReportedBodies;
 pub(crate) struct Refused(pub(super) Error);
 
 impl Refused {
-    /// The failure in words that name no file of the node, for operators who see it from afar.
+    /// Describes the failure without naming files of the node, since operators see it over the network.
     pub(crate) fn outline(&self) -> String {
         match &self.0 {
             Error::Fenced { .. }
@@ -54,14 +55,15 @@ impl Refused {
     }
 }
 
-/// The place of an input in its turn, who waits for it, and a copy with its sender if it may have to be repeated.
+/// An input's position in its turn, its reply channel, and a copy of the input with its sender if it may have to be
+/// repeated.
 type Tracked = (usize, Reply, Option<(Option<Arc<str>>, Command)>);
 
 impl RunState {
     /// Takes turns as long as there is something to decide and nothing waits for the disk.
     pub(super) async fn proceed(&mut self) -> Result<(), ActorProcessingErr> {
         self.look_around();
-        // The marks may have changed before a new run could be listed and woken.
+        // The store's rewind marks may have changed before this new run could be listed and woken.
         if self.queue.is_empty() && self.services.rewinds.is_ahead_of(&self.run) {
             self.queue.push_back(Queued::silent(Command::TimerFired));
         }
@@ -81,7 +83,7 @@ impl RunState {
         Ok(())
     }
 
-    /// Serves those who wait for the run or for its memory, before a turn would put them off.
+    /// Answers waiting readers, and gives up memory that others wait for, before a new turn would delay both.
     pub(super) fn look_around(&mut self) {
         self.describe();
         self.give_way();
@@ -92,7 +94,7 @@ impl RunState {
         !self.is_waiting() && !self.stopping && (!self.queue.is_empty() || self.record_tasks())
     }
 
-    /// No turn can be taken now.
+    /// Does the housekeeping for when no turn can be taken, and offers to stop if the run is idle.
     pub(super) fn rest(&mut self) {
         self.count_memory();
         self.list_if_long();
@@ -130,7 +132,7 @@ impl RunState {
         let before = self.services.notifier.watch(&self.run);
         let (mut turn, verdicts) = self.run.take_turn(inputs, now, limits);
         if turn.is_full() {
-            // Brings the next turn, together with all that arrives until this one is on disk.
+            // Triggers the next turn, which also takes all inputs that arrive until this one is on disk.
             self.queue.push_back(Queued::silent(Command::TimerFired));
         }
         let mut replies = self.sort_out(tracked, verdicts, std::mem::take(&mut turn.answers));
@@ -138,7 +140,7 @@ impl RunState {
         if let Some(before) = before {
             let decided = (&self.run, &turn.records[..]);
             self.unsaved.outbox = Outbox::of(&self.services, before, decided, self.term.epoch());
-            // Its append waits for its mark, and no later one may overtake it.
+            // The append waits for its outbox row to be written, and no later append may overtake it.
             turn.eager |= self.unsaved.outbox.is_some();
         }
         self.hold(turn.records);
@@ -148,7 +150,7 @@ impl RunState {
                 effect,
                 Effect::Load(_) | Effect::Recall(..) | Effect::OrderChild(..)
             ) || !turn.eager && self.is_offer(effect)
-                // Its step may have to read it from the store.
+                // The step may have to read its large input from the store.
                 || matches!(effect, Effect::StartStep(start) if is_large(start.input.size()))
         });
         if !self.is_saved() && (turn.eager || needs_disk || !self.are_patient(&replies)) {
@@ -219,8 +221,8 @@ impl RunState {
         replies
     }
 
-    /// Whether these callers need no response before the next batch: none, or the one that waits for the
-    /// end of the run that it has submitted.
+    /// Whether all these replies can wait for the next batch. That is so only for a submitter who waits for the end of
+    /// the run anyway.
     fn are_patient(&self, replies: &Replies) -> bool {
         let waits = self.readers.watcher.is_some();
         replies
@@ -228,8 +230,8 @@ impl RunState {
             .all(|(reply, _)| waits && matches!(reply, Reply::Accepted(_)))
     }
 
-    /// Whether steps may start. When it is for want of a lease that they may not, the run will hear
-    /// when there is one again.
+    /// Whether steps may start. If only the node's lease is missing, this arranges for a message when the lease is
+    /// back.
     fn may_start(&mut self) -> bool {
         if self.term.is_closing() || !self.has_slot || self.quarantined.is_some() {
             return false;
@@ -250,7 +252,7 @@ impl RunState {
     /// The lease is back, or there is no use in waiting for it.
     pub(super) fn leased(&mut self) {
         self.put_off = false;
-        // Brings a turn, in which all that may start does.
+        // Triggers a turn, which starts everything that may start.
         self.queue.push_back(Queued::silent(Command::TimerFired));
     }
 
@@ -395,7 +397,7 @@ impl RunState {
             _ if self.run.is_full_elsewhere(&self.services.limits) => true,
             _ if !self.has_slot && self.could_continue() => true,
             Rest::Busy => false,
-            // A receiver that is down must not fill the slots with pauses.
+            // A delivery whose receiver is down must not occupy a slot while it waits to retry.
             Rest::Until(at) if at > now && self.run.traits().slot == SlotRule::Spare => true,
             // Its children may need the slot.
             Rest::Until(_)
@@ -430,7 +432,8 @@ impl RunState {
             if (!self.has_slot || self.put_off) && self.could_continue() {
                 self.ending = Ending::NeedsSlot;
             }
-            // Of a run that has begun, only the fold tells which orders it owes its children.
+            // A run that has begun is not cached, since only folding its events shows which orders it owes its
+            // children.
             if self.run.is_queued() && self.run.phase == Phase::Pending {
                 self.park();
             }

@@ -1,4 +1,5 @@
-//! Carrying out what a turn decided, once its events allow it.
+//! Performs the effects that a turn decided, such as starting a step, once the events that they depend on allow it. It
+//! also counts, logs and publishes durable events.
 
 use std::collections::VecDeque;
 
@@ -71,7 +72,8 @@ impl RunState {
         }
     }
 
-    /// A second fence behind that of the run machine, which knows tools only by their names.
+    /// Whether this call is allowed, which in a replay most are not. It backs up the check of the run machine, which
+    /// knows tools only by their names.
     fn may_call(&self, start: &StartStep, is_of_worker: bool) -> bool {
         self.run.traits().calls_tools
             || start.model.is_some()
@@ -103,7 +105,7 @@ impl RunState {
             || self.run.declared_reconcile(step).is_some()
             || self.run.lacks_approval(step, &start.input)
         {
-            // The tool has come since the turn. The next start records its terms first.
+            // The tool appeared or changed after the turn. The next start records the tool's requirements first.
             let error = ToolError::new(ErrorKind::Unavailable, "the tool has just changed");
             self.reported(
                 (step, attempt),
@@ -146,7 +148,8 @@ impl RunState {
         }))
     }
 
-    /// Plans for as long as this actor lives. A run without a slot asks again when it has one.
+    /// Starts planning the run's prompt, which continues for as long as this actor lives. A run without a slot asks
+    /// again when it has one.
     fn make_plan(&mut self) {
         let may_plan = self.has_slot && !self.term.is_closing();
         let Some(run) = self.run.accepted.clone().filter(|_| may_plan) else {
@@ -212,7 +215,8 @@ impl RunState {
             Event::StepFailed { error, .. } => {
                 if self.run.graph().undone_by(step).is_some() {
                     self.services.metrics.failed_undos.increment(1);
-                    // The default filter hides this module, and an alert refers to this line.
+                    // The default log filter hides this module, and an alert refers to this line, so it has its own
+                    // target.
                     tracing::warn!(
                         target: "crane_actors::undo",
                         run_id = %self.run.id, step = %self.step_name(step), %attempt,

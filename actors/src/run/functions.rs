@@ -1,4 +1,6 @@
-//! The functions of a run's workflows: their entries before a turn, and the answers and news after it.
+//! Connects a run actor to the workers that execute its workflow functions. A worker sends *entries*, which are the
+//! function's requests to the run. They are checked before a turn and answered after it. *News* are durable changes
+//! that a function has yet to fetch.
 
 use crane_core::run::Command;
 use crane_core::workflow::{Answer, OverReason};
@@ -12,8 +14,8 @@ use crate::tasks::queues::text::TextPlace;
 use crate::tasks::token::TaskId;
 
 impl RunState {
-    /// Gives the entries among the first `count` inputs the leases of their tasks. One for a running attempt that its
-    /// sender does not hold never reaches the run: two workers would run the same local calls.
+    /// Checks the entries among the first `count` inputs, and attaches their tasks' leases. An entry for a running
+    /// attempt that its sender does not hold is refused, or two workers would run the same local calls.
     pub(super) fn admit_entries(&mut self, count: usize) {
         let is_entry = |queued: &&mut Queued| matches!(queued.reply, Reply::Entry(..));
         let mut entries = self
@@ -43,12 +45,12 @@ impl RunState {
                     if sent.entry.after.0 == 0 {
                         (self.run).meet_code(id.step, |caller| queues.is_held_with(id, caller));
                     }
-                    // No step runs in a rehearsal, so none takes a place under a cap.
+                    // No step runs in a rehearsal, so none counts against a cluster-wide limit.
                     if self.run.rehearsed().is_none() {
                         queues.admit_local(id, sent, &self.run, now);
                     }
                 }
-                // The run knows why the attempt is over.
+                // The attempt is over, so let the run answer with the reason.
                 None if !is_running => {}
                 None => {
                     let refused = std::mem::replace(queued, Queued::silent(Command::TimerFired));
@@ -62,7 +64,7 @@ impl RunState {
         self.invite_entries();
     }
 
-    /// Sends an answer whose events are durable. It has all news of its function.
+    /// Sends an answer whose events are durable. The answer includes all news for its function.
     pub(super) fn answer_entry(
         &self,
         id: TaskId,

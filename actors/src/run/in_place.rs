@@ -1,13 +1,15 @@
-//! Turns that are taken where their cause arrives, without a message.
+//! A fast path that lets other tasks take a run's turns *in place*, without a message to its actor. It serves
+//! *entries*, the requests of a workflow's function, and the store's acknowledgements of their events, which arrive
+//! through the *doorbell* task.
 //!
 //! ```text
 //!   request ──> entry: turn, append ──> store ──> doorbell: publish, answer ──> request
 //!                  └── the actor is busy, or more is to do ──> mailbox <──┘
 //! ```
 //!
-//! The state of a run stands behind a lock, which its actor holds while it handles a message. Whoever brings an entry or
-//! its acknowledgement and finds the lock free does the same as the actor would, but never waits: effects and further
-//! turns are left to the actor. So is a panic, which the actor raises as its own, so that its shard restarts it.
+//! A run's state is behind a lock, which its actor holds while it handles a message. A task that brings an entry or an
+//! acknowledgement and finds the lock free does what the actor would do, but never waits: it leaves effects and further
+//! turns to the actor. It also hands over any panic, which the actor raises as its own, so that its shard restarts it.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -30,21 +32,21 @@ use crate::support::doorbell::Doorbell;
 #[derive(Debug)]
 pub(crate) struct RunCell(Mutex<Box<RunState>>);
 
-/// What the actor and those who act in its place leave for each other.
+/// The data that the actor and the tasks that act in its place hand to each other.
 #[derive(Debug, Default)]
 pub(super) struct InPlace {
     cell: Weak<RunCell>,
-    /// Set once the run has a function.
+    /// The run's registration for direct entries. It is set once the run has a function.
     listing: Option<Listing<Weak<dyn Inlet>>>,
-    /// Whether the last one who changed the state has come to an end with it.
+    /// Whether the last holder of the lock finished its work, and so left the state consistent.
     is_sound: bool,
     /// What the actor has to carry out before anything else.
     due: Vec<Effect>,
-    /// The lock only makes it `Sync`.
+    /// A caught panic for the actor to raise. The mutex only makes the field `Sync`.
     panic: Option<Mutex<Box<dyn Any + Send>>>,
 }
 
-/// The way of an acknowledgement to a run with a function.
+/// Delivers the store's acknowledgement directly to a run that has a function, bypassing its mailbox.
 pub(super) struct Shortcut {
     doorbell: Arc<Doorbell>,
     cell: Weak<RunCell>,
@@ -58,7 +60,7 @@ impl RunCell {
         })
     }
 
-    /// The state, for its actor. Nobody else uses it again unless [`RunState::finish`] follows.
+    /// Locks the state for the actor. No other task uses the state again unless [`RunState::finish`] follows.
     pub(super) async fn enter(&self) -> Result<MutexGuard<'_, Box<RunState>>, ActorProcessingErr> {
         let mut state = match self.0.try_lock() {
             Ok(state) => state,
@@ -76,7 +78,7 @@ impl RunCell {
         Ok(state)
     }
 
-    /// Does with `cause` what the actor would, or returns it if the actor has to.
+    /// Handles `cause` as the actor would, or returns it if the actor itself has to handle it.
     fn act<T>(&self, cause: T, act: impl FnOnce(&mut RunState, T) -> Vec<Effect>) -> Option<T> {
         let state = self.0.try_lock().ok();
         let Some(mut state) = state.filter(|state| state.allows_others()) else {
@@ -138,14 +140,14 @@ impl Inlet for RunCell {
 }
 
 impl RunState {
-    /// The actor has handled its message to the end.
+    /// Records that the actor finished handling its message, so that other tasks may use the state again.
     pub(super) fn finish(&mut self) -> Ending {
         self.in_place.is_sound = true;
         self.ending
     }
 
-    /// The actor of a shard that has failed may not have seen its kill yet. It must not take an acknowledgement then: see
-    /// [`PendingAck`].
+    /// Whether another task may act in the actor's place. After its shard failed, the actor may not have seen its kill
+    /// yet, and the run must not take an acknowledgement then: see [`PendingAck`].
     fn allows_others(&self) -> bool {
         self.in_place.is_sound
             && self.in_place.due.is_empty()
@@ -154,7 +156,8 @@ impl RunState {
             && self.shard.actor().get_status() == ActorStatus::Running
     }
 
-    /// Lets the entries of the run's functions come straight here. A rehearsal reads its source before each turn.
+    /// Registers the run so that its functions' entries come here directly. A rehearsal is not registered, since it
+    /// reads its source before each turn.
     pub(super) fn invite_entries(&mut self) {
         if self.in_place.listing.is_none() && self.run.rehearsed().is_none() {
             let (actor, cell) = (self.me.actor().get_id(), self.in_place.cell.clone());
@@ -162,7 +165,8 @@ impl RunState {
         }
     }
 
-    /// The way for the acknowledgement of a batch that the run waits for. It must not overtake that of an earlier one.
+    /// The direct route for the acknowledgement of a batch that the run waits for. There is none while an earlier batch
+    /// is unacknowledged, since it must not be overtaken.
     pub(super) fn shortcut(&self) -> Option<Shortcut> {
         if self.in_place.listing.is_none() || !self.unsaved.saving.is_empty() {
             return None;

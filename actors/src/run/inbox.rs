@@ -1,7 +1,9 @@
-//! Looks into the line of a thread for an inbox call, and lets the runs of its messages join the turn.
+//! Serves an inbox call, with which the running turn of a thread takes messages that arrived after it began. Each
+//! message is a run that waits in the thread's queue (its *line*). A message that is taken *joins* the turn instead of
+//! running on its own. A `Look` is one check of the queue.
 //!
-//! No run joins before the call ends, so a message can be cancelled while the call gathers. A join is to the turn and
-//! not to the call, so a look that is lost or late harms nothing.
+//! No run joins before the call ends, so a message can be cancelled while the call is still collecting. A run joins the
+//! turn and not the call, so a look that is lost or late does no harm.
 
 use std::sync::Arc;
 
@@ -28,7 +30,8 @@ struct Look {
 }
 
 impl RunState {
-    /// The actor stays until the response has come, but not for an arrival after that.
+    /// Checks the queue in the background. The actor stays alive until that responds, but not to wait for later
+    /// arrivals.
     pub(super) fn gather(&mut self, gathering: Box<Gathering>) {
         self.work.open_orders += 1;
         let (me, shard, term) = (self.me.clone(), self.shard.clone(), self.term.clone());
@@ -111,7 +114,7 @@ impl Look {
     }
 
     async fn try_gather(&self) -> Result<Gathered, Failure> {
-        // Taken first, so that no call ends at a time of which it has not seen all messages.
+        // Read the time first, so that the call never ends at a time up to which it has not seen all messages.
         let now = self.now();
         let (mut found, again) = self.find().await?;
         if let Some(at) = self.gathering.next_look(&found, now) {
@@ -119,14 +122,14 @@ impl Look {
         }
         let new = Vec::from_iter(found.iter().skip(again).map(|message| message.run_id));
         found.truncate(again + self.join(new).await?);
-        // A run that did not join may have made up the limit.
+        // The limit may have been reached only by counting a run that did not join.
         if self.gathering.next_look(&found, now).is_some() {
             return Ok(Gathered::Later(now.after(limits::GATHER_PAUSE)));
         }
         let mut messages = Vec::new();
         for mut message in found {
             message.input = match self.services.payloads.whole(&message.input).await {
-                // It fails a turn of its own, and not this one.
+                // A damaged message should fail its own turn, and not this one.
                 Err(error) if error.is_damage() => break,
                 input => input?,
             };
@@ -135,7 +138,7 @@ impl Look {
         Ok(Gathered::Messages(messages))
     }
 
-    /// The messages that the call may take, and how many of the first ones the turn has had in an earlier round.
+    /// The messages that the call may take, and how many at the front the turn already had before it was retried.
     async fn find(&self) -> Result<(Vec<InboxMessage>, usize), Failure> {
         let (gathering, mut found) = (&*self.gathering, Vec::new());
         let waiting = waiting_messages(&self.services, &gathering.thread, self.turn).await?;
@@ -161,7 +164,8 @@ impl Look {
         Ok((found, again))
     }
 
-    /// Returns how many runs have joined before the first that has not. Those behind that one keep their places.
+    /// Joins these runs to the turn. Returns how many joined before the first that did not; the runs after that one
+    /// stay in the queue.
     async fn join(&self, wanted: Vec<RunId>) -> Result<usize, Failure> {
         if wanted.is_empty() {
             return Ok(0);

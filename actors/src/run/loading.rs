@@ -29,7 +29,7 @@ impl RunState {
         let loaded = loop {
             match self.services.payloads.read_all(references).await {
                 Ok(loaded) => break loaded,
-                // An outage ends, or the node's lease does.
+                // Retry until the outage ends, or until the node loses its lease.
                 Err(ReadError::Store(Error::Unavailable(_)))
                     if !self.term.is_over() && !self.term.is_closing() =>
                 {
@@ -40,7 +40,8 @@ impl RunState {
                 }
                 Err(error) => {
                     tracing::error!(run_id = %self.run.id, %error, "a payload cannot be read");
-                    // In this order, so that the run has ended when it could ask again.
+                    // The poison comes first in the queue, so that the run has ended before it could ask for the
+                    // payload again.
                     self.queue
                         .push_front(Queued::silent(Command::Loaded(Vec::new())));
                     self.queue

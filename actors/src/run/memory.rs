@@ -1,8 +1,9 @@
-//! The share of a run in the node's [memory](crate::support::memory).
+//! Accounts for a run's large values in the node's [memory](crate::support::memory) budget. A *hold* is a reservation
+//! in that budget.
 //!
-//! A turn cannot wait, so a run that has large values in memory also holds room for one copy of the largest. It waits
-//! before it loads values, and takes other inputs meanwhile. While other work waits, it drops its values after
-//! [`limits::MEMORY_TURN`] and queues again.
+//! A turn cannot wait, so a run that has large values in memory also reserves room for one copy of the largest. It
+//! waits for room before it loads values, and takes other inputs meanwhile. While other work waits, it drops its values
+//! after [`limits::MEMORY_TURN`] and queues again.
 
 use crane_core::{Json, limits};
 use tokio::sync::oneshot;
@@ -15,7 +16,7 @@ use crate::observe::mailbox::Mail;
 use crate::support::background::background;
 use crate::support::memory::{COPIES, Hold, is_large};
 
-/// What a run with large values has of the memory.
+/// The memory reservation of a run with large values.
 #[derive(Debug)]
 pub(super) struct RunMemory {
     pub(super) hold: Hold,
@@ -120,7 +121,8 @@ impl RunState {
         }
     }
 
-    /// Drops its large values if it has had its turn and others wait. Its events must be durable for that.
+    /// Drops the run's large values if its time with them is up and other work waits for memory. The run's events must
+    /// be durable for that.
     pub(super) fn give_way(&mut self) {
         let since = self.memory.as_ref().and_then(|memory| memory.since);
         if since.is_none_or(|since| since.elapsed() < limits::MEMORY_TURN)

@@ -1,4 +1,5 @@
-//! Commands that a run takes only if it is still as their senders saw it.
+//! Checks the preconditions of commands: a sender can demand that a command apply only if the run is still in the state
+//! that the sender saw.
 
 use crane_core::run::{Command, Precondition, Rejected};
 
@@ -15,13 +16,13 @@ impl RunState {
                 continue;
             };
             let is_for_round = matches!(precondition, Precondition::Certain { .. });
-            // The first such command may open a round that the sender of the second has not seen.
+            // The first such command may reopen the run, which the sender of the second has not seen.
             if precondition.holds_for(&self.run) && !(is_for_round && may_reopen) {
                 has_any = true;
                 may_reopen |= is_for_round;
                 continue;
             }
-            // A timer that is not due changes nothing.
+            // The refused input is replaced with a no-op: a timer that is not due changes nothing.
             let refused = std::mem::replace(queued, Queued::silent(Command::TimerFired));
             let (input, status) = ("this command", self.run.status());
             let conflict = Rejected::WrongStatus { input, status };

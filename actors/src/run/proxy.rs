@@ -1,4 +1,5 @@
-//! The requests of the model proxy before a turn, and their answers after it.
+//! A run actor's handling of requests to the model proxy. It keeps each request before a turn, and sends the run's
+//! answers after it.
 
 use crane_core::run::Turn;
 use tokio::time::Instant;

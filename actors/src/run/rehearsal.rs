@@ -1,4 +1,5 @@
-//! Brings a replay that rehearses a function the copy of its source.
+//! Loads the data for a *rehearsal*, which replays a workflow function of an unfinished run (the *source*) to test
+//! whether new code could continue it. The replay works on a copy of the source's state.
 
 use crane_core::Run;
 use crane_core::run::Command;
@@ -9,8 +10,8 @@ use crate::support::error::ReadError;
 use crate::tools::schema::Schema;
 
 impl RunState {
-    /// Reads the payloads that the copy lacks, and the source if a queued entry begins the function. What fails is tried
-    /// again with the next entry.
+    /// Loads the payloads that the copy of the source lacks, and the source itself if a queued entry starts the
+    /// function. After a failure, it tries again with the next entry.
     pub(super) async fn lend_source(&mut self) {
         let missing = self.run.missing_in_source().to_vec();
         if !missing.is_empty()
@@ -54,7 +55,7 @@ impl RunState {
         })
     }
 
-    /// The source, and why the schema in the entry refuses the input of the function.
+    /// Loads the source. Also returns why the new code's schema refuses the function's input, if it does.
     async fn source_for(&mut self, input: &EntryInput) -> Result<(Run, Option<String>), ReadError> {
         let id = self.run.replayed_id().unwrap_or(self.run.id);
         let source = self.services.load(id).await?;

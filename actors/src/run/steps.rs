@@ -31,7 +31,7 @@ impl RunState {
                 worker.take_up(attempts);
                 worker
             }
-            // Of actors that work side by side, one stays for what follows.
+            // Of several actors that work in parallel, only one is kept for later attempts.
             None => {
                 let is_kept = self.work.steps.is_empty();
                 // Boxed, since ractor copies the future of a handler several times for each message.
@@ -136,7 +136,7 @@ impl RunState {
         self.services.actor_failed(ActorKind::Step, failure);
     }
 
-    /// Makes inputs of the reports of a step actor, and gives each attempt that it has not begun an actor of its own.
+    /// Queues a step actor's reports as inputs, and gives each attempt that it did not begin an actor of its own.
     async fn take_over(&mut self, attempts: Attempts) -> Result<(), ActorProcessingErr> {
         for (id, report) in attempts.reports {
             self.reported(id, report);

@@ -1,4 +1,4 @@
-//! The live text that a run records when a page stops it.
+//! Saves the text that was streamed so far when a chat page stops a run.
 
 use crane_core::Seq;
 use crane_core::run::Command;
@@ -6,8 +6,8 @@ use crane_core::run::Command;
 use super::RunState;
 
 impl RunState {
-    /// Gives the stops among the first `count` inputs the live texts, which end there. So no reader has more of a text
-    /// than the record.
+    /// Ends the run's streamed texts, and attaches them to the stop commands among the first `count` inputs. No reader
+    /// can therefore have more of a text than the run records.
     pub(super) fn complete_stops(&mut self, count: usize) {
         let (run, texts) = (&self.run, &self.services.texts);
         if run.sent().is_none() {

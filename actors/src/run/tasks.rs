@@ -26,13 +26,13 @@ impl RunState {
         self.services.tasks.tool(tool).filter(|_| self.is_saved())
     }
 
-    /// Whether an effect offers a task. Its start must be durable first, also if it is pure: the name of a task
-    /// must never stand for two attempts.
+    /// Whether an effect offers a task to workers. The step's start must be durable first, even if it is pure, so that
+    /// a task's id never stands for two attempts.
     pub(super) fn is_offer(&self, effect: &Effect) -> bool {
         matches!(effect, Effect::StartStep(start) if self.services.tasks.tool(&start.tool).is_some())
     }
 
-    /// Lets the queues follow durable events.
+    /// Updates the task queues from durable events.
     pub(super) fn follow_tasks(&mut self, records: &[Record]) {
         if !self.work.has_tasks {
             return;
@@ -68,7 +68,8 @@ impl RunState {
         }
     }
 
-    /// Ends the tasks that no worker has taken where nothing new may begin.
+    /// Withdraws the tasks that no worker has taken, if nothing new may begin in their part of the run, for good or
+    /// during a pause.
     pub(super) fn withdraw_tasks(&mut self) {
         let mut queues = self.services.tasks.lock();
         let tasks = queues
@@ -99,8 +100,8 @@ impl RunState {
         !self.queue.is_empty()
     }
 
-    /// Whether the actor stays though it could sleep: while results keep coming and slots are free, a large run is
-    /// not loaded again for each.
+    /// Whether the actor stays alive although it could stop. While results keep coming and slots are free, that avoids
+    /// loading a large run again for each result.
     pub(super) fn lingers(&mut self) -> bool {
         let is_recent = self.work.worked_at.is_some_and(|at| {
             at.elapsed() < limits::PASSIVATE_AFTER || at.elapsed() < self.time_for_functions()

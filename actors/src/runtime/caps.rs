@@ -1,4 +1,4 @@
-//! Putting, listing and deleting caps.
+//! Stores, lists and deletes *caps*, the cluster-wide limits on rate, tokens and parallel calls.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ impl Runtime {
         &self.services.caps
     }
 
-    /// The steps and functions of this node that keep places while their own calls wait.
+    /// The steps and workflow functions of this node that hold slots under caps while their nested calls wait.
     pub fn stalled_callers(&self) -> Vec<Stalled> {
         self.services.tasks.lock().stalls().into_values().collect()
     }

@@ -1,7 +1,8 @@
-//! Stores and reads the record that a person has checked the unknown outcomes of an ended run.
+//! Stores and reads the record, or *mark*, that a person has checked the unknown outcomes of an ended run.
 //!
-//! The record is the receipt of a write without rows. So any node can write it, and retention removes it with its
-//! run. A receipt never changes, so a correction or a withdrawal is a further one with the next number.
+//! The record is stored as a *receipt*, the store's note of a write, here of one without rows. So any node can write
+//! it, and retention removes it with its run. A receipt never changes, so a correction or a withdrawal is another
+//! receipt with the next number.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
@@ -66,7 +67,7 @@ impl Runtime {
             let (input, status) = ("this mark", run.status());
             return Err(Rejected::WrongStatus { input, status }.into());
         }
-        // It covers the late results so far, whichever node's clock has dated them.
+        // The mark must cover all late results so far, even those dated by a clock that is ahead.
         let at = run
             .late_results()
             .iter()
@@ -82,7 +83,7 @@ impl Runtime {
         run.outcome_checks = self.stored_checks(&key).await?;
         while is_new(&run, &check) {
             let count = run.outcome_checks.len();
-            // The limit must not keep a run off the list of unknown outcomes.
+            // A withdrawal is allowed above the limit, which must not keep a run off the list of unknown outcomes.
             let ends_mark = withdrawn && run.outcomes_checked().is_some();
             if count >= limits::CHECKS_PER_ROUND && !ends_mark {
                 return Err(Rejected::TooManyChecks(count).into());
@@ -94,8 +95,8 @@ impl Runtime {
         Ok(run)
     }
 
-    /// Reads runs that the store has in doubt, and returns those that have an unchecked unknown outcome or cannot be
-    /// folded. The store learns which have no unknown outcome at all, so that they are not read again.
+    /// Loads runs that the store lists as possibly having an unknown outcome, and returns those that have an unchecked
+    /// one or cannot be folded. It tells the store which have none at all, so that they are not read again.
     ///
     /// # Errors
     /// When the store fails.
@@ -104,7 +105,7 @@ impl Runtime {
         runs: Vec<RunId>,
     ) -> Result<BTreeSet<RunId>, ReadError> {
         let reads = stream::iter(runs).map(|id| async move {
-            // Runs in memory are read without a pause, and callers read thousands.
+            // Reading a run from memory never yields, and callers read thousands.
             tokio::task::yield_now().await;
             (id, Box::pin(self.load(id)).await)
         });

@@ -1,4 +1,5 @@
-//! Messages between parents and children, and from turns to the runs that they take, at the node of their receiver.
+//! The receiving side of messages between runs: a parent's instruction (*order*) to its child, a child's notice to its
+//! parent, and the request that a run waiting in a thread join the current turn.
 
 use crane_core::run::{ChildOrder, ChildReport, Command, NewChild};
 use crane_core::{Address, Run, RunId};
@@ -41,7 +42,7 @@ impl Runtime {
                 *result = self.payloads().whole(result).await?;
             }
         } else if self.restore == Restore::None {
-            // Only its parent may have been resumed.
+            // This node does not restore runs by itself, so only the parent may have been resumed.
             self.resume(id);
         }
         Ok(report)

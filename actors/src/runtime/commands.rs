@@ -272,7 +272,7 @@ impl Runtime {
             false => ChangeError::Elsewhere(shard),
         };
         let attempt = || async {
-            // Also in a shard that is being closed: what runs there can be cancelled.
+            // This includes a shard that is being closed, since its runs can still be cancelled.
             if !self.holds(id.shard()) {
                 return Err(elsewhere(id.shard()));
             }
@@ -280,7 +280,8 @@ impl Runtime {
             let Some(known) = known.map_err(ReadError::from)? else {
                 return Err(ChangeError::NotFound(id));
             };
-            // It would otherwise be woken for nothing, and could get ahead of others that wait.
+            // Refuse the retry here. The run would otherwise be woken for nothing, and could get ahead of others that
+            // wait.
             if matches!(input, Command::Retry(retry) if retry.options.budget.is_none() || known.waits.is_empty())
                 && !known.status.is_reopenable()
             {

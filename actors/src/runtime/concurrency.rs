@@ -1,4 +1,5 @@
-//! What concurrency keys and threads need of the handle of a node: retries, hints, and the line of a request.
+//! Puts new and retried runs into the queues (*lines*) of their concurrency keys and threads, and acts on other nodes'
+//! hints about those queues.
 
 use crane_core::concurrency::Claim;
 use crane_core::event::Labels;
@@ -48,7 +49,7 @@ impl Runtime {
         Ok(entry::enter(&self.services, (id, Round(1)), &scope, claims).await??)
     }
 
-    /// Makes a change that begins another round of an ended run, for which it needs its places again.
+    /// Applies a command that reopens an ended run, which has to enter its queues again for that.
     pub(super) async fn reopen(&self, id: RunId, change: Change) -> Result<Run, ChangeError> {
         let known = if self.holds(id.shard()) {
             self.load(id).await?

@@ -1,4 +1,4 @@
-//! The digests of ended runs, which spare lists and searches their events.
+//! Reads and renews *digests*, the stored summaries of ended runs with which lists and searches avoid reading events.
 
 use crane_core::run::view::Digest;
 use crane_core::{Run, RunId};
@@ -11,7 +11,7 @@ impl Runtime {
         self.services.store.digest(id).await.ok().flatten()
     }
 
-    /// Stores the digest of a run that had to be loaded for want of one, if one is due.
+    /// Stores the digest of a run that had to be loaded because it had none, if it should have one.
     pub fn renew_digest(&self, run: &Run) {
         if Digest::is_due(run.status(), run.seq) {
             metrics::counter!("crane_run_digest_misses_total").increment(1);

@@ -1,4 +1,5 @@
-//! What precedes the job that erases a run or a tenant.
+//! Prepares an erasure job, and keeps new runs from bringing erased data back. It refuses the runs of a tenant that is
+//! being erased, and erases a copy whose source was erased while the copy was being made.
 
 use crane_core::RunId;
 use crane_core::event::Labels;
@@ -26,7 +27,7 @@ impl Runtime {
         }
         let first = self.services.erasures.begin(tenant, job).await?;
         if first != job && self.restore == Restore::None {
-            // The command that has started it was interrupted.
+            // The command that started the earlier job was interrupted.
             self.resume(first);
         }
         Ok(Some(first))
@@ -43,7 +44,7 @@ impl Runtime {
             return Ok(());
         };
         match self.services.erasures.job_of(name).await? {
-            // Any other refusal would be tried again, and bring its data back after the job.
+            // The sender would retry after any other refusal, and so bring the data back after the job.
             Some(_) if RunKind::of(run, None).traits().carries_message => {
                 Err(crane_store::Error::Erased(run).into())
             }
@@ -55,8 +56,8 @@ impl Runtime {
         }
     }
 
-    /// Takes in a run that holds the data of `source`. A job looks for such runs after it has erased their source, and
-    /// this looks for the source after the run is stored, so one of them sees the other.
+    /// Accepts a run that contains data of `source`. An erasure looks for such runs after it has erased their source,
+    /// and this function looks for the source after the run is stored, so one of them sees the other.
     pub(super) async fn take_in_copy(
         &self,
         request: Request,

@@ -1,4 +1,5 @@
-//! Evaluations at the node that gets the request: checking an order, and telling how far one is.
+//! Checks the request for an evaluation (its *order*), and reports an evaluation's progress, on the node that receives
+//! the request.
 
 use crane_core::evaluation::{Finished, Order};
 use crane_core::plan::{Finding, with_plans};
@@ -150,7 +151,7 @@ impl Runtime {
     }
 }
 
-/// A finding about a plan as one about the field of the request that has the plan.
+/// Rewrites a finding about a plan, so that it points into the request's field that contains the plan.
 fn inside(field: &str, found: Finding) -> Finding {
     let path = match found.path.as_str() {
         "plan" | "" => field.to_owned(),

@@ -1,4 +1,5 @@
-//! Makes follow links and the links to their questions, and recognizes them. Any node can do both.
+//! Creates and verifies follow links, the signed URLs with which somebody without a token can watch a run or answer one
+//! of its questions. A *grant* is what a link allows. Any node can do both.
 
 use crane_core::{Run, RunId};
 

@@ -1,4 +1,5 @@
-//! Makes a fork of its source. The node that accepts the fork does that, so the memory never travels in a request.
+//! Builds a fork, a new run that keeps recorded results of its source run. The node that accepts the fork reads the
+//! source, so the inherited results never travel in a request.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -111,7 +112,8 @@ impl Runtime {
         Ok(fork)
     }
 
-    /// Workers report the bodies that outlive their attempts only to the owner of the run.
+    /// Lets the run see which calls workers are still executing after their attempts ended. Workers report those only
+    /// to the run's owner.
     fn watch_own_bodies(&self, run: &mut Run) {
         if self.holds(run.id.shard()) {
             run.watch_bodies(|| ReportedBodies::of(&self.services));
@@ -148,7 +150,7 @@ impl Runtime {
                 );
                 children.extend(found.children.iter().map(|(_, id)| (via.clone(), *id)));
             }
-            // Runs in memory are read without a pause.
+            // Reading a run from memory never yields, so let other tasks run.
             tokio::task::yield_now().await;
         }
         let running = calls
@@ -225,7 +227,7 @@ impl Runtime {
             self.services.clone(),
             self.forks.clone().acquire_owned().await,
         );
-        // All turns of a run, without a pause.
+        // A preview simulates all turns of a run without yielding, so it runs on a blocking thread.
         let preview = blocking(move || {
             let _permit = permit;
             let catalog: Arc<dyn ToolCatalog + Send + Sync> = services.tools.current();
@@ -281,7 +283,7 @@ impl Source<'_> {
         let mut fork = submit::check(self.services, &request, hash)?;
         // Steps that use `run.scheduled_at` get the same input again.
         fork.accepted.scheduled_at = self.run.scheduled_at().and_then(|tick| tick.parse().ok());
-        // The fork of a prompt stays one: a plan that a planner has made must not get secrets.
+        // The fork of a prompt stays a prompt run, since a plan that a planner made must not get secrets.
         fork.plan = fork.plan.or_else(|| self.run.plan.clone());
         self.check_claims(&fork)?;
         let from = self.steps_named(from, &fork)?;
@@ -314,7 +316,7 @@ impl Source<'_> {
             let message = "this child run has restrictions from its parent that a fork would lose; fork the parent, or give a plan";
             return Err(SubmitError::Invalid(vec![finding("plan", message)]));
         }
-        // Its findings come with the check of the whole request.
+        // Problems in the plan are reported later, by the check of the whole request.
         let check = |plan| Checker::new(self.services).plan(plan, fork.used_plans.as_ref());
         if let Some(plan) = plan.and_then(check) {
             input.retain(|name, value| {

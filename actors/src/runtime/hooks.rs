@@ -1,4 +1,5 @@
-//! Webhooks on the node that receives them: their hook, their signature, and the request for their run.
+//! Handles a webhook on the node that receives it: finds its *hook* (the configured endpoint), verifies its signature,
+//! and builds the request for its run.
 
 use std::sync::Arc;
 
@@ -104,7 +105,8 @@ impl Runtime {
         Ok(())
     }
 
-    /// The values of a hook's secrets, and why some are missing. One is enough: another may be on its way in or out.
+    /// The values of a hook's secrets, and why some are missing. One value is enough, since another secret may be in
+    /// rotation.
     async fn hook_secrets(
         &self,
         hook: &NamedHook,
@@ -125,7 +127,8 @@ impl Runtime {
         Ok((values, cause))
     }
 
-    /// What a webhook comes to, or which expression of its hook has failed. `body` is its body as data.
+    /// Decides whether a webhook starts a run, is a duplicate or is ignored, or returns which expression of its hook
+    /// failed. `body` is the parsed body.
     ///
     /// # Errors
     /// When the store fails.
@@ -154,13 +157,13 @@ impl Runtime {
             let key = key.unwrap_or(signed.key);
             RunId::from_key("crane.hook", &format!("{}/{key}", named.name))
         });
-        // Before the other expressions, which may fail on a copy with another body.
+        // Check for a duplicate before the other expressions, which may fail on a repeat with another body.
         if let Ok(id) = id
             && self.summary(id).await?.is_some()
         {
             return Ok(Ok(Verdict::Duplicate(id)));
         }
-        // An event that is ignored need not have what the key is made of.
+        // An ignored event need not have the fields that the key is made of.
         let id = match (named.hook.wants(&webhook), id) {
             (Ok(false), _) => return Ok(Ok(Verdict::Ignored)),
             (Ok(true), Ok(id)) => id,

@@ -53,7 +53,7 @@ impl From<crane_store::Error> for JournalError {
 }
 
 impl Journal {
-    /// As one string: in base64, its format, its hash, and itself as JSON.
+    /// Encodes the journal as one base64 string of its format number, its hash and its JSON.
     pub fn encode(&self) -> String {
         let body = serde_json::to_vec(self).unwrap_or_default();
         STANDARD.encode([&[FORMAT][..], &PayloadHash::of(&body).0, &body].concat())
@@ -133,7 +133,8 @@ impl Runtime {
         Ok(journal)
     }
 
-    /// A replay calls no tool, so it does not need them. A value that has had any is no longer stored apart.
+    /// Hides the credentials in an event, which a replay does not need because it calls no tool. A value that contained
+    /// any is then inline, and no longer a payload.
     async fn hide_credentials(&self, event: &mut Event, run: &Run) -> Result<(), ReadError> {
         let mut whole = event.clone();
         if let Some(value) = whole.value_mut() {
@@ -158,7 +159,8 @@ impl Runtime {
         Ok(children)
     }
 
-    /// Stores the runs of a journal that this node, which must be alone, does not have. Returns the first one.
+    /// Stores the journal's runs that this node does not have yet, and returns the id of the first. The node must not
+    /// be part of a cluster.
     ///
     /// # Errors
     /// The journal is damaged, or the store fails.

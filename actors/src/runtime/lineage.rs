@@ -1,4 +1,8 @@
-//! Finds the [`Lineage`] of a new run. That of a child or a delivery comes with its request.
+//! Finds the [`Lineage`] of a new run: what it inherits from the run that causes it, so that it repeats no at-most-once
+//! call after a *rewind*, such as the restore of a backup.
+//!
+//! The lineage says whether the run may already have existed in the lost time, and has the *seed* from which its calls'
+//! references are derived. A child run or a delivery gets its lineage with its request.
 
 use crane_core::event::Accepted;
 use crane_core::run::{Lineage, Rewinds, Rewound};
@@ -9,7 +13,8 @@ use crate::mail::submit::{Derived, Request, SubmitError, read_to_submit};
 use crate::triggers::submit;
 
 impl Runtime {
-    /// Gives a request the lineage of the run whose code makes it. `seed` tells it from that run's other requests.
+    /// Gives a request the lineage of `starter`, the run whose code makes the request. `seed` distinguishes it from
+    /// that run's other requests.
     ///
     /// # Errors
     /// When the store fails.
@@ -31,7 +36,8 @@ impl Runtime {
         Ok(submit::hand_on(&self.services, request, lineage).await?)
     }
 
-    /// Gives a run its seed, and returns its rewind. This is at its owner, which adds that of a tick, a key or a fork.
+    /// Sets a new run's seed, and returns the rewind that affects it. This runs at the run's owner, which adds any
+    /// rewind that concerns its schedule's tick, its idempotency key or the source of its fork.
     pub(super) async fn take_lineage(
         &self,
         request: &Request,
@@ -40,7 +46,7 @@ impl Runtime {
         let source = match request.derived.as_deref() {
             None | Some(Derived::Child { .. } | Derived::Delivery { .. }) => None,
             Some(Derived::Fork { source, .. }) => Some(*source),
-            // Jobs and replays call nothing at most once.
+            // Jobs and replays make no at-most-once calls.
             Some(_) => return Ok(None),
         };
         let terms = request.terms.as_deref();
@@ -62,7 +68,8 @@ impl Runtime {
         Ok(lineage.rewound)
     }
 
-    /// Reads the rewind that a run hands on, unless no mark can concern that run.
+    /// Reads the rewind that a run passes on to the runs that it causes, unless none of the store's rewinds can concern
+    /// that run.
     async fn rewind_from(
         &self,
         id: RunId,

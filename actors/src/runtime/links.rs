@@ -1,4 +1,5 @@
-//! Links under which a run is answered: what one leads to, and what is sent through it.
+//! Resolves answer links, the signed URLs with which somebody without a token can answer a run, and delivers the
+//! answers sent through them.
 
 use crane_core::run::view::{LinkView, link_view};
 use crane_core::run::{LinkTarget, Signal, SignalKind, SignalTo};

@@ -1,4 +1,4 @@
-//! What each tenant has on this node, for operators and for metrics.
+//! Counts each tenant's active and waiting runs and calls on this node, for operators and for metrics.
 
 use std::collections::BTreeMap;
 

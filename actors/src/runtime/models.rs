@@ -1,4 +1,4 @@
-//! The models of a node: looking at them, trying them, and their breakers.
+//! Lists a node's models for operators, makes trial calls to them, and resets their circuit breakers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +32,7 @@ pub struct ModelView {
     pub gate: EndpointView,
 }
 
-/// How a try of a model ended.
+/// The outcome of a trial call to a model.
 #[derive(Debug)]
 pub struct ModelTried {
     /// What the model answered.
@@ -122,7 +122,8 @@ impl Runtime {
     /// Closes the breaker of a model and ends its pause; `None` for an unknown model.
     pub fn reset_model(&self, name: &str) -> Option<ModelView> {
         let (gate, now) = (self.services.tools.model(name)?.gate.clone(), self.now());
-        // They must not appear blocked while a model takes their calls.
+        // Also release the forced breakers of the tools that call models, which must not appear blocked while a model
+        // takes their calls.
         let forced = self
             .model_tools()
             .filter(|tool| tool.gates.view(&None, now).breaker.mode != Mode::Auto);

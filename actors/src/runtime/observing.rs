@@ -1,5 +1,5 @@
-//! Looking at a node from outside: health, figures, the supervision tree, metrics. Nothing here
-//! changes anything, and but for the probe nothing is asked of an actor.
+//! Reports on a node for operators: its health, statistics, supervision tree and metrics. Nothing here changes
+//! anything, and only the health probe sends messages to actors.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,10 +15,10 @@ use crate::observe::metrics::ActorKind;
 use crate::observe::metrics::planner::PlannerFigures;
 use crate::observe::supervision::{KindView, Tree};
 
-/// What a node has done since it started.
+/// Statistics of what a node has done since it started.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Figures {
-    /// Mean time from acceptance to the end, of runs that ended, in seconds; 0 of none.
+    /// The mean time in seconds from acceptance to the end, of runs that ended; 0 if there are none.
     pub run_seconds: f64,
     /// Steps that completed or failed.
     pub steps_executed: u64,
@@ -26,7 +26,7 @@ pub struct Figures {
     pub tool_calls: BTreeMap<String, u64>,
     /// The kind of planner that it prefers.
     pub planner: &'static str,
-    /// What came of prompts.
+    /// The outcomes of planning prompts.
     pub prompts: PlannerFigures,
     /// Plans that were not made in the preferred way.
     pub fallback_plans: u64,
@@ -65,7 +65,8 @@ impl Runtime {
         Ok(Some((self.with_waiting_calls(run), records)))
     }
 
-    /// The runs that only wait for workers, which the store does not know yet; of very many the newest.
+    /// The runs that only wait for workers, but that the store does not list as waiting yet. If there are very many,
+    /// only the newest are returned.
     pub async fn held_up(&self) -> Vec<RunId> {
         let mut candidates: BTreeSet<RunId> = {
             let queues = self.services.tasks.lock();

@@ -1,4 +1,5 @@
-//! Shards that come and go, for a node that owns them for a time ([`super::Owning::Leased`]).
+//! Opens, closes and stops shards on a node that owns them under a lease ([`super::Owning::Leased`]). A *fence* is a
+//! shard with the epoch in which the node may write to it. *Hot* runs are those that were active on the previous owner.
 //!
 //! ```text
 //!   open_shard ──> open ── close_shard ──> closing ──> gone      steps end or are cut off, journaled
@@ -60,13 +61,13 @@ impl Runtime {
         }
     }
 
-    /// In which epoch a shard is open here: takes runs and commands in.
+    /// The epoch in which a shard is open on this node, which means that it accepts runs and commands.
     pub fn epoch_of(&self, shard: ShardId) -> Option<Epoch> {
         let term = self.services.terms.open(shard);
         term.map(|term| term.epoch())
     }
 
-    /// Whether a shard is this node's, be it that it is being closed.
+    /// Whether this node owns a shard, even one that is being closed.
     pub fn holds(&self, shard: ShardId) -> bool {
         self.services.lease.is_none() || self.services.terms.get(shard).is_some()
     }
@@ -99,8 +100,8 @@ impl Runtime {
         stepped
     }
 
-    /// A peer's breaker is open until then; `tool` is its name as in [`Runtime::breakers_open`]. This node still calls the tool, but a few calls
-    /// at a time until they succeed: the tool is on trial, not refused.
+    /// Records that another node's breaker is open until `until`; `tool` is its name as in [`Runtime::breakers_open`].
+    /// This node does not refuse calls to the tool, but makes only a few at a time until they succeed.
     pub fn advise_breaker(&self, tool: &str, until: Timestamp) {
         let (tool, endpoint) = rows::split(tool);
         if let Some(tool) = self.services.tools.guarded(tool) {
@@ -147,11 +148,11 @@ impl Runtime {
         let mut closed = pin!(futures_util::future::join_all(closed));
         let mut hurry = self.services.hurry.subscribe();
         let in_time = tokio::select! {
-            // Also without any grace, a shard without running steps is not cut off.
+            // Even with a grace period of zero, a shard without running steps is not cut off.
             biased;
             hot = &mut closed => Some(hot),
             () = tokio::time::sleep(grace) => None,
-            // Its sender is the services's, which lives as long as this.
+            // The sender belongs to the services, which live as long as this future.
             _ = hurry.wait_for(|hurry| *hurry) => None,
         };
         let hot = match in_time {

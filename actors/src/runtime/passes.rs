@@ -1,4 +1,5 @@
-//! Makes chat passes and the links to the files of their threads, and recognizes them. Any node can do both.
+//! Creates and verifies *chat passes*, the tokens with which a web page can use one thread without an API token, and
+//! the signed links to that thread's files. An *order* is the request for a pass. Any node can do both.
 
 use std::sync::Arc;
 
@@ -41,7 +42,8 @@ impl Runtime {
             catalog::catch_up(&self.services, Some(&*order.workflow)).await?;
         }
         let thread = check_pass(&self.services, &order).map_err(SubmitError::Invalid)?;
-        // In this order, no pass has the mark of an erasure of its tenant that is still in progress.
+        // Read the erasure marks before the check, so that no pass carries the mark of an erasure of its tenant that is
+        // still in progress.
         let marks = self.marks_for_pass(&thread).await.map_err(read_to_submit)?;
         let random = self.random_id();
         self.check_erasure(random, &order.labels).await?;
@@ -83,7 +85,7 @@ impl Runtime {
         Ok(pass)
     }
 
-    /// What opens one file of the thread of a pass, for as long as that is valid.
+    /// A token (*proof*) that opens one file of a pass's thread, for as long as the pass is valid.
     ///
     /// # Errors
     /// When the store fails.
@@ -91,7 +93,8 @@ impl Runtime {
         Ok(self.seal(&file_purpose(file), &pass.file_grant()).await?)
     }
 
-    /// Has a pass show a link with each file that its calls return; `url` makes that of the file and its proof.
+    /// Makes a pass show a link with each file that its calls return. `url` builds that link from the file and its
+    /// proof.
     ///
     /// # Errors
     /// When the store fails.
@@ -113,8 +116,8 @@ impl Runtime {
         Ok(())
     }
 
-    /// Whether a call of a run has returned a file without having been given its id. Anybody can write the value of a
-    /// file, so one that calls have only passed on may come from a page or a model.
+    /// Whether a call of the run returned this file without having been given its id. Anybody can write a value that
+    /// names a file, so one that calls only passed on may come from a page or a model.
     ///
     /// # Errors
     /// When the store fails, or has lost a payload.
@@ -129,7 +132,7 @@ impl Runtime {
         Ok(false)
     }
 
-    /// What such a proof allows, even if it has expired; `None` when this store has not made it for this file.
+    /// What a file's proof allows, even if it has expired; `None` if this store did not make it for this file.
     ///
     /// # Errors
     /// When the store fails.
@@ -161,7 +164,7 @@ impl Runtime {
         content: &(impl Serialize + Sync),
     ) -> Result<String, Error> {
         let (links, store) = (&self.services.links, self.services.store.as_ref());
-        // Plain data always has a text.
+        // Serializing plain data cannot fail.
         let content = serde_json::to_vec(content).unwrap_or_default();
         links.seal(store, purpose, &content).await
     }

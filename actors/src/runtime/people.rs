@@ -1,6 +1,8 @@
-//! Finds the people whom `not_submitter` excludes in a run, and hands them on to the runs that come from it.
+//! Finds the people who count as a run's submitters, and so may not give an approval that has `not_submitter`. Runs
+//! that come from that run inherit these people.
 //!
-//! A child run asks its parent, which outlives it. A started run and a fork get a copy, since their source may be removed.
+//! A child run looks them up in its parent, which outlives it. A run that another one started, and a fork, get a copy,
+//! since their source may be removed.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,22 +16,22 @@ use super::{ReadError, Runtime};
 use crate::mail::submit::{Derived, Request, SubmitError, read_to_submit};
 use crate::support::error::finding;
 
-/// What one run's own record says.
+/// The facts from one run's own record that the runs which come from it inherit.
 #[derive(Debug)]
 pub(super) struct Origin {
-    /// The time tells a run from an earlier one with the same key.
+    /// The run's id and time of creation. The time distinguishes it from an earlier run with the same key.
     pub(super) of: (RunId, Timestamp),
     pub(super) seed: RunId,
-    /// A later mark may concern the run even if this is false.
+    /// Whether the run has recorded a rewind of the store. A later rewind may concern it even if this is false.
     pub(super) is_rewound: bool,
     parent: Option<RunId>,
     people: People,
     tenant: Tenant,
-    /// A turn gains the people of the messages that it takes.
+    /// Whether `people` can still grow: a thread's turn gains the people of the messages that it takes.
     may_change: bool,
 }
 
-/// The origins that were read last, oldest first. Without them, a run would be read again for each run that it starts.
+/// A cache of the latest origins, oldest first. Without it, a run would be read again for each run that it starts.
 #[derive(Debug, Default)]
 pub(super) struct Origins(Mutex<VecDeque<Arc<Origin>>>);
 
@@ -89,7 +91,7 @@ impl Runtime {
             if source == Some(id) {
                 own_tenant = tenant.clone();
             }
-            // Without a key of the caller's, the label of this name leads back to the starter.
+            // If the caller gave no key of its own, the label `started_by` already identifies the starter.
             if source.is_none()
                 && tenant == own_tenant
                 && request.key.is_some()
@@ -161,7 +163,7 @@ impl Runtime {
         Ok(origin)
     }
 
-    /// Reads something of a run of any node, without copying a long run of this one.
+    /// Applies a function to a run of any node. A long run on this node is read in its actor, without a copy.
     pub(super) async fn read_anywhere<T: Send + 'static>(
         &self,
         id: RunId,

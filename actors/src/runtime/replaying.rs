@@ -1,4 +1,4 @@
-//! Makes a replay of its source, and reads what a run has done so that the two can be compared.
+//! Builds a replay from a recorded run, its *source*, and reads what a run did so that the two can be compared.
 
 use crane_core::event::Accepted;
 use crane_core::replay::{self, Options, Record};
@@ -47,7 +47,7 @@ impl Runtime {
             .evaluation
             .map(|id| (replay::EVALUATION_LABEL.to_owned(), id.to_string()));
         replay.accepted.labels.extend(evaluation);
-        // The replay of a prompt stays one: a plan that a planner has made must not get secrets.
+        // The replay of a prompt stays a prompt run, since a plan that a planner made must not get secrets.
         replay.plan = replay.plan.or_else(|| source.run.plan.clone());
         let inheritance = source
             .with_payloads(&mut 0, |run| run.replay_inheritance(options, None))

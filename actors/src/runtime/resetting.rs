@@ -1,4 +1,5 @@
-//! Forces gates, and wakes the steps that sleep through a pause that a reset has ended.
+//! Lets an operator force or reset the circuit breakers of tools and models. A reset also ends a pause that a provider
+//! asked for, and wakes the steps (*sleepers*) that were waiting for that pause to end.
 //!
 //! The steps are searched in the store, since a node does not know those that began to sleep before its start.
 
@@ -120,7 +121,7 @@ impl Runtime {
     }
 }
 
-/// When the steps that sleep through the pause of an endpoint have all woken; `None` without a pause.
+/// The time by which all steps that sleep through an endpoint's pause will have woken; `None` without a pause.
 fn latest_wake(view: &EndpointView) -> Option<Timestamp> {
     let until = view.paused_until?;
     let asked_at = view.last_error.as_ref().map_or(until, |error| error.at);

@@ -1,4 +1,5 @@
-//! The marks of a rewound store, and the runs that they concern.
+//! Lists and clears the *marks* of a rewound store, and lists the runs that they affect. A store is *rewound* if it
+//! lost writes that it had acknowledged, as after the restore of a backup, and each rewind is recorded as a mark.
 
 use std::sync::Arc;
 
@@ -53,7 +54,7 @@ impl Runtime {
                 }
                 found.extend(is_rewound.then_some(place.1));
                 last = Some(place);
-                // Runs in memory are read without a pause.
+                // Reading a run from memory never yields, so let other tasks run.
                 tokio::task::yield_now().await;
             }
         }

@@ -96,7 +96,8 @@ impl Runtime {
         .await
     }
 
-    /// Makes a write that may change a schedule, and then notifies its ticker, even if the caller has gone.
+    /// Makes a write that may change a schedule, and then notifies the loop that starts scheduled runs, even if the
+    /// caller has gone.
     pub(super) async fn announced<T: Send + 'static>(
         &self,
         name: &str,
@@ -114,7 +115,8 @@ impl Runtime {
             .map_err(|_| crane_store::Error::Fatal("the write was dropped".into()))?
     }
 
-    /// Makes a request for a stored plan one of its schedule, if it has one: the run gets its labels and obeys `overlap`.
+    /// If the stored plan has a schedule, turns the request into a run of that schedule, which gets its labels and
+    /// obeys `overlap`.
     ///
     /// # Errors
     /// When the store fails.

@@ -1,4 +1,5 @@
-//! Scores, and the figures of a selection of runs. Both are in the store alone, so any node handles them.
+//! Sets and reads the scores of runs, and computes statistics over a selection of runs. Both need only the store, so
+//! any node can handle them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -46,7 +47,7 @@ impl Runtime {
         Ok(found.map(|(run, scored)| (run, scored.scores)).collect())
     }
 
-    /// The figures of the stored runs that a query selects.
+    /// The statistics of the stored runs that a query selects.
     ///
     /// # Errors
     /// When the store fails.

@@ -1,4 +1,4 @@
-//! Whether what is sent to a run is what its step asks for.
+//! Validates the data of a signal, such as an answer or an approval, against what the waiting step asks for.
 
 use crane_core::budget::Budget;
 use crane_core::model::FixedArguments;
@@ -22,7 +22,7 @@ pub(super) fn check_signal(
     if run.doubted_by(signal).is_some() {
         return Vec::new();
     }
-    // The run itself refuses what nothing waits for, what may not end the wait, and what comes too late.
+    // The run itself refuses a signal that nothing waits for, that may not end the wait, or that comes too late.
     let is_checked = |wait: &&Wait| {
         let may_be_approver =
             matches!(wait.on, WaitFor::Approval(_)) && !signal.sender.has_no_groups();

@@ -1,4 +1,5 @@
-//! Taking run messages in: the id, the key, the answer.
+//! Accepts requests for new runs: chooses the run's id, recognizes a repeated request by its idempotency key, checks
+//! the request, and sends it to its shard.
 
 use std::borrow::Borrow;
 use std::sync::Arc;
@@ -59,7 +60,8 @@ impl Runtime {
         self.services.plans.keep_parsed(written, plan)
     }
 
-    /// Refuses a request with terms, or of a bound caller, while a node of an earlier release could take its run over.
+    /// Refuses a request with `Terms`, or from a caller that is bound to a tenant, while a node of an earlier release
+    /// could take its run over.
     ///
     /// # Errors
     /// [`SubmitError::Invalid`] in that case; or when the store fails.
@@ -96,7 +98,8 @@ impl Runtime {
         }
     }
 
-    /// Takes in a copy of another run's data. That goes on if its caller gives up.
+    /// Accepts a run that copies another run's data. It does so in the background, and so continues if the caller gives
+    /// up.
     fn detached(
         &self,
         request: &Request,
@@ -124,7 +127,8 @@ impl Runtime {
             return Err(SubmitError::NotOwner(id.shard()));
         }
         let hash = keyed.then(|| request.fingerprint());
-        // Before the checks, which may have another outcome by now: tools and stored plans change.
+        // Look for the run before the checks, which may have another outcome by now, since tools and stored plans
+        // change.
         if keyed && let Some(run) = self.load(id).await.map_err(read_to_submit)? {
             return self.known(run, hash);
         }
@@ -133,7 +137,7 @@ impl Runtime {
         if let Some(option) = option.filter(|_| request.order.is_none()) {
             Box::pin(self.check_option(option)).await?;
         }
-        // The refusal of a child would make its parent undo its steps; the job finds that child anyway.
+        // A child is not refused, since its parent would then undo its steps. The erasure finds that child anyway.
         if !self.services.erasures.is_empty() && request.order.is_none() {
             Box::pin(self.check_erasure(id, &submission.accepted.labels)).await?;
         }
@@ -146,7 +150,7 @@ impl Runtime {
         let term = self.services.watched(id.shard()).map_err(read_to_submit)?;
         let opening = submit::opening(&self.services, request, &submission, rewound)?;
         let mut claims = submission.accepted.claims.clone();
-        // A delayed run joins its lines when it is due.
+        // A delayed run enters the queues of its concurrency keys only when it is due.
         claims.retain(|_| opening.as_ref().is_none_or(|opening| opening.at.is_none()));
         let mut lines = Vec::new();
         if !claims.is_empty() {
@@ -261,8 +265,8 @@ impl Runtime {
         })
     }
 
-    /// Answers a repeated request that joined `lines` before it found that its run exists. Its needless entries in
-    /// those lines are removed first.
+    /// Answers a repeated request that entered the queues `lines` before it found that its run exists. Its needless
+    /// entries in those queues are removed first.
     async fn repeated(
         &self,
         id: RunId,
@@ -294,7 +298,7 @@ impl Runtime {
     pub fn random_id(&self) -> RunId {
         let mut random = [0; 10];
         if let Err(error) = crate::support::random::fill(&mut random) {
-            // Without the system's random numbers, the clock's microseconds and a counter differ.
+            // Without random numbers from the system, the clock's microseconds and a counter keep ids distinct.
             tracing::warn!(%error, "no random numbers from the system");
             random[..8].copy_from_slice(&self.services.clock.now().0.to_be_bytes());
         }

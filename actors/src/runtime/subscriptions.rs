@@ -101,7 +101,7 @@ impl Runtime {
         seed: &str,
         mut change: impl FnMut(Option<&Subscription>) -> Result<Subscription, SubscriptionError>,
     ) -> Result<SavedSubscription, SubscriptionError> {
-        // First, so that no secret is in use which could not be shown.
+        // Derive the key first, so that no secret comes into use that could not be shown.
         let key = SigningKey::of(&self.services, seed).await?;
         let rows = &self.services.notifier.subscriptions;
         let saved = rows.update(name, |old| change(old).map(Some)).await??;

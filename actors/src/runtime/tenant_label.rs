@@ -1,4 +1,5 @@
-//! The tenant label of a store. Another one would give its runs, keys and files to other tenants, so it never changes.
+//! Records and checks the label whose values are a store's tenants. It never changes, since another label would give
+//! the store's runs, keys and files to other tenants.
 
 use crane_core::Json;
 use crane_store::tables::TENANT_LABEL;

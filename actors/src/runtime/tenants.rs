@@ -1,4 +1,5 @@
-//! What the handle of a node knows of tenants: whose a run or a key is, their weights, and their figures.
+//! The runtime's operations on tenants: finding the tenant of a run or a key, setting weights, and reporting
+//! statistics.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use super::{ReadError, Runtime};
 use crate::admission::tenants::{DailyCost, TenantSettings};
 use crate::mail::submit::{Derived, Request, SubmitError};
 
-/// What a tenant has on a node, or on several. Sent to other nodes as it stands here.
+/// Statistics of one tenant on one or several nodes. This struct is serialized for other nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct TenantFigures {
@@ -31,7 +32,7 @@ pub struct TenantFigures {
 }
 
 impl TenantFigures {
-    /// Adds the figures of another node.
+    /// Adds the statistics of another node.
     pub fn add(&mut self, other: &Self) {
         self.active_runs += other.active_runs;
         self.pending_runs += other.pending_runs;

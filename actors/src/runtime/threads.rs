@@ -1,4 +1,6 @@
-//! Threads as users read and stop them, and the way of a message into its line.
+//! Reads and stops threads, and puts new messages into them. Each message is a run that waits in the thread's queue
+//! (its *line*) until it becomes the running *turn*, also called the *holder*. A *pass* is a chat page's token for one
+//! thread.
 
 use std::sync::Arc;
 
@@ -60,8 +62,8 @@ impl Runtime {
         self.memory().reading(read).await
     }
 
-    /// The latest turn with the message that a page has sent with this id, or the turn whose question that has answered.
-    /// The turn may be open, and retention may have removed its run.
+    /// The latest turn that has the page's message with this id, or the turn whose question that message answered. The
+    /// turn may be unfinished, and retention may have removed its run.
     ///
     /// # Errors
     /// When the store fails.
@@ -89,7 +91,7 @@ impl Runtime {
         self.memory().reading(read).await
     }
 
-    /// The marks that a new pass carries, so that erasing its thread or its tenant revokes it.
+    /// The erasure marks that a new pass carries, so that erasing its thread or its tenant revokes it.
     ///
     /// # Errors
     /// When the store fails.
@@ -122,7 +124,7 @@ impl Runtime {
         Box::pin(reading::holder(&self.services, thread.line())).await
     }
 
-    /// Whether a run is a message for a thread, or was one whose turn that keeps.
+    /// Whether a run is a message for this thread, or was one whose turn the thread still keeps.
     ///
     /// # Errors
     /// When the store fails.
@@ -148,7 +150,7 @@ impl Runtime {
             Box::pin(reading::open_runs(&self.services, thread.line(), all)).await?;
         let holder = holder.filter(|holder| turn.is_none_or(|turn| turn == *holder));
         let mut stopped = Vec::new();
-        // The holder last, so that no run starts only to be cancelled.
+        // Cancel the running turn last, so that no run starts only to be cancelled.
         for run in others.into_iter().rev().chain(holder) {
             let Some(seen) = self.summary(run).await? else {
                 continue;
@@ -158,7 +160,7 @@ impl Runtime {
             match cancel.await {
                 Ok(()) => stopped.push(run),
                 Err(error) if error.is_retryable => return Err(ChangeError::Lost(run)),
-                // It has ended or joined the holder.
+                // The run has ended, or has joined the running turn.
                 Err(_) => {}
             }
         }
@@ -183,15 +185,15 @@ impl Runtime {
         }
     }
 
-    /// Sends a new run with a thread or a delay to its shard. That goes on if its caller gives up, so that this node
-    /// always knows whether a run with a place may still come.
+    /// Sends a new run with a thread or a delay to its shard. This continues if the caller gives up, so that the node
+    /// always knows whether a run that has a place in the queue may still be created.
     pub(super) fn open(&self, mut submit: Box<Submit>, opening: Box<Opening>) {
         let this = self.clone();
         background(async move {
             let (sender, answer) = oneshot::channel();
             let reply = std::mem::replace(&mut submit.reply, sender);
             let answer = this.send_opened(submit, opening, answer).await;
-            // Without an answer, the caller sees the same.
+            // If the shard gave no answer, dropping `reply` shows the caller the same.
             if let Some(answer) = answer.transpose() {
                 drop(reply.send(answer));
             }
@@ -241,7 +243,7 @@ impl Runtime {
         answer
     }
 
-    /// Begins the next round of a run of a thread, with a place under its old number.
+    /// Retries a run of a thread, and puts it back into the queue under its old number.
     pub(super) async fn reopen_turn(
         &self,
         (id, round): (RunId, Round),
@@ -265,7 +267,7 @@ impl Runtime {
     }
 }
 
-/// Whether it is certain that the events of a run that was refused so will never be written.
+/// Whether this error guarantees that the refused run's events will never be written.
 fn has_left_nothing(error: &SubmitError) -> bool {
     matches!(
         error,

@@ -1,4 +1,5 @@
-//! The tools of a node: looking at them, changing them, trying them, and their breakers.
+//! Lists, adds and removes a node's tools, makes trial calls to them, and forces, saves and restores their circuit
+//! breakers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -179,7 +180,7 @@ impl Runtime {
         }
         let services = self.services.clone();
         let (sender, answer) = oneshot::channel();
-        // On a task of its own, so that a panic of the tool is an answer and not the caller's end.
+        // The call runs in its own task, so that a panic of the tool becomes an error and does not end the caller.
         background(async move {
             let share = Share::default();
             let call = Call {
@@ -216,8 +217,8 @@ impl Runtime {
         Some(called)
     }
 
-    /// Forces the breakers of a tool, or gives them back to their own rules; `None` when there is no
-    /// such tool. Calls of `llm` and `agent` pass the breakers of models, so either name stands for all of those.
+    /// Forces the breakers of a tool, or returns them to automatic mode; `None` if there is no such tool. Calls of
+    /// `llm` and `agent` pass the breakers of models, so either name stands for all of those.
     pub fn force_breaker(&self, tool: &str, mode: Mode) -> Option<breaker::State> {
         let tool = self.services.tools.get(tool)?;
         let forced = match [LLM, AGENT].contains(&tool.spec().name.as_str()) {
@@ -244,7 +245,7 @@ impl Runtime {
             .filter_map(|name| self.services.tools.get(name))
     }
 
-    /// Makes the breakers' counts durable; their changes are already.
+    /// Saves the breakers' counts. Their changes of state are already saved when they happen.
     pub(super) async fn keep_breakers(&self) -> Result<(), crane_store::Error> {
         let now = self.services.clock.now();
         for tool in self.services.tools.current().guarded() {

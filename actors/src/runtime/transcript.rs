@@ -1,4 +1,5 @@
-//! The messages of a turn, with the values that only the store and the providers' wires can give.
+//! Builds the chat messages of one turn of a thread. It feeds the core's pure view with the values that only the store
+//! and the providers' response parsers can supply. A `Sight` says what the chat page may see.
 
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ pub struct Transcript {
 }
 
 impl Transcript {
-    /// One without messages, until its first update.
+    /// A transcript that has no messages until its first update.
     pub fn new(runtime: Runtime, sight: Arc<Sight>) -> Self {
         let view = TurnMessages::new(sight);
         Self { runtime, view }
@@ -67,7 +68,7 @@ impl Transcript {
     }
 }
 
-/// The messages of a turn whose run is gone: its text, its files and its result.
+/// The messages of a turn whose run was removed, from what the thread kept: its text, its files and its result.
 pub fn of_kept(turn: &SentTurn) -> Vec<Message> {
     let sent = turn.message_id.as_ref().zip(turn.input.as_ref());
     let sent = sent.map(|(id, input)| UserMessage::of_input(id, input.as_str()));
@@ -80,7 +81,7 @@ pub fn of_kept(turn: &SentTurn) -> Vec<Message> {
 /// The answer in a provider's response, with the text that its followers have got.
 fn proxied_reply(runtime: &Runtime, route: &str, answer: &StoredAnswer) -> Option<Reply> {
     let mut reply = runtime.wires()?.reply_for_chat(route, answer)?;
-    // The record hides a secret within each block, and the live text also one that spans two.
+    // The stored response hides secrets only within each block. Also hide those that span two, as the live text did.
     runtime.services.secrets.mask_reply(&mut reply.answer);
     runtime.services.secrets.mask_grounds(&mut reply.grounds);
     Some(reply.into_released_reply())

@@ -1,4 +1,4 @@
-//! The changes of threads, for open pages and for other nodes.
+//! Notifies open chat pages and other nodes when threads change.
 
 use crane_core::concurrency::thread::Thread;
 use tokio::sync::watch;
@@ -14,7 +14,7 @@ impl Runtime {
         updates::subscribe(&self.services, thread.clone(), marks)
     }
 
-    /// The lines of the threads that this node has changed after a position.
+    /// The ids (*lines*) of the threads that this node changed after a position in its change feed.
     pub fn changed_lines(&self, after: Option<i64>) -> ChangedRuns {
         self.services.threads.updates.read(after, self.now())
     }

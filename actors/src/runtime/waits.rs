@@ -1,4 +1,5 @@
-//! Adds to a loaded run what only its owner knows of its waits: the task queues, breakers, rates and caps.
+//! Adds to a loaded run the reasons why its calls wait. Only the node that owns the run knows them, from its task
+//! queues, circuit breakers, rate limits and cluster-wide limits (*caps*).
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,7 +15,8 @@ use crate::admission::gates::{Holdup, Holdups};
 use crate::tools::entry::ToolEntry;
 
 impl Runtime {
-    /// Shows the calls that wait for their tools as waiting. Of tasks, the queues may know more than the journal.
+    /// Shows the calls that wait for their tools as waiting. For workers' tasks, the queues may know more than the
+    /// journal.
     pub(super) fn with_waiting_calls(&self, mut run: Run) -> Run {
         if self.services.tasks.is_used() {
             let now = self.services.clock.now();

@@ -1,4 +1,5 @@
-//! From a stored run to a running actor, and back to sleep.
+//! Activates a stored run: loads it, queues the inputs that recover it, and spawns its actor. It also stops the actor
+//! again when the run is idle.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -129,9 +130,8 @@ impl ShardState {
                 self.refuse_for_slot(queued);
             }
             None => {
-                // Cancelling does not wait for a slot: it must work on a full node. Nor does what is sent to
-                // a run: it is recorded, and what follows waits for a slot. So the run itself does not wait
-                // any more.
+                // A cancel does not wait for a slot, since it must work on a full node. Nor does a message to the run:
+                // it is recorded, and the work that follows waits for a slot. So the run leaves the queue here.
                 self.pending.remove(run);
                 let mut hold = Hold::new(term, None);
                 hold.wants_slot = true;
@@ -152,7 +152,7 @@ impl ShardState {
         if let Some(permit) = &mut hold.permit {
             permit.assign(&hold.share.tenant);
         } else if std::mem::take(&mut hold.wants_slot) {
-            // A run that waits for a concurrency key has passed the caps before.
+            // A run that waits for a concurrency key was already counted by the cluster-wide limits on starts.
             let is_new = run.phase == Phase::Pending && !run.is_queued() && !run.was_delayed();
             let need = if is_new {
                 Need::of_new(run.id)
@@ -169,14 +169,15 @@ impl ShardState {
         }
     }
 
-    /// Passes on the question how a run stands; without an actor the store knows.
+    /// Forwards a request for a run's state to its actor. Without an actor it is dropped, and the caller reads the
+    /// store.
     pub(super) fn describe(&self, run: RunId, describer: Viewer) {
         if let Some(Slot::Active(actor, _)) = self.runs.get(&run) {
             actor.send(RunMsg::Describe(describer));
         }
     }
 
-    /// A run was read: its actor starts with what is owed to it, then with what has arrived.
+    /// Handles a run that was loaded: prepares its actor with the buffered inputs and those that recover the run.
     pub(super) fn loaded(
         &mut self,
         id: RunId,
@@ -206,7 +207,7 @@ impl ShardState {
             }
         };
         self.settle_slot(&run, &mut hold);
-        // An actor that failed may not have published what it had written, the run's end above all.
+        // An actor that failed may not have published what it wrote, above all the run's end.
         if run.status().is_ended() || self.budgets.contains_key(&id) {
             self.services.hub.look_again(id);
         }
@@ -223,10 +224,11 @@ impl ShardState {
             self.leave(id, hold);
             return None;
         }
-        // Commands first: a cancelled run must not start its lost attempts again. But within the
-        // first turn, or attempts that this actor starts would be taken for lost ones.
+        // Recovery comes after the buffered commands, so that a cancelled run does not restart its lost attempts. It
+        // must still be in the first turn, or attempts that this actor starts would be taken for lost ones.
         let place = inputs.len().min(limits::TURN_INPUTS - 2);
-        // An actor that has failed here took its attempts with it; all others were lost with a node.
+        // If the run's own actor failed here, it alone caused the loss of its attempts. Otherwise they were lost with a
+        // node.
         let has_failed = self.budgets.contains_key(&id);
         let alone = has_failed || was_on_trial || self.services.ran_alone.load(Relaxed);
         inputs.insert(place, Queued::silent(Command::Recovered { alone }));
@@ -238,7 +240,7 @@ impl ShardState {
             inputs.insert(place + 1, Queued::silent(Command::Start));
         }
         inputs.append(&mut requests);
-        // Without a slot it starts nothing, and is loaded again.
+        // A run without a slot starts nothing and is loaded again later, so it needs no quarantine yet.
         let release = (run.suspect(alone, &self.services.limits))
             .filter(|_| !has_failed && hold.permit.is_some())
             .map(|suspect| (self.services.quarantine).admit(&run, suspect, hold.term().fence()));
@@ -257,7 +259,7 @@ impl ShardState {
         }
     }
 
-    /// A run that was to get an actor gets none. Its failures must not count for a later run with its id.
+    /// Cleans up after a run that gets no actor after all. Its failures must not count for a later run with its id.
     fn leave(&mut self, id: RunId, hold: Hold) {
         self.adopted(id);
         self.budgets.remove(&id);
@@ -311,7 +313,7 @@ impl ShardState {
             for queued in hold.buffer.drain(..) {
                 actor.send(RunMsg::Input(queued));
             }
-            // It missed the message that was sent to all active ones.
+            // The actor missed the message that was sent to all active actors.
             if hold.term().is_closing() {
                 actor.send(RunMsg::Drain);
             }

@@ -1,4 +1,5 @@
-//! Letting runs in: a slot for each run with an actor, a durable queue for the rest.
+//! Admits runs to a shard. A run gets an actor if one of the node's slots for active runs is free. Otherwise it is
+//! saved as pending, and queues with a `Wish`, which is its request for a slot.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -109,7 +110,7 @@ impl ShardState {
             let answer = match result {
                 Ok(()) if run.status().is_ended() => Ok(run),
                 Ok(()) => {
-                    // This shard actor may have been restarted, and has read the store before.
+                    // This shard actor may have been restarted, and may have read the store before this write.
                     let waiting = Box::new((first_start(id, share, run.created_at), place));
                     shards.send(id.shard(), ShardMsg::Accepted(id, epoch, waiting));
                     drop(reply.send(Ok(run)));
@@ -127,9 +128,9 @@ impl ShardState {
         });
     }
 
-    /// An accepted run that found no slot is durable.
+    /// Queues an accepted run that found no slot, now that it is durable.
     pub(super) fn accepted(&mut self, run: RunId, epoch: Epoch, (wish, place): (Wish, Place)) {
-        // Of an epoch that is over: the node that owns the shard now has read it in the store.
+        // If the epoch is over, the shard's new owner finds the run in the store.
         if self.is_of_now(run.shard(), epoch) {
             // A repeated submission may have queued it without knowing its tenant.
             self.pending.remove(run);
@@ -142,8 +143,9 @@ impl ShardState {
         self.enqueue(run, self.wish(Share::default(), Rank::Usual), None);
     }
 
-    /// An unfinished run of the store: one that only waits gets its timer if it has one, others a place
-    /// in the queue; nothing is spawned or even read here. What is known of the run already is newer.
+    /// Resumes an unfinished run from its summary, without loading or spawning anything. A run that only waits gets its
+    /// timer, if it has one, and any other is queued for a slot. What the shard already knows of the run is newer, and
+    /// is kept.
     pub(super) fn take_up(&mut self, unfinished: &Unfinished) {
         let run = unfinished.run;
         let has_tasks = may_hold_tasks(&unfinished.summary);
@@ -159,7 +161,7 @@ impl ShardState {
         }
         let share = self.services.tenants.share_of_unfinished(unfinished);
         match unfinished.summary.rest() {
-            // It keeps its turn.
+            // The run keeps its position in the queue.
             _ if self.pending.contains(run) => {}
             Rest::Until(at) if !has_tasks => self.timers.set(run, at, share),
             Rest::UntilTold => {}
@@ -174,7 +176,7 @@ impl ShardState {
         }
     }
 
-    /// The wish of a run that could continue from now on.
+    /// The request for a slot of a run that could continue from now on.
     pub(super) fn wish(&self, share: Share, rank: Rank) -> Wish {
         Wish {
             need: Need::Resume,
@@ -225,7 +227,7 @@ impl ShardState {
     }
 }
 
-/// The wish of a run that was accepted at this time, and has not begun.
+/// The request for a slot of a run that was accepted at this time, and has not begun.
 fn first_start(run: RunId, share: Share, since: Timestamp) -> Wish {
     Wish {
         need: Need::of_new(run),

@@ -1,5 +1,6 @@
-//! The restored runs whose tasks workers may hold. Such a task counts under its limits only once its run is loaded, so
-//! those limits wait until each shard has loaded these runs.
+//! Tracks the *adoption* of tasks after a restart or a takeover. Workers may still hold tasks of the restored runs, but
+//! such a task counts against its limits only once its run is loaded. So those limits wait until each shard has loaded
+//! these runs.
 
 use std::collections::{HashMap, HashSet};
 
@@ -26,13 +27,13 @@ pub(super) fn may_hold_tasks(run: &Summary) -> bool {
 }
 
 impl ShardState {
-    /// Lets the shard of a run wait until that is loaded.
+    /// Records that the adoption of a run's shard must wait until the run is loaded.
     pub(super) fn await_adoption(&mut self, run: RunId) {
         let adoption = self.adoptions.entry(run.shard()).or_default();
         adoption.unloaded.insert(run);
     }
 
-    /// All unfinished runs of these terms were taken up.
+    /// Records that all unfinished runs of these shards, in these epochs, were taken up.
     pub(super) fn listed(&mut self, fences: &[Fence]) {
         for fence in fences {
             if self.is_of_now(fence.shard, fence.epoch) {
@@ -42,7 +43,7 @@ impl ShardState {
         }
     }
 
-    /// The tasks of a run are counted, or never will be.
+    /// Records that a run's tasks are counted, or never will be.
     pub(super) fn adopted(&mut self, run: RunId) {
         if let Some(adoption) = self.adoptions.get_mut(&run.shard()) {
             adoption.unloaded.remove(&run);

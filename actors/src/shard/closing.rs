@@ -1,5 +1,4 @@
-//! Closing logical shards gracefully: one that is handed over, and all of them when the node goes
-//! down.
+//! Closes logical shards gracefully: one that is handed over to another node, or all of them when the node shuts down.
 //!
 //! ```text
 //!   Close ──> run actors: start nothing, stop when no step runs ──> none is left ──> answer
@@ -7,7 +6,7 @@
 //!   Interrupt ────┴── cut off what runs, journal that ──────────────────┘
 //! ```
 //!
-//! That the shards are closing is written in their terms before any message is sent.
+//! Each shard's *term*, the shared state of its ownership, is marked as closing before any message is sent.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -29,7 +28,7 @@ pub(super) struct Closing {
 }
 
 impl ShardState {
-    /// Running steps may end, no step starts.
+    /// Begins to close these shards: running steps may end, and no step starts.
     pub(super) fn close(&mut self, shards: &[ShardId], reply: oneshot::Sender<Vec<RunId>>) {
         let terms: Vec<_> = shards.iter().filter_map(|id| self.term(*id)).collect();
         let closed: HashSet<_> = terms.iter().map(|term| term.shard()).collect();
@@ -45,7 +44,7 @@ impl ShardState {
                     hot.insert(*run);
                     false
                 }
-                // It stops anyway, and sleeps.
+                // The actor is already stopping, and its run only waits.
                 Slot::Passivating(..) => false,
                 Slot::Loading(_) | Slot::Backoff(_) => {
                     hot.insert(*run);
@@ -63,7 +62,7 @@ impl ShardState {
         self.report_closed();
     }
 
-    /// Cuts off what runs in shards whose time for that has come.
+    /// Interrupts the running steps of the shards whose grace period is over.
     pub(super) fn interrupt(&self) {
         for slot in self.runs.values() {
             if let Slot::Active(actor, hold) = slot

@@ -1,4 +1,5 @@
-//! Copies of a run that was erased while they were being stored. Their submission erases them, unless it is cut short.
+//! Erases *latecomers*: runs that copy data from another run, and were being stored just as that source was erased.
+//! Their submission normally erases them, and this is the fallback if it is cut short.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Logical shards that come and go.
+//! Keeps a shard actor in step with the logical shards that its node owns. A *term* is one period of owning a shard, in
+//! one epoch. *Hot* runs were active on the previous owner, and are resumed first.
 //!
 //! ```text
 //!   open_shard, stop_shard, fenced ──> ShardTerms (the truth) ──> Owned ──> reconcile
@@ -46,18 +47,18 @@ impl ShardState {
         (!term.is_over()).then_some(term)
     }
 
-    /// Whether a message of this epoch is of the present.
+    /// Whether this epoch is the shard's current one on this node.
     pub(super) fn is_of_now(&self, shard: ShardId, epoch: Epoch) -> bool {
         self.held_now(shard)
             .is_some_and(|term| term.epoch() == epoch)
     }
 
-    /// Holds what the node owns, all of whose runs are known already.
+    /// Records the shards that the node owns without reading their runs, which are already known.
     pub(super) fn hold_all(&mut self) {
         self.compare();
     }
 
-    /// Takes over from the table what was begun and what has ended.
+    /// Compares with the table of terms, and handles those that began or ended.
     pub(super) fn reconcile(&mut self) {
         let (ended, begun) = self.compare();
         if !ended.is_empty() {
@@ -101,13 +102,13 @@ impl ShardState {
     /// written; callers that wait are answered.
     fn end(&mut self, shards: &HashSet<ShardId>) {
         let has_ended = |run: RunId| shards.contains(&run.shard());
-        // First, so that none of them gets a slot that becomes free here.
+        // Do this first, so that none of these runs gets a slot that becomes free below.
         self.pending.remove_all(has_ended);
         for (_, slot) in self.runs.extract_if(|run, _| has_ended(*run)) {
             let hold = match slot {
                 Slot::Active(actor, hold) | Slot::Passivating(actor, hold) => {
                     self.actors.remove(&actor.actor().get_id());
-                    // Its steps are its children and go with it.
+                    // Its step actors are its children, and stop with it.
                     actor.actor().kill();
                     hold
                 }
@@ -199,7 +200,7 @@ async fn read(
     terms: &[Arc<ShardTerm>],
 ) -> Result<(), Error> {
     let _permit = match &services.lease {
-        // Never closed.
+        // The semaphore is never closed.
         Some(lease) => lease.restores.acquire().await.ok(),
         None => None,
     };
@@ -226,7 +227,7 @@ async fn read(
     Ok(())
 }
 
-/// The store does not let these be read: the one that it names, or all, are over.
+/// Ends the term that the store's refusal names, or all of them if it names none of these.
 fn lose(terms: &[Arc<ShardTerm>], error: Error) {
     let named = match &error {
         Error::Fenced { shard, .. } => Some(*shard),
@@ -241,7 +242,7 @@ fn lose(terms: &[Arc<ShardTerm>], error: Error) {
     }
 }
 
-/// The pause after so many failures; shards that failed together do not try together.
+/// The pause after this many failures. It differs by shard, so that shards that failed together do not retry together.
 fn pause(tries: u32, shard: ShardId) -> Duration {
     let policy = RetryPolicy {
         initial: limits::RESTORE_PAUSE,

@@ -13,7 +13,7 @@ use crate::admission::slots::{Rank, Recipient, Slots, Ticket, Wish};
 pub(super) struct Queue {
     slots: Arc<Slots>,
     recipient: Recipient,
-    /// Woken runs wait without a place.
+    /// The waiting runs. A `Place` counts against the limit on pending runs, and runs that were woken have none.
     members: HashMap<RunId, (Ticket, Option<Place>)>,
 }
 

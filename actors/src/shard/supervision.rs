@@ -1,4 +1,5 @@
-//! What happens when a run's actor ends.
+//! Handles the end of a run's actor: cleans up after a normal stop, restarts the actor after a failure, and fails
+//! (*poisons*) a run whose actor fails too often.
 
 use std::sync::Arc;
 
@@ -157,7 +158,7 @@ impl ShardState {
                 if !may_pass(&error) {
                     break;
                 }
-                // The last of what the actor has written may have come in between.
+                // The failed actor's last write may have reached the store in between.
                 tokio::time::sleep(limits::RELOAD_PAUSE).await;
             }
             let has_work_left =
@@ -181,7 +182,7 @@ impl ShardState {
     }
 }
 
-/// Whether it may go well another time.
+/// Whether an error is transient, so that another try may succeed.
 fn may_pass(error: &LoadError) -> bool {
     match error {
         LoadError::Store(error) => match error {

@@ -12,7 +12,7 @@ use crane_core::{RunId, Timestamp};
 #[derive(Debug, Default)]
 pub(super) struct Timers {
     by_time: BTreeSet<(Timestamp, RunId)>,
-    /// With for whom the run will wait for its slot.
+    /// Each run's time, and the tenant and priority under which it will queue for a slot.
     by_run: HashMap<RunId, (Timestamp, Share)>,
     alarm: Option<(Timestamp, tokio::task::AbortHandle)>,
 }

@@ -18,16 +18,16 @@ use crate::{jobs, tools};
 /// These services in the hands of an actor.
 pub(crate) type ActorGuard = tools::services::ActorGuard<Services>;
 
-/// The state of the tree, on top of the layer below.
+/// The shared state of the actor tree, on top of the `Services` of the layer below.
 pub(crate) struct Services {
     pub(crate) below: jobs::services::Services,
-    /// For the lazy events of runs while somebody follows a run.
+    /// The alarms that flush a run's buffered (lazy) events while somebody follows a run.
     pub(crate) lazy_alarms: Arc<Alarms>,
     /// The alarms for the lazy events of runs while nobody follows any run.
     pub(crate) unseen_alarms: Arc<Alarms>,
-    /// For actors that stay though they could sleep.
+    /// The alarms for idle actors that stay in memory for a while.
     pub(crate) linger_alarms: Arc<Alarms>,
-    /// For the acknowledgements of runs with functions; the first of them starts it.
+    /// Delivers the store's acknowledgements to runs with workflow functions. It is started on first use.
     pub(crate) doorbell: OnceLock<Option<Arc<Doorbell>>>,
     pub(crate) long_runs: Arc<LongRuns>,
     /// Whether at most one run was running when the last node on this store ended. A store that nodes

@@ -48,7 +48,7 @@ pub(crate) struct Work {
     pub(crate) started_at: Option<Timestamp>,
     /// The labels and the trace of the run.
     pub(crate) accepted: Option<Arc<Accepted>>,
-    /// The steps that wait for this attempt. They lend it their places under caps.
+    /// The steps that wait for this attempt. They lend it their slots under cluster-wide limits (caps).
     pub(crate) lenders: Vec<Lender>,
     /// Whether daily budgets pay for it.
     pub(crate) is_charged: bool,
@@ -187,7 +187,8 @@ impl Work {
             }
             None => {
                 let mut called = models::call(services, term, call, how, on_text).await;
-                // A node of an earlier release could not load a run that records grounds.
+                // A node of an earlier release could not load a run that records an answer's reasoning and sources
+                // (`grounds`).
                 if called.grounds.is_some() && !supports_additions(services).await {
                     called.grounds = None;
                 }
@@ -313,7 +314,8 @@ impl Work {
     }
 }
 
-/// Whether all nodes follow the additions to the released events. A store that fails to answer counts as a no.
+/// Whether all nodes understand the events that were added after the release. If the store fails to answer, that counts
+/// as no.
 async fn supports_additions(services: &Services) -> bool {
     let answer = services.store.supports(ClusterFeature::Additions).await;
     answer.unwrap_or(false)

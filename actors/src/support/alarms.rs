@@ -1,4 +1,4 @@
-//! Alarms that all have the same delay, and of which few are still wanted when they are due.
+//! Cheap timers for the case in which all have the same delay, and most are cancelled before they are due.
 //!
 //! Nearly every run sets an alarm for its lazy events, and ends long before it rings. A timer for each would cost a
 //! task and two wake-ups. With one delay the alarms are due in the order in which they were set, so they form a queue,

@@ -11,8 +11,7 @@ use tokio::sync::Notify;
 
 /// How often the difference to the machine's time of day is looked at, in microseconds.
 const COMPARED_EVERY: i64 = 10_000;
-/// Which part of the time that has passed is corrected at most: the clock runs so much faster or slower
-/// until it agrees again.
+/// The clock runs at most one part in this many faster or slower, until it agrees with the time of day again.
 const CORRECTED: i64 = 10;
 /// A larger difference would take more than ten minutes to correct, so the clock jumps.
 const JUMP: Duration = Duration::from_secs(60);
@@ -89,7 +88,7 @@ impl Clock {
             if is_first {
                 let (known, jumps) = (ahead.load(Ordering::Relaxed), must_jump());
                 let off = day().0.saturating_sub(now).saturating_sub(known);
-                // A pause of this thread between the two readings is no difference.
+                // A pause of this thread between the two readings must not count as drift.
                 let off = off - off.min(running() - now).max(0);
                 if jumps || Duration::from_micros(off.unsigned_abs()) > JUMP {
                     ahead.store(known.saturating_add(off), Ordering::Relaxed);
@@ -155,7 +154,7 @@ impl Clock {
             if left.is_zero() {
                 return;
             }
-            // Only a reading makes it jump, and an idle node may have no other reader.
+            // The clock jumps only when it is read, and an idle node may have no other reader.
             let _ = tokio::time::timeout(left.min(JUMP), jump).await;
         }
     }

@@ -1,4 +1,4 @@
-//! Brings short jobs from the threads of a store to those of the runtime.
+//! A *doorbell* hands short jobs from the store's threads to the tokio runtime, and wakes it through a pipe.
 //!
 //! A thread outside tokio that wakes a task wakes two of tokio's threads: one for the task, and another one to look for
 //! more. A byte in a pipe wakes only the thread that waits for sockets, and one byte serves all jobs of a batch.
@@ -22,13 +22,13 @@ type Job = Box<dyn FnOnce() + Send>;
 /// The jobs that wait; `None` once nobody runs them.
 struct Jobs(Mutex<Option<Vec<Job>>>);
 
-/// Where jobs are handed in. Their task ends with it.
+/// The handle through which jobs are submitted. Dropping it ends the task that runs them.
 pub(crate) struct Doorbell {
     jobs: Arc<Jobs>,
     bell: Arc<File>,
 }
 
-/// The task's end of the jobs.
+/// The background task's handle to the queue of jobs.
 struct Runner(Arc<Jobs>);
 
 impl Jobs {

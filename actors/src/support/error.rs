@@ -32,7 +32,7 @@ pub enum ReadError {
 }
 
 impl ReadError {
-    /// Whether it is what is stored of the run that cannot be read, by nobody and at no time.
+    /// Whether the run's stored data is damaged, so that no node can ever read it.
     pub fn is_damage(&self) -> bool {
         match self {
             Self::Store(error) => matches!(
@@ -54,7 +54,7 @@ impl From<LoadError> for ReadError {
     }
 }
 
-/// How the refusal of a run begins that would overlap with another one of its schedule.
+/// The start of the message that refuses a run because it would overlap with another run of its schedule.
 pub(crate) const OVERLAP: &str = "the previous run of schedule";
 
 /// A concurrency key or a schedule has no room for another run.
@@ -136,7 +136,7 @@ pub enum ThreadRefusal {
         /// The latest turn, unless the thread has expired.
         turn: Option<RunId>,
     },
-    /// So many messages wait that it takes none of a page.
+    /// So many messages are waiting that the thread takes no more from a chat page.
     #[error(
         "{} messages are waiting already; send this one when some of them have been answered",
         limits::WAITING_MESSAGES
@@ -160,7 +160,7 @@ pub enum Irreplaceable {
     /// It is not the latest turn, or no page has sent it with the same id.
     #[error("it is not the latest one")]
     NotLatest,
-    /// The line is not idle.
+    /// The thread is not idle.
     #[error("a turn is running or waiting")]
     Busy,
     /// It has taken other messages or the answers of a page, or was taken itself.

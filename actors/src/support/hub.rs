@@ -145,7 +145,8 @@ impl<T> Subscription<T> {
 impl<T> Drop for Subscription<T> {
     fn drop(&mut self) {
         let mut runs = self.hub.runs.lock().unwrap_or_else(PoisonError::into_inner);
-        // Under the lock: of several who go at once, one is the last.
+        // Drop the receiver under the lock, so that of several subscriptions dropped at once, one sees that it is the
+        // last.
         self.receiver = None;
         if runs
             .get(&self.run)

@@ -1,4 +1,5 @@
-//! The lease of a node that owns shards for a time: nothing starts while it has run out.
+//! Enforces the lease under which a node of a cluster owns its shards. While the lease has run out, no step or call
+//! starts, since another node may have taken over.
 //!
 //! ```text
 //!   start of a step, call of a tool ──> time left? ── yes ──> start
@@ -25,8 +26,8 @@ use crate::support::supervised::{fail_point, supervised};
 /// How a node that owns shards for a time reads its lease, and what it reports.
 #[derive(Clone)]
 pub struct Leased {
-    /// For how long from now steps may start; looked at at each start of a step and each call of a
-    /// tool, so it must be cheap. While it is zero they are put off.
+    /// Returns how much longer steps may start; while that is zero, they are put off. It is called at each start of a
+    /// step and each call of a tool, so it must be cheap.
     pub left: Arc<dyn Fn() -> Duration + Send + Sync>,
     /// A write of this fence was refused as fenced, or because the lease is lost: its shard is
     /// stopped. Called once or more, from any thread; it must not block.
@@ -47,11 +48,11 @@ impl std::fmt::Debug for Leased {
 #[derive(Debug)]
 pub(crate) struct Lease {
     leased: Leased,
-    /// Notified when there may be time again.
+    /// Notified when the lease may have been renewed.
     back: Notify,
     /// How many wait.
     waiting: AtomicUsize,
-    /// Whether a task looks for them.
+    /// Whether a task is polling the lease for the waiters.
     watched: AtomicBool,
     started: Instant,
     /// What was reported last about the store, see [`Lease::wrote`].
@@ -127,7 +128,7 @@ impl Lease {
     pub(crate) fn wrote(&self, result: &Result<(), Error>) {
         let works = match result {
             Ok(()) => true,
-            // What the store refuses for a reason, it has understood.
+            // A refusal for a known reason is no failure of the store.
             Err(
                 Error::Fenced { .. }
                 | Error::LeaseLost { .. }

@@ -1,4 +1,5 @@
-//! The memory that a node holds for large values, and the queue of the work that waits for room in it.
+//! Limits the memory that a node uses for large values, and queues the work that waits for room. A `Hold` is a
+//! reservation for work in progress, which may have to wait. A `Charge` only counts bytes that are already in memory.
 //!
 //! ```text
 //!   work ── Hold::cover ──> queue, oldest first ──> fits? ──> reads, parses, copies ──> drops its hold
@@ -7,9 +8,9 @@
 //! ```
 //!
 //! The first waiter continues when it fits into three quarters of the limit. The oldest work may use the whole limit,
-//! so that it can grow and finish. When nobody else is at work, no room would ever come, and the first waiter
-//! goes beyond the limit; it is then the only one at work. That lets a value through that is larger than the limit,
-//! and ends every deadlock among holders that wait to grow.
+//! so that it can grow and finish. When nobody else is at work, no room would ever come, and the first waiter goes
+//! beyond the limit; it is then the only one at work. That lets a value through that is larger than the limit, and ends
+//! every deadlock among holders that wait to grow.
 //!
 //! Architecture Invariant: work that has a hold waits for nothing that may itself wait for memory, except through that
 //! hold or for a bounded time. A call gives its memory back while it waits for a permit, and a run after its turn.
@@ -172,7 +173,8 @@ impl Drop for Charge {
 
 type Extend = Box<dyn Fn(Duration) + Send + Sync>;
 
-/// The room of one piece of work; it is free again when the last clone is dropped. Only one clone may wait at a time.
+/// The memory reservation of one piece of work, which is freed when the last clone is dropped. Only one clone may wait
+/// at a time.
 #[derive(Clone)]
 pub struct Hold(Arc<Holder>);
 
@@ -249,7 +251,7 @@ impl Holder {
             account.is_beyond = true;
         }
         self.resize(&mut state, &mut account, bytes);
-        // Under the same lock, or another one could find nobody at work.
+        // Leave the queue under the same lock, or another waiter could conclude that nobody is at work.
         state.waiters.remove(&self.ticket);
         Ok(())
     }
@@ -294,7 +296,7 @@ impl Hold {
         self.0.account().bytes
     }
 
-    /// Waits until it has at least so many bytes. It keeps what it has meanwhile.
+    /// Waits until the hold has at least this many bytes. It keeps what it has meanwhile.
     pub async fn cover(&self, bytes: usize) {
         if bytes <= self.bytes() || self.try_cover(bytes) {
             return;

@@ -1,4 +1,5 @@
-//! Reads values that are stored apart: for the run that needs them, and for responses.
+//! Reads *payloads*, the large values that are stored apart from their events, for the run that needs them and for
+//! responses.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -22,7 +23,7 @@ pub(crate) const DAMAGED: &str = "a stored input or output of the run is missing
 pub struct PayloadReader(pub(crate) Arc<dyn RunStore>, pub(crate) Memory);
 
 impl PayloadReader {
-    /// The value itself, or that of a reference.
+    /// Returns the value itself, or reads the payload if the value is a reference.
     ///
     /// # Errors
     /// When the store fails, or a payload is missing or damaged.

@@ -1,4 +1,6 @@
-//! This node's copy of the marks of a rewound store.
+//! Caches the store's rewind *marks* on this node. A store is *rewound* if it lost writes that it had acknowledged, as
+//! after the restore of a backup. Each rewind is recorded as a mark, so that runs do not repeat at-most-once calls
+//! unchecked.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,7 +19,7 @@ pub(crate) struct KnownRewinds {
     /// The marks that runs follow. They equal `stored`, unless a node that would not follow them can take runs over.
     for_runs: watch::Sender<Arc<Rewinds>>,
     concerns_runs: AtomicBool,
-    /// How many terms had begun before that reading.
+    /// How many times this node had acquired a shard before the marks were last read.
     terms: AtomicU64,
     /// Keeps an old reading from replacing a newer one.
     reading: Mutex<()>,
@@ -81,7 +83,7 @@ impl Services {
             tracing::warn!(extent = mark.extent.as_str(), cause = &*mark.cause, marked_at = %mark.at, "the store is marked as rewound; see crane store rewound --list");
         }
         let is_new = *known.for_runs.borrow() != marks;
-        // A certain mark has locked older nodes out.
+        // A mark of a certain rewind has locked older nodes out, so all nodes understand it.
         if is_new
             && (marks.certain_at().is_some()
                 || self.store.supports(ClusterFeature::Additions).await?)

@@ -15,7 +15,7 @@ use super::payloads::PayloadReader;
 use super::rewinds::KnownRewinds;
 use super::term::{ShardTerm, ShardTerms};
 
-/// The lowest layer.
+/// The lowest layer of the node's shared state.
 pub(crate) struct Services {
     pub(crate) store: Arc<dyn RunStore>,
     pub(crate) payloads: PayloadReader,
@@ -27,7 +27,7 @@ pub(crate) struct Services {
     /// What this node owns.
     pub(crate) terms: ShardTerms,
     pub(crate) rewinds: KnownRewinds,
-    /// How long it may own anything; `None` when that does not end.
+    /// The lease under which this node owns shards; `None` if it owns them for good.
     pub(crate) lease: Option<Arc<Lease>>,
     /// Set when the node is going down.
     pub(crate) stopping: AtomicBool,
@@ -40,7 +40,7 @@ impl Services {
         terms.iter().map(|term| term.fence()).collect()
     }
 
-    /// Whether a shard that is not owned for good is not here, or takes nothing in any more.
+    /// Whether a leased shard is not owned by this node, or no longer accepts anything.
     pub(crate) fn is_elsewhere(&self, shard: ShardId) -> bool {
         self.lease.is_some() && self.terms.open(shard).is_none()
     }

@@ -31,7 +31,7 @@ pub(crate) struct SharedRows<T> {
     store: Arc<dyn RunStore>,
     values: watch::Sender<Values<T>>,
     is_empty: AtomicBool,
-    /// The revision that the copy has at least. The lock keeps an old reading from replacing a newer write.
+    /// The copy is at least as new as this revision. The lock keeps an old read from replacing a newer write.
     revision: Mutex<Option<Json>>,
 }
 

@@ -1,5 +1,5 @@
-//! The time in which this node owns a shard, in one epoch: what all actors of the shard's runs
-//! share.
+//! Tracks this node's ownership of shards. A *term* is the period in which the node owns one shard under one epoch. The
+//! actors of the shard's runs share it, and check it to learn whether they may still start steps and write events.
 //!
 //! ```text
 //!   Open ── closed, or the node goes down ──> Closing ── grace is over ──> CutOff ──┐
@@ -21,7 +21,7 @@ use tokio::sync::Notify;
 
 use crate::support::lease::{Lease, is_loss};
 
-/// How far it has come.
+/// The stage that a term has reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 enum Stage {
@@ -35,9 +35,9 @@ enum Stage {
 #[derive(Debug)]
 pub(crate) struct ShardTerm {
     fence: Fence,
-    /// `None` when the shard is this node's for good.
+    /// The node's lease in the cluster; `None` if this node owns the shard permanently.
     lease: Option<Arc<Lease>>,
-    /// Runs to take up first.
+    /// The runs to load first.
     hot: Vec<RunId>,
     pub(crate) began: Timestamp,
     stage: AtomicU8,
@@ -80,12 +80,12 @@ impl ShardTerm {
         &self.hot
     }
 
-    /// Whether it depends on a lease.
+    /// Whether the ownership depends on a lease.
     pub(crate) fn is_leased(&self) -> bool {
         self.lease.is_some()
     }
 
-    /// This, if it depends on a lease.
+    /// This term, if it depends on a lease.
     pub(crate) fn if_leased(self: &Arc<Self>) -> Option<Arc<Self>> {
         self.is_leased().then(|| self.clone())
     }
@@ -105,8 +105,8 @@ impl ShardTerm {
         self.is_past(Stage::Over)
     }
 
-    /// Whether a run without an actor gets one: on a node that goes down a command to a sleeping run
-    /// is still carried out, a shard that is handed over leaves it to the next owner.
+    /// Whether a command to an unloaded run still starts an actor for it. A node that owns the shard permanently does
+    /// so even while it shuts down. A leased shard that is closing leaves the command to the next owner.
     pub(crate) fn wakes(&self) -> bool {
         match self.is_leased() {
             true => !self.is_closing(),
@@ -114,7 +114,7 @@ impl ShardTerm {
         }
     }
 
-    /// Whether there is no lease at the moment.
+    /// Whether work has to wait because the node's lease has no time left at the moment.
     pub(crate) fn is_put_off(&self) -> bool {
         self.lease.as_ref().is_some_and(|lease| !lease.has_time())
     }
@@ -164,13 +164,12 @@ impl ShardTerm {
         self.advance(Stage::CutOff);
     }
 
-    /// From here on nothing is done or written. Returns whether that is new.
+    /// Ends the term, after which nothing is done or written. Returns `false` if it was already over.
     pub(crate) fn end(&self) -> bool {
         self.advance(Stage::Over)
     }
 
-    /// Learns from the outcome of a write: when this node does not own the shard any more, the term
-    /// is over.
+    /// Takes note of a write's result, and ends the term if the error shows that this node no longer owns the shard.
     pub(crate) fn note(&self, result: &Result<(), Error>) {
         let Some(lease) = &self.lease else { return };
         lease.wrote(result);
@@ -220,7 +219,7 @@ impl Drop for UnderWay {
     }
 }
 
-/// What a node owns, by shard. This is the truth that the shard actors follow.
+/// The current term of each shard on this node. The shard actors treat this table as the source of truth.
 #[derive(Debug)]
 pub(crate) struct ShardTerms {
     places: Box<[RwLock<Option<Arc<ShardTerm>>>]>,
@@ -244,8 +243,8 @@ impl ShardTerms {
         held.clone().filter(|term| !term.is_over())
     }
 
-    /// The right to write to a shard that this node owns, or has owned last: the store refuses what has
-    /// another owner by now.
+    /// The fencing token of this node's latest term for a shard, even if that term is over. The store refuses the write
+    /// if the shard has another owner by now.
     pub(crate) fn fence(&self, shard: ShardId) -> Option<Fence> {
         let place = self.places.get(usize::from(shard.0))?;
         let held = place.read().unwrap_or_else(PoisonError::into_inner);
@@ -257,7 +256,7 @@ impl ShardTerms {
         self.get(shard).filter(|term| !term.is_closing())
     }
 
-    /// Begins a term and ends the one before it; refuses one that is not later.
+    /// Begins a term and ends the previous one. Returns `false` and does nothing if the new epoch is not later.
     pub(crate) fn begin(&self, term: ShardTerm) -> bool {
         let Some(place) = self.places.get(usize::from(term.shard().0)) else {
             return false;
@@ -288,7 +287,7 @@ impl ShardTerms {
         }
     }
 
-    /// All that are not over, by shard.
+    /// All terms that are not over, in shard order.
     pub(crate) fn all(&self) -> Vec<Arc<ShardTerm>> {
         let shards = (0..SHARD_COUNT).map(ShardId);
         shards.filter_map(|shard| self.get(shard)).collect()

@@ -1,4 +1,6 @@
-//! The tasks that a poll gets, on their way from the queues through the frontend to the worker.
+//! The tasks that are assigned to a polling worker. They travel from the queues of the run's owner to the *frontend*
+//! (the node that the worker polls), and from there to the worker. A task is a call of a tool, or a *function*, which
+//! executes a workflow's code.
 //!
 //! Nodes send these types as JSON. A new member needs a default, and an earlier release ignores it.
 
@@ -17,9 +19,9 @@ use super::messages::{GivenFunction, StopReason, Taken, TaskToken};
 pub struct ClaimReply {
     /// Its new tasks.
     pub tasks: Vec<AssignedTask>,
-    /// Tasks to stop that no poll has got before.
+    /// Tasks that the worker must stop, and that no earlier poll was told about.
     pub stop: Vec<(TaskToken, StopReason)>,
-    /// Functions with news that no poll has got before.
+    /// Functions that have *news* (changes in their run to fetch), and that no earlier poll was told about.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub news: Vec<TaskToken>,
 }
@@ -34,7 +36,7 @@ impl ClaimReply {
 /// A task on its way to a worker.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct AssignedTask {
-    /// Its name.
+    /// The token that identifies the task.
     pub task: TaskToken,
     /// The tool to call.
     pub tool: ToolName,
@@ -66,7 +68,7 @@ pub struct AssignedTask {
     /// The labels of the run.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub labels: Labels,
-    /// The reference and the approval of its call.
+    /// The call's idempotency reference and its approval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub call: Option<CallTerms>,
     /// The tenant of the run.
@@ -78,7 +80,8 @@ pub struct AssignedTask {
     /// Whether it is a function, and all nodes [take `overdue`](super::messages::UpdateReply::takes_overdue).
     #[serde(default)]
     pub takes_overdue: bool,
-    /// Whether it is a function that keeps nobody waiting if it stays in its worker while it waits itself.
+    /// Whether the task is a function that may stay in its worker while it waits, because it holds no limited slot that
+    /// others could need.
     #[serde(default)]
     pub may_stay: bool,
 }
@@ -92,7 +95,8 @@ pub struct AssignedTask {
 pub struct CallTerms(pub(crate) String);
 
 impl CallTerms {
-    /// A tool has `when_reads` even if that is empty, which tells its worker that the node takes validated inputs.
+    /// Builds the JSON text. `when_reads` is included even if the list is empty, because its presence tells the worker
+    /// that the node accepts validated inputs.
     pub(crate) fn new(
         reference: &str,
         approval: Option<Value>,

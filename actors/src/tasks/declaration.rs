@@ -1,4 +1,5 @@
-//! A tool as its worker describes it, in the types that programs get and give.
+//! The public types that describe a tool or workflow which a worker has declared. The runtime itself works with the
+//! types in `definition.rs`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use serde_json::Value;
 use super::workflow::Workflow;
 pub use crate::tools::safeguards::Safeguards;
 
-/// What a worker declares of a tool beside the schema of its input.
+/// The settings that a worker declares for a tool, apart from its input schema.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Declaration {
     /// What it does, for people and planners.
@@ -42,7 +43,7 @@ pub struct Declaration {
 pub struct ToolRecord {
     /// Its name.
     pub name: ToolName,
-    /// Grows with each change; of two records the higher one counts.
+    /// Increases with each change. Of two records, the one with the higher revision wins.
     pub revision: i64,
     /// Whether it was deleted. The record stays, so that runs which need the tool wait for it.
     pub is_deleted: bool,
@@ -66,7 +67,7 @@ pub enum DeclareError {
     /// A part of the declaration is not valid.
     #[error("{0}")]
     Invalid(crane_core::plan::Finding),
-    /// As many tools are declared as there may be.
+    /// The limit on the number of declared tools is reached.
     #[error(
         "{} tools are declared already; delete one first",
         limits::DECLARED_TOOLS

@@ -22,7 +22,7 @@ use crate::tools::plans::ParsedPlan;
 use crate::tools::safeguards::Safeguards;
 use crate::tools::schema::Schema;
 
-/// What a worker declares of a tool beside the schema of its input.
+/// The settings that a worker declares for a tool, apart from its input schema.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ToolDefinition {
     /// What it does, for people and planners.
@@ -47,8 +47,8 @@ pub struct ToolDefinition {
     pub workflow: Option<Workflow>,
     /// What the tool demands of every call, or how long the workflow waits out an outage.
     pub safeguards: Safeguards,
-    /// The safeguards as another release has written them, if this one cannot read all of that. They are stored and sent
-    /// on unchanged, until a worker declares the tool again.
+    /// The raw safeguards that another release wrote, if this release cannot read them completely. They are stored and
+    /// forwarded unchanged until a worker declares the tool again.
     pub foreign_safeguards: Option<Value>,
 }
 
@@ -64,7 +64,8 @@ impl ToolDefinition {
         }
     }
 
-    /// What is stored when this definition replaces that of a record.
+    /// The definition to store when this one replaces the `stored` record. It inherits the safeguards that it does not
+    /// mention.
     pub(crate) fn replacing(&self, stored: Option<&CatalogRecord>) -> Self {
         // Only a tool inherits safeguards, and only from one that is still in use.
         let stored = stored.filter(|stored| !stored.is_deleted && self.workflow.is_none());
@@ -79,7 +80,7 @@ impl ToolDefinition {
 pub struct CatalogRecord {
     /// Its name.
     pub name: ToolName,
-    /// Grows with each change; of two records the higher one counts.
+    /// Increases with each change. Of two records, the one with the higher revision wins.
     pub revision: i64,
     /// Whether it was deleted. The record stays, so that runs which need the tool wait for it.
     pub is_deleted: bool,
@@ -95,7 +96,7 @@ impl Tool for CatalogRecord {
         let declared = &self.definition;
         let schema = self.schemas.first().map(|(_, schema)| schema.clone());
         let mut breaker = declared.breaker.clone();
-        // A long task that tests the tool has not failed.
+        // The breaker must not count a probe call as failed while it is still within the tool's timeout.
         breaker.permit_deadline = breaker.permit_deadline.max(declared.timeout);
         ToolSpec {
             idempotent: declared.idempotent,
@@ -119,7 +120,7 @@ impl Tool for CatalogRecord {
         }
     }
 
-    /// Steps and dry runs do not come here: their tasks go to the queues.
+    /// Always fails. Steps and dry runs never call this, because their tasks go to the queues.
     fn call(&self, _: Value, _: CallContext) -> BoxFuture<'static, Result<Outcome, ToolError>> {
         let error = ToolError::permanent("only workers carry this tool out");
         Box::pin(std::future::ready(Err(error)))
@@ -131,7 +132,7 @@ pub(crate) struct DeclaredTool {
     pub(crate) record: Arc<CatalogRecord>,
     /// The record as the view of the tool shows it, so that a view copies no schema.
     pub(crate) shown: Arc<ToolRecord>,
-    /// Its gate and its counts.
+    /// The tool's gate (breaker, concurrency and rate limits) and its metrics.
     pub(crate) entry: Arc<ToolEntry>,
     /// The compiled schemas of the record.
     pub(crate) schemas: Vec<(Arc<str>, Schema)>,
@@ -146,7 +147,8 @@ impl DeclaredTool {
         self.record.definition.workflow.is_some()
     }
 
-    /// Why no step can call it, if it has a thread.
+    /// The error message for a step that tries to call this workflow, which is not allowed if the workflow has a
+    /// thread.
     pub(crate) fn refusal_of_calls(&self) -> Option<String> {
         let name = &self.thread.as_ref().and(Some(&self.record.name))?;
         Some(format!(

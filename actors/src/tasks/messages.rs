@@ -1,4 +1,9 @@
-//! What the node that a worker asks exchanges with the owners of runs. Nodes send these as JSON, so they only grow.
+//! Messages between a worker's *frontend* (the node that the worker polls, also called `door`) and the nodes that own
+//! runs. Nodes of different releases exchange them as JSON, so fields may only be added.
+//!
+//! A *session* is one start of a worker process. A *task* is a call of a tool, or a *function*, which executes a
+//! workflow's code. A function reports its calls and results in *entries*, and has *news* when its run has changes for
+//! it to fetch.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,13 +29,14 @@ pub type QuestionId = PollId;
 /// The id of a session, unique in the cluster.
 pub type SessionId = Arc<str>;
 
-/// How the session of a worker begins that times its calls itself. Every release stores and relays the id unchanged.
+/// The prefix of the session name of a worker that enforces call timeouts itself. Every release stores and relays the
+/// id unchanged.
 pub(crate) const TIMED: &str = "timed-";
 
 /// The message of [`TaskEnd::timeout`]. An earlier release understands its prefix.
 const TIMED_OUT: &str = "outcome unknown: the call has exceeded its timeout";
 
-/// The sealed name of a task.
+/// The signed token that identifies a task.
 pub type TaskToken = Arc<str>;
 
 /// A tool that a worker serves.
@@ -42,22 +48,22 @@ pub struct ServedTool {
     pub schema: Option<Arc<str>>,
 }
 
-/// A request of a worker without its results.
+/// The state that a worker reports in a request: everything except the results of its tasks.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct WorkerUpdate {
     /// The session.
     pub session: SessionId,
-    /// Whether the worker has named no session, so that this one ends with the request.
+    /// Whether the worker gave no session name, so that the session lasts only for this request.
     pub is_anonymous: bool,
     /// The label of the worker.
     pub worker: Option<Arc<str>>,
-    /// The node that it asks.
+    /// The frontend: the node to which the worker sent the request.
     pub door: NodeName,
     /// How long it waits for tasks, if the request is a poll.
     pub wait: Option<Duration>,
     /// The number of that poll; later ones have higher numbers. The frontend chooses it.
     pub number: Option<i64>,
-    /// What it serves; `None` changes nothing.
+    /// The tools that the worker serves; `None` leaves them unchanged.
     pub tools: Option<Vec<ServedTool>>,
     /// Its free slots.
     pub slots: Option<usize>,
@@ -67,24 +73,25 @@ pub struct WorkerUpdate {
     pub ending: Vec<TaskToken>,
     /// What its tasks report while they run.
     pub progress: Vec<(TaskToken, Json)>,
-    /// Whether it takes no task any more.
+    /// Whether the worker is shutting down and takes no more tasks.
     pub is_closing: bool,
     /// How many more functions of workflows it can take.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workflow_slots: Option<usize>,
-    /// The group whose runs it serves, beside those without one.
+    /// The worker's group. It serves the runs of that group, and those without a group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<Arc<str>>,
     /// The version of its workflows' code; `None` changes nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code_version: Option<Arc<str>>,
-    /// Whether it takes only the functions of runs that have begun.
+    /// Whether the worker takes only functions of runs that have already begun.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub refuses_new_runs: bool,
-    /// Whether it only finishes what it holds, so that no run should wait for it. That is never taken back.
+    /// Whether the worker only finishes the tasks that it holds, so that no run should wait for it. Once set, this
+    /// stays set.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_stopping: bool,
-    /// Set if the frontend takes hints for this poll; earlier versions ignore it.
+    /// Set if the frontend accepts hints (notices that a node has work) for this poll. Earlier releases ignore it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relay: Option<Relay>,
 }
@@ -96,7 +103,7 @@ pub struct UpdateReply {
     pub number: i64,
     /// How often the session has to send a request while it holds tasks.
     pub heartbeat: Duration,
-    /// Whether a claim would get something.
+    /// Whether this node has something for the session to claim.
     pub has_offer: bool,
     /// The tasks that the worker has to stop.
     pub stop: Vec<(TaskToken, StopReason)>,
@@ -139,9 +146,9 @@ pub struct PollId {
 pub struct Claimed {
     /// Its new tasks.
     pub tasks: Vec<GivenTask>,
-    /// Tasks to stop that no poll has got before.
+    /// Tasks that the worker must stop, and that no earlier poll was told about.
     pub stop: Vec<(TaskToken, StopReason)>,
-    /// Functions with news that no poll has got before.
+    /// Functions with news that no earlier poll was told about.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub news: Vec<TaskToken>,
 }
@@ -156,7 +163,7 @@ pub struct Taken {
 }
 
 impl Taken {
-    /// Counts tasks, each of which is given by whether it is a function.
+    /// Counts tasks by kind. Each item says whether one task is a function.
     pub(crate) fn count(are_functions: impl Iterator<Item = bool>) -> Self {
         let mut taken = Self::default();
         for is_function in are_functions {
@@ -174,7 +181,7 @@ impl Taken {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(from = "AssignedTask", into = "AssignedTask")]
 pub struct GivenTask {
-    /// Its name.
+    /// The token that identifies the task.
     pub task: TaskToken,
     /// The tool to call.
     pub tool: ToolName,
@@ -208,11 +215,12 @@ pub struct GivenTask {
     pub takes_details: bool,
     /// Whether it is a function, and all nodes [take `overdue`](UpdateReply::takes_overdue).
     pub takes_overdue: bool,
-    /// Whether it is a function that keeps nobody waiting if it stays in its worker while it waits itself.
+    /// Whether the task is a function that may stay in its worker while it waits, because it holds no limited slot that
+    /// others could need.
     pub may_stay: bool,
 }
 
-/// Text of one worker's tasks.
+/// Text that one worker streams for its tasks.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct TaskTexts {
     /// The session that holds them.
@@ -234,7 +242,7 @@ pub struct TaskText {
     pub text: String,
 }
 
-/// What the task of a function has in addition.
+/// The additional data of a task that is a workflow's function.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct GivenFunction {
     /// Whether earlier attempts have left a record.
@@ -255,7 +263,7 @@ pub struct GivenFunction {
     pub thread: Option<Box<GivenThread>>,
 }
 
-/// What a function gets of its thread.
+/// The thread data that a function receives.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct GivenThread {
@@ -270,7 +278,7 @@ pub struct GivenThread {
         skip_serializing_if = "Option::is_none"
     )]
     pub state: Option<Json>,
-    /// The list of messages that no completed turn has had; `None` if it is empty.
+    /// The thread's messages that no completed turn has handled; `None` if there are none.
     pub interrupted: Option<Json>,
 }
 
@@ -280,7 +288,7 @@ impl GivenThread {
     }
 }
 
-/// Reads a member for which `null` is a value.
+/// Deserializes a field so that an explicit `null` becomes `Some`, unlike a missing field.
 fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D::Error> {
     Json::deserialize(deserializer).map(Some)
 }
@@ -298,7 +306,8 @@ pub struct Entries {
     pub wait: Duration,
 }
 
-/// Names a session whose worker is known to be dead, and with it those that have a suffix `.N` in addition.
+/// Reports that a session's worker is known to be dead. It also covers the sessions with the same name plus a suffix
+/// `.N`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Dismissal {
     /// The name of the token that it belongs to, empty for a token without one; `None` for any token.
@@ -389,7 +398,7 @@ pub enum Acknowledgment {
     Durable,
     /// The attempt has ended in another way.
     Stale,
-    /// The node's store has not sealed this task.
+    /// The task's token was not signed with the key of this node's store.
     Unknown,
     /// The node does not have the run, or cannot write at the moment.
     #[serde(other)]
@@ -403,7 +412,7 @@ pub struct SessionView {
     pub session: Option<SessionId>,
     /// The label of its worker.
     pub worker: Option<Arc<str>>,
-    /// The node that it asks.
+    /// The frontend: the node that the worker polls.
     pub door: NodeName,
     /// `idle`, `busy` or `closing`.
     pub state: &'static str,

@@ -1,5 +1,7 @@
-//! The tasks of this node's runs, and the sessions of all workers. Nothing here waits or writes, and the time is an
-//! argument.
+//! The in-memory queues from which workers take *tasks*: attempts of tool calls, and of workflow functions. They
+//! contain the tasks of the runs that this node owns, and the *sessions* (worker processes) of the whole cluster.
+//! Nothing here waits or does I/O, and the time is passed in. A background task, the *sweeper*, regularly checks leases
+//! and deadlines.
 //!
 //! ```text
 //!   offered ──> waiting ── claim ──> held ── result, timeout, end of the lease ──> ending ──> removed
@@ -61,7 +63,7 @@ use session::Session;
 use task::{AttemptEnd, Task};
 use tool::TaskQueue;
 
-/// The tasks that wait, each with the time since when.
+/// The waiting tasks, each with the time at which it began to wait.
 type Waiting = FairQueue<Lane, (Timestamp, TaskId), ()>;
 
 type Sessions = HashMap<SessionId, Session>;
@@ -86,7 +88,7 @@ impl SharedQueues {
         }
     }
 
-    /// A std mutex: it is never held over an await.
+    /// Locks the queues. This is a std mutex, since it is never held across an await.
     pub(crate) fn lock(&self) -> MutexGuard<'_, TaskQueues> {
         self.queues.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -101,7 +103,7 @@ impl SharedQueues {
         }
     }
 
-    /// A tool that is declared, or was.
+    /// The declared tool of this name, even if it was deleted.
     pub(crate) fn tool(&self, name: &ToolName) -> Option<Arc<DeclaredTool>> {
         self.is_used()
             .then(|| self.lock().queues.get(name)?.tool.clone())?
@@ -132,7 +134,7 @@ pub(crate) struct TaskQueues {
     overdue: HashMap<TaskId, Overdue>,
     overdue_steps: HashMap<TaskId, OverdueSteps>,
     local: LocalQueue,
-    /// By frontend.
+    /// The hints that each frontend (a node that workers poll) has not fetched yet.
     outboxes: HashMap<NodeName, Arc<Outbox>>,
     /// Notified when a queue has credit for hints.
     wanted: Arc<Notify>,
@@ -140,20 +142,21 @@ pub(crate) struct TaskQueues {
     sessions: Sessions,
     dismissed: Dismissed,
     pub(crate) rosters: Rosters,
-    /// When the sweeper has to look at which task.
+    /// When the sweeper next has to check each task.
     due: BTreeSet<(Timestamp, TaskId)>,
-    /// What the sweeper has to do besides.
+    /// Pending work that the sweeper does outside the lock.
     updates: Vec<TaskUpdate>,
     acknowledged: Acknowledged,
     swept_at: Timestamp,
-    /// Since when this node has been running without a pause and with its store: silence before that is not the
-    /// workers' fault.
+    /// Since when this node has been running without a pause and with a working store. Workers are not blamed for
+    /// silence before that time.
     pub(crate) awake_since: Timestamp,
-    /// When this node was last cut off from another one, which may have heard its workers.
+    /// When this node was last cut off from another node. Workers may have reported to that node in the meantime.
     pub(crate) cut_off_at: Timestamp,
 }
 
-/// A waker for caps that does this under the lock of the queues.
+/// Makes a callback that runs `wake` under the lock of the queues when a cap (a cluster-wide limit) may admit a tenant
+/// again.
 fn waker(
     queues: &Weak<Mutex<TaskQueues>>,
     wake: impl Fn(&mut TaskQueues, &Tenant) + Send + Sync + 'static,
@@ -213,7 +216,7 @@ impl TaskQueues {
         })
     }
 
-    /// Offers the tasks of a tenant again that a cap has refused.
+    /// Offers a tenant's tasks to workers again, after a cap had refused them.
     fn unpark(&mut self, tool: &ToolName, tenant: &Tenant) {
         if let Some(queue) = self.queues.get_mut(tool) {
             for lane in queue.lanes.take_parked(tenant) {
@@ -223,7 +226,7 @@ impl TaskQueues {
         }
     }
 
-    /// The waiting and held tasks of each tenant, which may occur several times.
+    /// The waiting and held tasks by tenant. A tenant may occur several times.
     pub(crate) fn loads(&self) -> impl Iterator<Item = Load<'_, (Timestamp, TaskId)>> {
         self.waiting.all_loads()
     }
@@ -250,13 +253,13 @@ impl TaskQueues {
         tasks.map(|task| task.id).collect()
     }
 
-    /// Puts a task in the queues, and into the lists that its state puts it in.
+    /// Adds a task to the queues, and to the indexes that match its state.
     pub(crate) fn insert(&mut self, task: Box<Task>) {
         self.acknowledged.remove(task.id);
         self.put_back(task);
     }
 
-    /// Inserts a task that was taken out a moment ago, and so cannot be acknowledged.
+    /// Reinserts a task that was taken out a moment ago. It cannot be in `acknowledged`, so that lookup is skipped.
     fn put_back(&mut self, mut task: Box<Task>) {
         if task.term.is_over() {
             return task.hand_over();
@@ -343,7 +346,7 @@ impl TaskQueues {
         }
     }
 
-    /// Follows a durable event about an attempt: one that has ended leaves the queues.
+    /// Applies a durable event of an attempt. If the attempt has ended, its task leaves the queues.
     pub(crate) fn follow(&mut self, id: TaskId, event: &Event) {
         if let Event::StepTaken {
             lease: Some(lease), ..
@@ -388,7 +391,8 @@ impl TaskQueues {
                 (TaskOutcome::Completed | TaskOutcome::Suspended, _) => {
                     (CallOutcome::Success.into(), CallEnd::Success)
                 }
-                // The errors of one run must not hold up the others: its calls have the breakers.
+                // One run's errors must not block other runs, so a failed function does not count against the breaker.
+                // Its calls have their own breakers.
                 (TaskOutcome::Failed | TaskOutcome::TimedOut, _) if task.is_function => {
                     (CallOutcome::Ignored.into(), CallEnd::Failure)
                 }
@@ -403,7 +407,8 @@ impl TaskQueues {
         queue.unblock();
     }
 
-    /// Removes the look-ups of a step that its run waits for no more. None of them counts against a breaker.
+    /// Removes a step's look-up tasks (which check whether a call in doubt took effect) that its run no longer waits
+    /// for. None of them counts against a breaker.
     pub(crate) fn end_look_ups(&mut self, run: &Run, step: StepIndex) {
         let id = |number| TaskId {
             run: run.id,

@@ -1,5 +1,7 @@
-//! Sessions whose worker polls another node. That frontend relays their state in batches, or together with a claim,
-//! and gets hints when this node has something for them. Nodes send these types as JSON, so they only grow.
+//! Messages for workers that poll a node other than the owner of their tasks. The polled node, the *frontend*, relays
+//! each session's state to the other nodes, in batches or together with a *claim* (a request for tasks). They send back
+//! *hints* when they have work for a session. Nodes of different releases exchange these types as JSON, so fields may
+//! only be added.
 
 use std::ops::BitOrAssign;
 use std::time::Duration;
@@ -34,7 +36,7 @@ impl Relay {
     }
 }
 
-/// What a node has for a session, whether or not that has free slots.
+/// The kinds of work that a node has for a session, regardless of the session's free slots.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Offers {
@@ -78,12 +80,12 @@ pub struct RelayReply {
     /// Whether the poll has ended at this node.
     #[serde(skip_serializing_if = "is_default")]
     pub is_over: bool,
-    /// Whether it knows a poll with a higher number, or one of another frontend with the same.
+    /// Whether this node knows a poll with a higher number, or one with the same number from another frontend.
     #[serde(skip_serializing_if = "is_default")]
     pub is_overtaken: bool,
 }
 
-/// What a frontend sends to each other node again and again.
+/// The batch of session updates that a frontend regularly sends to each other node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RelayBatch {
     /// The frontend.
@@ -98,14 +100,14 @@ pub struct RelayBatch {
     pub wait: Duration,
 }
 
-/// A claim that brings its poll along.
+/// A request for tasks that also carries the poll's state.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RelayedClaim {
     /// The poll.
     pub update: WorkerUpdate,
-    /// What it has taken from other nodes.
+    /// How many tasks the poll has already taken from other nodes.
     pub taken: Taken,
-    /// The most that it takes from this one.
+    /// The most tasks that the poll may take from this node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub most: Option<Taken>,
 }

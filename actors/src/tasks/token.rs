@@ -1,9 +1,11 @@
-//! The name of a task: `RUN.STEP.ATTEMPT.TOOL.PROOF`. Every node finds the run by it, and only a worker that was
-//! given the task knows the proof, an HMAC with the key of the store.
+//! The signed token that identifies a task: `RUN.STEP.ATTEMPT.TOOL.PROOF`. Any node can find the run from it. The proof
+//! is an HMAC with the store's key, so only a worker that was given the task knows it.
 //!
-//! In the time that a rewound store has lost, the same step and attempt may have been another call. So the proof also
-//! depends on the latest certain mark. A possible mark must leave the recorded attempts their tokens, so it only begins
-//! a new *era*, and a token has the era in which its run [has begun the attempt](crane_core::Run::mark_of).
+//! A store that has lost acknowledged data, for example in a restore, is *rewound*, and gets a *mark* that says so. In
+//! the lost period, the same step and attempt may have been a different call. The proof therefore also depends on the
+//! latest mark of a certain rewind. A rewind that is only possible must keep the tokens of recorded attempts valid, so
+//! its mark only begins a new *era*. A token is signed for the era in which its run [has begun the
+//! attempt](crane_core::Run::mark_of).
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -49,12 +51,12 @@ pub fn parts_of(token: &str) -> Option<(RunId, &str)> {
     Some((TaskId::of(token)?.run, tool))
 }
 
-/// Makes the names of tasks, and recognizes its own.
+/// Signs and verifies task tokens.
 #[derive(Clone, Debug)]
 pub(crate) struct TaskSeal {
     mac: Hmac<Sha256>,
     is_rewound: bool,
-    /// The possible marks since the latest certain one.
+    /// The times of the possible rewinds since the latest certain one.
     eras: Vec<Timestamp>,
 }
 
@@ -77,7 +79,7 @@ impl TaskSeal {
         self.is_rewound && !self.fits(token, self.eras.last().copied())
     }
 
-    /// Whether a rewind has ended a token, whichever attempt it names.
+    /// Whether the store was rewound and the token is valid in no era, whichever attempt it names.
     pub(crate) fn is_outdated(&self, token: &str) -> bool {
         self.is_rewound && self.open(token).is_none()
     }

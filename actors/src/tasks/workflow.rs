@@ -1,4 +1,4 @@
-//! What a declaration has in addition if it is that of a workflow, and the plan through which runs carry one out.
+//! The additional settings in a workflow's declaration, and the plan that is generated to run the workflow.
 //!
 //! That plan has one step. So schedules, concurrency keys, budgets, forks and lists treat a workflow as they treat a
 //! stored plan, and know nothing of declarations.
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Workflow {
-    /// Whether every new call is held while a recorded one is unreached.
+    /// Whether a new call holds the run while the replayed function has not yet reached some recorded call.
     pub strict: bool,
     /// When its runs start.
     pub schedule: Option<Value>,
@@ -35,7 +35,8 @@ pub struct Workflow {
 }
 
 impl Workflow {
-    /// The key of its thread or its concurrency, if that spells a parameter in this schema of its input.
+    /// Detects a likely mistake: a thread or concurrency key that is a constant, but spells the name of a parameter in
+    /// the input `schema`.
     pub(crate) fn constant_key(&self, schema: &Value) -> Option<ConstantKey> {
         let key = self.thread.as_ref().or(self.concurrency.as_ref())?["key"].as_str()?;
         ConstantKey::find(key, |name| schema["properties"].get(name).is_some())
@@ -64,7 +65,7 @@ impl Workflow {
     }
 }
 
-/// A finding about the plan of a workflow as one about the setting that it comes from.
+/// Rewrites a validation error in the generated plan so that it names the workflow setting that caused it.
 pub(crate) fn as_setting(found: Finding) -> Finding {
     let path = found.path.strip_prefix("plan.").unwrap_or(&found.path);
     Finding {

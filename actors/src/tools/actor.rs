@@ -1,5 +1,5 @@
-//! Guards one tool: gives permits to the calls in its queue; keeps the breakers' state durable and visible; wakes up
-//! when time alone changes something.
+//! The actor of one tool. It grants permits to the calls in the tool's queue, stores and reports changes of its circuit
+//! breakers, and sets a timer for changes that depend only on time.
 
 use std::sync::Arc;
 
@@ -29,12 +29,12 @@ pub(crate) struct ToolArgs {
     pub(crate) entry: Arc<ToolEntry>,
 }
 
-/// Its state.
+/// The state of a tool actor.
 #[derive(Debug)]
 pub(crate) struct ToolState {
     services: ActorGuard,
     entry: Arc<ToolEntry>,
-    /// When time alone changes a breaker.
+    /// When a breaker next changes its state just because time has passed.
     next_change: Option<Timestamp>,
     /// The timer that is set, so that there is never more than one.
     alarm: Option<(Timestamp, tokio::task::AbortHandle)>,
@@ -55,7 +55,7 @@ impl ToolState {
         }
     }
 
-    /// Sets the one timer to when time alone changes something.
+    /// Sets the timer to the next time at which a breaker changes or a queued call can be tried again.
     fn set_alarm(&mut self, myself: &ActorRef<Mail<ToolMsg>>) {
         let next_try = self.entry.queue().next_try();
         let next = next_try.into_iter().chain(self.next_change).min();
@@ -73,7 +73,8 @@ impl ToolState {
         }
     }
 
-    /// Shows the state of the breakers, and makes breakers and throttles durable that have changed.
+    /// Reports breaker changes to the metrics, the audit log and the log, and stores the breakers and throttles that
+    /// changed.
     fn publish(&mut self) {
         let now = self.services.clock.now();
         let tool = self.entry.spec().name.as_str();
@@ -116,7 +117,7 @@ impl ToolState {
         self.services.store.submit(
             write,
             Box::new(move |result| {
-                // The next owner of the shard stores its own.
+                // Losing the shard is no error here, since its next owner stores its own breaker state.
                 if let Err(error) = result
                     && !is_loss(&error)
                 {
@@ -182,7 +183,7 @@ impl Actor for ToolActor {
         state: &mut ToolState,
     ) -> Result<(), ActorProcessingErr> {
         state.publish();
-        // Messages to the actor before this one may have been lost.
+        // Messages to the previous instance of this actor may have been lost.
         state.entry.queue().unpark_all();
         state.grant_all();
         state.set_alarm(&myself);

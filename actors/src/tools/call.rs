@@ -1,5 +1,6 @@
-//! One call of a tool, from the check of its input to the report to its gate; the same for a step's
-//! attempt and for a dry run.
+//! Makes one call of a tool that runs inside the node, for a step's attempt or for a dry run. It checks the input,
+//! waits for a permit from the tool's *gate* (circuit breaker, concurrency and rate limits), calls the tool, and
+//! reports the outcome to the gate.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,7 +42,7 @@ pub(crate) struct Call<'a> {
     pub(crate) followers: Followers,
     /// Longest time inside the tool; `None` means what the tool declares.
     pub(crate) timeout: Option<Duration>,
-    /// For whom it waits.
+    /// The tenant and priority under which the call is queued.
     pub(crate) share: &'a Share,
     pub(crate) lenders: &'a [Lender],
     pub(crate) wait_limit: WaitLimit,
@@ -57,9 +58,9 @@ pub(crate) struct Called {
     pub(crate) text: Option<Json>,
     /// Time inside the tool; zero when it was not called.
     pub(crate) took: Duration,
-    /// Whether it was called.
+    /// Whether the tool was actually called.
     pub(crate) reached: bool,
-    /// Set if the caller is to try again later, since it may still wait.
+    /// Set if the call left the queue before its wait limit, so that the caller should try again later.
     pub(crate) put_off: Option<PutOff>,
 }
 
@@ -92,8 +93,9 @@ impl Drop for Counted<'_> {
     }
 }
 
-/// Checks the input, waits for a permit, calls the tool and reports the outcome. An endpoint that asks
-/// for a pause is called again after it, as long as the call may wait: that is its pace and no failure.
+/// Checks the input, waits for a permit, calls the tool and reports the outcome. If an endpoint asks for a pause, that
+/// is not a failure: the call is repeated after the pause, as long as its wait limit allows. `term` is this node's
+/// ownership of the run's shard.
 pub(crate) async fn call(
     services: &Services,
     term: Option<&ShardTerm>,
@@ -122,7 +124,7 @@ pub(crate) async fn call(
             Some(permit) => Ok(permit),
             // Boxed, since few calls wait, and a future is moved as a whole.
             None => {
-                // Those who have the permits may be waiting for this memory.
+                // Free the large input's memory while waiting, since the calls that hold the permits may need it.
                 if let Some(large) = call.large {
                     call.input = Value::Null;
                     large.hold.set(0);
@@ -166,7 +168,8 @@ pub(crate) async fn call(
                         None => called,
                     };
                 }
-                // It has had its turn. At the head of the queue it could keep all others from theirs.
+                // The call has had its turn, so it goes to the back of the queue. At the front it could starve all
+                // others.
                 call.wait_limit = call.wait_limit.queued_since(None);
             }
             Ok(_) | Err(_) => return called,
@@ -181,7 +184,7 @@ fn refuse_input(services: &Services, entry: &ToolEntry, input: &Value) -> Called
     Called::refused(services.secrets.mask_error(error))
 }
 
-/// Puts a large input into its call, once there is room for it.
+/// Loads a large input into the call, once the memory budget has room for it.
 async fn read_input(
     services: &Services,
     term: Option<&ShardTerm>,
@@ -197,7 +200,8 @@ async fn read_input(
     Ok(())
 }
 
-/// Ends the wait of a call when its shard closes. If it were cut off later, nobody could tell that it has had no effect.
+/// Resolves when the shard begins to close, to end a call's wait. If the call were cut off later instead, nobody could
+/// tell that it had no effect.
 async fn closing(term: Option<&ShardTerm>) -> Refused {
     match term {
         Some(term) => term.closing().await,
@@ -299,8 +303,7 @@ async fn download(
     }
 }
 
-/// Hides what is left of the links of a call in its output: encoded ones, since all others have their
-/// placeholders again.
+/// Masks encoded copies of the call's links in its output. Plain copies were already replaced by their placeholders.
 fn hide_links(
     result: Result<Outcome, ToolError>,
     links: &[GivenSecret],
@@ -351,9 +354,9 @@ async fn leased_permit<F: Future<Output = Result<CallPermit, Refused>>>(
             None => acquire().await?,
         };
         match term {
-            // Looked at last: waiting for a permit may have taken longer than the lease lasts.
+            // Check the lease last, since it may have expired during the wait for a permit.
             Some(term) if !term.may_call() => {
-                // Others may have more use for it meanwhile.
+                // Other calls can use the permit while this one waits for the lease.
                 drop(permit);
                 term.wait_for_lease().await;
                 if term.is_over() {
@@ -409,7 +412,7 @@ pub(crate) fn verdict_of(error: &ToolError) -> Verdict {
     }
 }
 
-/// The pause that an endpoint asks for; one of no length would be a loop without one.
+/// The pause that an endpoint asks for, raised to a minimum so that a pause of zero causes no busy loop.
 fn pause(error: &ToolError) -> Duration {
     let asked = error.retry_after.unwrap_or_default();
     asked.max(limits::SHORTEST_PAUSE)

@@ -1,4 +1,5 @@
-//! A tool of this node, and the way to the permit for one call.
+//! A tool's entry in the registry, and how a call gets its permit. The call must pass the tool's *gate* (circuit
+//! breaker, concurrency and rate limits) and any *caps* (cluster-wide limits).
 //!
 //! ```text
 //!   call ── admit ──> a permit is free ──────────────> CallPermit ──> tool ──> report to the gate
@@ -54,11 +55,12 @@ pub(crate) struct ToolEntry {
     tool: Arc<dyn Tool>,
     pub(crate) metrics: ToolMetrics,
     pub(crate) gates: Gates,
-    /// The group whose gates its calls pass in place of its own.
+    /// The tool's group, such as an MCP server. If set, calls pass the group's gates instead of this entry's.
     pub(super) group: Option<Arc<ToolEntry>>,
-    /// For a tool of workers, since when this node has given out its tasks with their present delivery.
+    /// For a tool that workers serve: since when this node has given out its tasks with the current delivery guarantee
+    /// (at most once, or repeatable).
     pub(crate) delivery_since: Option<crane_core::Timestamp>,
-    /// What the runs of a workflow are told about its constant key.
+    /// The warning for a workflow's runs if its thread or concurrency key is a constant that spells a parameter's name.
     pub(crate) key_warning: Option<String>,
     queue: Mutex<Queue>,
     actor: Arc<Guard>,
@@ -75,7 +77,7 @@ pub(crate) struct ToolEntry {
 pub(crate) enum ToolMsg {
     /// A permit for this endpoint came back, or a call has begun to wait for one.
     Grant(Endpoint),
-    /// Something has changed that may concern all endpoints: a breaker, the time, an order.
+    /// Check all endpoints again, for example because a breaker changed or the timer fired.
     Look,
     /// A cap may let the calls of this tenant through.
     Unpark(Tenant),
@@ -130,9 +132,9 @@ impl ToolEntry {
         self.is_quick.load(Ordering::Relaxed)
     }
 
-    /// Notes whether an attempt was like that.
+    /// Records whether an attempt was quick, that is, neither waited nor took long.
     pub(crate) fn note_pace(&self, is_quick: bool) {
-        // A write takes the cache line from all other cores.
+        // Write only on a change, since a write invalidates the cache line on all other cores.
         if self.is_quick() != is_quick {
             self.is_quick.store(is_quick, Ordering::Relaxed);
         }
@@ -164,7 +166,7 @@ impl ToolEntry {
         endpoint
     }
 
-    /// Decides about a new call, which may not overtake those that wait.
+    /// Tries to get a permit for a new call, which may not overtake the calls that are waiting.
     pub(crate) fn try_admit(
         self: &Arc<Self>,
         admission: &Admission,
@@ -183,7 +185,7 @@ impl ToolEntry {
         Ok(self.counted(admission, request, permit))
     }
 
-    /// Counts a call for its tenant that has its permit from elsewhere than the queue.
+    /// Adds a call that got its permit without queueing to its tenant's count of calls in progress.
     fn counted(
         &self,
         admission: &Admission,
@@ -258,7 +260,7 @@ impl ToolEntry {
     /// Why such a call waits at the moment.
     pub(crate) fn obstacle(&self, admission: &Admission, request: Request<'_>) -> Blocked {
         let at_gate = self.gates.obstacle(request.endpoint, admission.clock.now());
-        // A gate gives that reason when it knows no other.
+        // A gate reports `Busy` when it knows no other reason, so a cap may be the real cause.
         let may_be_capped = at_gate.cause == Cause::Busy;
         let cap = may_be_capped.then(|| admission.cap_in_the_way(request));
         cap.flatten().unwrap_or(at_gate)
@@ -301,12 +303,12 @@ impl ToolEntry {
             Cause::Breaker if view.breaker.mode == Mode::Auto => {
                 format!("{BREAKER}{name} is open{again}")
             }
-            // No time lets calls through again.
+            // A forced breaker never closes by itself.
             Cause::Breaker => format!(
                 "{BREAKER}{name} is forced open by an operator; `crane tools reset {tool}` \
                  gives it back to its own rules"
             ),
-            // The error is stored, and read long after now.
+            // Give an absolute time, since the error is stored and may be read much later.
             Cause::Pause => {
                 let until = wait.until.unwrap_or(now);
                 format!("{name} has asked for a pause until {until}")

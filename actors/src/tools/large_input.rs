@@ -1,4 +1,5 @@
-//! The large input of a step. It stays in the store while its step waits, and is parsed only when there is room.
+//! Loads the large input of a step on demand. The input stays in the store while the step waits, and is parsed only
+//! when the node's memory budget has room. A `Hold` is a reservation in that budget.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -15,15 +16,16 @@ use crate::tools::services::Services;
 #[derive(Debug)]
 pub(crate) struct LargeInput {
     run: RunId,
-    /// With the reference in place of the input.
+    /// The step's start order, with a payload reference in place of the input.
     pub(crate) start: StartStep,
-    /// The text as the run has made it, which saves a read if there is room at once.
+    /// The input's text as the run produced it, which saves a read if there is memory for it at once.
     at_hand: Mutex<Option<Json>>,
     pub(crate) hold: Hold,
 }
 
 impl LargeInput {
-    /// Takes a large input out of a start, and leaves its reference there.
+    /// Moves a large input out of `start`, and leaves the payload reference there. Returns `None` if the input is
+    /// small.
     pub(crate) fn take(services: &Services, run: &Run, start: &mut StartStep) -> Option<Box<Self>> {
         if !is_large(start.input.size()) {
             return None;
@@ -41,7 +43,7 @@ impl LargeInput {
         }))
     }
 
-    /// The input of a start that has its reference.
+    /// The large input of a `start` that contains only the payload reference.
     pub(crate) fn stored(run: RunId, start: StartStep, hold: Hold) -> Self {
         Self {
             run,
@@ -65,7 +67,7 @@ impl LargeInput {
         let mut needed = copies;
         loop {
             if !self.hold.try_cover(needed) {
-                // It waits with empty hands, and keeps its place.
+                // Free the text and the reservation while waiting. The hold keeps its position in the queue for memory.
                 text = None;
                 self.hold.set(0);
                 self.hold.cover(needed).await;
@@ -107,7 +109,7 @@ impl LargeInput {
     }
 }
 
-/// The value of an input with its secrets and links, and the links as what has to be hidden.
+/// Parses an input and fills in its secrets and links. Also returns the links, which must be masked in the output.
 pub(crate) async fn fill(
     services: &Services,
     run: RunId,

@@ -1,4 +1,5 @@
-//! A model of this node, with the gate and the actor that it has like a tool.
+//! A language model that is configured on this node. Like a tool, it has a *gate* (circuit breaker, concurrency and
+//! rate limits) and an actor, so it is represented by a placeholder tool that cannot be called.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +18,7 @@ use crate::tools::entry::ToolEntry;
 /// How the name of a model's gate begins. The name of a tool cannot contain a colon.
 pub(crate) const GATE_PREFIX: &str = "model:";
 
-/// A model with all that belongs to it.
+/// A model with its settings, price, gate and metrics.
 #[derive(Debug)]
 pub(crate) struct ModelEntry {
     pub(crate) settings: ModelSettings,
@@ -46,7 +47,7 @@ impl Tool for ModelGate {
         spec.breaker.slow_call = self.longest;
         spec.breaker.permit_deadline = spec.timeout;
         if self.is_scripted {
-            // An open breaker would hold the next test, and all other names that the stand-in answers for.
+            // An open breaker would block the next test, and all other model names that the scripted model answers for.
             spec.breaker.consecutive_failures = 0;
             spec.breaker.minimum_calls = u32::MAX;
         }

@@ -1,5 +1,5 @@
-//! Steps wait for the server of a group of tools as they do for an open breaker: without using up attempts, and for
-//! as long as their `start_within` allows.
+//! Makes a step wait when the server behind a group of tools, such as an MCP server, is unavailable. As with an open
+//! circuit breaker, the step uses up no attempts, and waits for as long as its `start_within` allows.
 
 use std::time::Duration;
 

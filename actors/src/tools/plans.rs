@@ -16,8 +16,8 @@ use serde_json::Value;
 use crate::tools::ToolSet;
 use cache::TextCache;
 
-/// Largest text of a plan that is kept parsed; all of them may have twice that.
-/// The parsed form takes about ten times as much.
+/// The size of the largest plan text that is cached in parsed form. All cached texts together may be twice as large.
+/// The parsed form takes about ten times as much memory.
 const PARSED_BYTES: usize = 512 << 10;
 
 /// A plan as a client has written it, shared by all requests that contain the same text. Cheap to clone.

@@ -38,7 +38,7 @@ pub enum Error {
         /// What is wrong.
         detail: String,
     },
-    /// A tool that is in use as pure got one with effects in its place.
+    /// A pure tool was to be replaced by one with effects.
     #[error(
         "tool {0:?} is in use as pure, and running plans rely on that; give a tool with effects another \
          name"
@@ -145,7 +145,8 @@ impl ToolSet {
         self.stand_in.is_some()
     }
 
-    /// All that has a gate and an actor: groups, other tools, and models.
+    /// All entries that have their own gate (breaker and limits) and actor: groups, tools outside of groups, and
+    /// models.
     pub(crate) fn guarded(&self) -> impl Iterator<Item = &Arc<ToolEntry>> {
         let groups = self.groups.values().map(|group| &group.entry);
         self.entries()

@@ -1,7 +1,8 @@
-//! How a breaker and its throttle are stored: one JSON row for each endpoint of a tool, with a version.
+//! Stores a tool's circuit breakers and throttles (pauses and exhausted quotas), so that they survive a restart. Each
+//! endpoint of a tool has one versioned JSON row.
 //!
-//! In a cluster each node has its own breakers. The owner of the tool's shard stores those that it has,
-//! and every node that starts continues with them.
+//! In a cluster, each node has its own breakers. Only the owner of the tool's shard stores its breakers, and every node
+//! starts from that stored state.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +29,7 @@ struct Row {
     throttle: Throttle,
 }
 
-/// The name of a breaker: the tool, and behind a blank the endpoint.
+/// The key of a breaker's row: the tool's name, followed by a space and the endpoint if there is one.
 pub(crate) fn key(tool: &str, endpoint: &Endpoint) -> String {
     match endpoint {
         Some(endpoint) => format!("{tool} {endpoint}"),

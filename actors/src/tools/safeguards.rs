@@ -1,5 +1,6 @@
-//! What a declared tool demands of every call: an approval before it, and reconciling when it is in doubt. The one
-//! safeguard of a workflow is how long its runs wait out an outage.
+//! The *safeguards* that a declared tool applies to every call: an approval before the call, and reconciling (finding
+//! out whether it took effect) when its outcome is unknown. A workflow has only one safeguard: how long its runs wait
+//! for a model provider that is down.
 
 use std::time::Duration;
 
@@ -12,8 +13,8 @@ use serde_json::Value;
 
 use crate::support::error::finding;
 
-/// The safeguards of a tool as its worker has written them. In a new declaration, `false` removes one, and `None` keeps
-/// the stored one: a worker from before the safeguard declares the tool again whenever it starts.
+/// A tool's safeguards as its worker declared them. In a new declaration, `false` removes a safeguard and `None` keeps
+/// the stored one. Otherwise an older worker, which declares the tool again whenever it starts, would remove it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Safeguards {
@@ -47,13 +48,14 @@ impl Safeguards {
         self.reconcile.iter().any(|written| is_set(&written))
     }
 
-    /// The name of a safeguard of calls that is set, if any is. No node may serve the tool without knowing these.
+    /// The name of the first safeguard that is set, `approve` or `reconcile`. A node that does not understand these
+    /// must not serve the tool.
     pub fn first_option(&self) -> Option<&'static str> {
         let approve = self.approve.as_ref().filter(is_set).and(Some("approve"));
         approve.or(self.reconciles().then_some("reconcile"))
     }
 
-    /// The safeguards that hold when these are declared after `stored`.
+    /// Merges these newly declared safeguards with the `stored` ones.
     pub(crate) fn after(self, stored: Self) -> Self {
         Self {
             approve: self.approve.or(stored.approve).filter(|it| is_set(&it)),
@@ -62,7 +64,7 @@ impl Safeguards {
         }
     }
 
-    /// Checks them; `None` if none is set.
+    /// Validates and compiles the safeguards; `None` if none is set.
     pub(crate) fn compile(&self) -> Result<Option<Rules>, Finding> {
         let approve = self.approve.as_ref().filter(is_set).map(|written| {
             let (size, most) = (Json::from_value(written).size(), limits::ROW_BYTES / 8);

@@ -1,4 +1,5 @@
-//! The JSON Schema of a tool's input, and its findings as sentences.
+//! Validates a tool's input against its JSON Schema, and turns each validation error (a *finding*) into a readable
+//! sentence.
 //!
 //! A finding of a schema speaks the language of schemas: `null is not of type "string"`. People
 //! read `todo_id is required`. Every finding becomes such a sentence here and nowhere else, whether
@@ -63,7 +64,7 @@ impl Schema {
 
     fn sentences(&self, input: &Value, errors: &[ValidationError<'_>]) -> Vec<(String, String)> {
         let nulls = Nulls::of(self, input, errors);
-        // A null can miss both the type and the choices of its field.
+        // A null can violate both the type and the enum of its field. Report it only once.
         let mut seen = HashSet::new();
         errors
             .iter()
@@ -204,7 +205,7 @@ fn needs_string(error: &ValidationError<'_>) -> bool {
     }
 }
 
-/// The sentence for a value that passes a limit or has another form.
+/// The sentence for a value that violates a length, range, pattern or format constraint.
 fn limit(name: &str, value: &Value, kind: &Kind) -> Option<String> {
     let count = |items: Option<usize>| items.unwrap_or_default();
     Some(match kind {

@@ -1,4 +1,6 @@
-//! What a call of a tool uses, and what is needed to compile a plan or to fold a run.
+//! The shared state of the runtime's tools layer: what is needed to call a tool, to compile a plan, and to rebuild
+//! (*fold*) a run from its events. Each layer of the runtime has a `Services` struct that extends the one of the layer
+//! below.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -79,7 +81,7 @@ impl Services {
             .check_parsed(parsed, &self.tools.current(), &self.limits)
     }
 
-    /// The run as its durable events make it.
+    /// Loads a run's durable events, and folds them into its state.
     pub(crate) async fn load(&self, run: RunId) -> Result<Option<Run>, LoadError> {
         match self.store.load(run).await? {
             Some(image) => self.fold(&image).map(Some),
@@ -112,8 +114,8 @@ impl AsRef<RuntimeMetrics> for Services {
     }
 }
 
-/// A layer of services in the hands of an actor, which is counted as alive as long as it holds them: however
-/// an actor ends, its state is dropped.
+/// An actor's handle to its services, which also counts the actor as alive in the metrics. The count is reliable
+/// because an actor's state is dropped however the actor ends.
 #[derive(Debug)]
 pub(crate) struct ActorGuard<S: AsRef<RuntimeMetrics> = Services> {
     services: Arc<S>,

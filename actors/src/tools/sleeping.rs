@@ -1,5 +1,5 @@
-//! Steps that sleep until a breaker or a pause of their tool ends. They have left the tool's queue, so that their runs
-//! need no slot, but operators count them among the calls that wait.
+//! Counts the steps that sleep until their tool's circuit breaker closes or its pause ends. They have left the tool's
+//! queue, so that their runs need no slot, but operators should still see them among the waiting calls.
 //!
 //! This is only in memory: after a start or a handover, a step is counted again when it next asks its tool.
 
@@ -19,7 +19,7 @@ type Sleepers = HashMap<RunId, BTreeMap<StepIndex, Sleeper>>;
 #[derive(Debug, Default)]
 pub(crate) struct SleepingCalls {
     runs: Mutex<Sleepers>,
-    /// Spares the events of all runs the lock while no step sleeps.
+    /// Lets `note` skip the lock, which it would take for the events of every run, while no step sleeps.
     has_any: AtomicBool,
 }
 
@@ -55,8 +55,8 @@ impl SleepingCalls {
         });
     }
 
-    /// Follows the durable events of a run: a refusal has the exact end of the sleep, and any other event of the step
-    /// ends it.
+    /// Applies a run's durable events. A failed attempt gives the exact end of a step's sleep, and any other event of
+    /// the step ends the sleep.
     pub(crate) fn note(&self, run: RunId, records: &[Record]) {
         if !self.has_any.load(Ordering::Relaxed) {
             return;

@@ -1,4 +1,5 @@
-//! How long a call may wait for its permit, for which causes, and where in the queue.
+//! The policy for a call that waits for a permit of its tool: how long it may wait, for which causes (a breaker, a
+//! pause, the rate, a busy tool), and at which position in the queue.
 
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ pub(crate) struct WaitLimit {
 }
 
 impl WaitLimit {
-    /// A try waits for permits and not for breakers.
+    /// The limit of a one-off call, such as a dry run, which waits for permits but not for breakers.
     pub(crate) const TRY: Self = Self {
         limit: Duration::ZERO,
         for_all: false,
@@ -43,7 +44,7 @@ impl WaitLimit {
         Self { since, ..self }
     }
 
-    /// What is left of it after a time.
+    /// The limit that remains after the call has `waited`.
     #[must_use]
     pub(crate) fn after(self, waited: Duration) -> Self {
         Self {
@@ -60,8 +61,8 @@ impl WaitLimit {
         }
     }
 
-    /// Whether a call that has waited for so long may wait for this pause. Without a limit of its own a
-    /// step waits for one more, however long.
+    /// Whether a call that has already `waited` may also wait for this pause. If the step has no limit of its own, the
+    /// pause may be of any length, as long as the default limit has not passed yet.
     pub(crate) fn allows(self, waited: Duration, pause: Duration) -> bool {
         let pause = if self.for_all { pause } else { Duration::ZERO };
         waited + pause < self.limit
@@ -75,7 +76,8 @@ impl WaitLimit {
         }
     }
 
-    /// The limit for a call that is blocked like this. A cap may only need a moment to get a permit from its owner.
+    /// The limit for a call that is blocked for this reason. A call that a cap (a cluster-wide limit) blocks gets a
+    /// minimum wait, since the node may need a moment to fetch a permit from the cap's owner.
     #[must_use]
     pub(super) fn behind(self, blocked: &Blocked) -> Self {
         match blocked.cap.is_some() && self.for_all {

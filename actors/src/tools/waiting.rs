@@ -1,13 +1,15 @@
-//! Records in its run that a call waits in the queue of its tool: for a place, the rate, a cap or a breaker.
+//! Records in a run's journal that a call is waiting in its tool's queue: for a free slot, the rate limit, a
+//! cluster-wide limit (a *cap*) or a circuit breaker.
 //!
 //! ```text
 //!   acquire ──┬── within 200 ms ───────────────────────────────────────────────> the permit
 //!             └── CallQueued, again for a new reason ── CallAdmitted ── durable ──┘
 //! ```
 //!
-//! Recovery and cancellation rely on the last arrow: a call that is recorded as waiting has had no effect and costs nothing.
-//! Pure calls of tools skip it, since a permit that is held through a sync cuts the capacity of a fast tool. Their
-//! `CallAdmitted` may be refused or lost; their outcome ends the wait then, and a cancellation kills their actor.
+//! A call that was recorded as waiting begins only when `CallAdmitted` is durable. Recovery and cancellation rely on
+//! that: such a call has had no effect and costs nothing. Pure calls of tools skip this sync, since holding a permit
+//! through it would cut the capacity of a fast tool. If their `CallAdmitted` is refused or lost, their outcome ends the
+//! wait, and a cancellation kills their actor.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -24,7 +26,7 @@ use crate::support::clock::Clock;
 use crate::support::error::ChangeError;
 use crate::tools::entry::{CallPermit, Refused, ToolEntry};
 
-/// Gets the verdict on an input once that is durable.
+/// Receives whether the run accepted a command, once the result is durable.
 pub(crate) type Verdict = oneshot::Sender<Result<(), ChangeError>>;
 
 /// The port through which a call reaches the actor of its run.
@@ -33,7 +35,7 @@ pub(crate) trait RunInputs: std::fmt::Debug + Sync {
     fn send_input(&self, actor: ActorId, input: Command, verdict: Option<Verdict>);
 }
 
-/// The way from an attempt to its run, for recording that its call waits.
+/// Lets an attempt tell its run that its call is waiting, and when the wait ends.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WaitRecorder<'a> {
     pub(crate) run: &'a dyn RunInputs,

@@ -1,4 +1,6 @@
-//! Concurrency keys: no more runs of a key are active than its limit, and the others wait in order.
+//! Concurrency keys, which limit how many runs with the same key are active at once. Each key has a *line*, a FIFO
+//! queue in rows that all nodes share, and an active run holds one of its *places* (slots). On each node, a background
+//! task, the *keeper*, admits that node's waiting runs.
 //!
 //! ```text
 //!   submit, retry ── entry ──> line (shared rows) <── keeper ── Command::Admit ──> the run

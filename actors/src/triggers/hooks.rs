@@ -26,12 +26,12 @@ pub use refusals::{Refusal, RefusalReason};
 /// The headers of a request by their names in lower case. The values of a repeated one are joined by commas.
 pub type Headers = BTreeMap<String, String>;
 
-/// The hook that a name has at the moment.
+/// The hook that is currently configured under a name.
 #[derive(Clone, Debug)]
 pub struct NamedHook {
     pub(crate) name: String,
     pub(crate) hook: Arc<Hook>,
-    /// Otherwise it is that of a stored plan.
+    /// Whether the hook belongs to a workflow, and not to a stored plan.
     pub(crate) is_of_workflow: bool,
 }
 
@@ -49,7 +49,7 @@ pub struct Verified {
     /// Without credentials and signatures.
     pub(crate) headers: Headers,
     pub(crate) signed: signature::Signed,
-    /// The text of the event, if that came in a form.
+    /// The JSON text of the event, if it came in a field of a form.
     pub(crate) form_text: Option<String>,
 }
 
@@ -66,7 +66,7 @@ impl Verified {
     }
 }
 
-/// What a webhook comes to.
+/// What to do with a verified webhook.
 #[derive(Debug)]
 pub enum Verdict {
     /// This request is to be submitted. It has the id of its run.
@@ -75,7 +75,7 @@ pub enum Verdict {
     Duplicate(RunId),
     /// `when` is false, or the sender only reports on the webhook itself.
     Ignored,
-    /// Slack checks the address, and wants this text back.
+    /// Slack is verifying the URL, and expects this text in the response.
     Challenge(String),
 }
 
@@ -84,7 +84,7 @@ pub enum Verdict {
 pub enum Acceptance {
     /// It has started a run.
     Started,
-    /// An earlier copy has.
+    /// An earlier copy of it started the run.
     Duplicate,
     /// It was [ignored](Verdict::Ignored).
     Ignored,
@@ -122,7 +122,7 @@ type Compiled = (String, Option<Arc<Hook>>);
 /// What a node keeps in memory about hooks.
 #[derive(Debug)]
 pub(crate) struct Hooks {
-    /// By the names of stored plans, so that a request which nobody has signed makes the node read no plan.
+    /// The hooks of stored plans by name, cached so that an unsigned request cannot make the node read a plan.
     compiled: Mutex<HashMap<String, Compiled>>,
     pub(crate) refusals: Refusals,
 }

@@ -1,4 +1,5 @@
-//! Subscriptions, and the way of a notification from a run's turn to its receiver.
+//! Outgoing notifications: subscriptions, and how a run's events reach a subscriber. A *turn* is one batch of a run's
+//! events, a *mark* is an outbox row for that batch, and a *delivery* is a run that sends one message.
 //!
 //! ```text
 //!   turn ──> mark ── sync ──> append ── sync ──> deliveries are created ──> mark is deleted       outbox
@@ -8,8 +9,8 @@
 //!                        a run: the stored plan, or one step that signs and posts                 attempt
 //! ```
 //!
-//! A mark is durable before the events that it announces, so none is missed. A delivery is created only from durable
-//! events, and its id follows from them, so creating it twice is harmless.
+//! The outbox row is synced before its batch of events, so the sweeper finds undelivered notifications after a crash. A
+//! delivery is created only from durable events, and its id is derived from them, so creating it twice is harmless.
 
 mod attempt;
 pub(crate) mod delivery;

@@ -1,6 +1,7 @@
-//! Chat passes: what a page without a token of the API may do with one thread, and for how long.
+//! A *chat pass* lets a browser page that has no API token chat with one thread for a limited time. The application's
+//! backend (the *maker*) requests it with an `Order`, and `Sight` says what the page may see.
 //!
-//! A pass is stored nowhere. Its token holds all of it, encrypted, since the page must not read its inputs and labels.
+//! A pass is not stored. Its token contains all of it, encrypted, since the page must not read its inputs and labels.
 
 use std::sync::Arc;
 
@@ -15,14 +16,14 @@ use serde_json::Value;
 use super::threads::marks::EraseMarks;
 use crate::mail::submit::{Request, Terms, WorkflowRun};
 
-/// What the paths that a pass opens begin with.
+/// The prefix of the URL paths to which a pass gives access.
 pub const PATH: &str = "/chat/";
 /// The parameter of a workflow that gets the text of a message.
 pub const TEXT: &str = "text";
 /// The parameter that gets its files.
 pub const FILES: &str = "files";
 
-/// A pass as its maker asks for it, before any check.
+/// A request for a pass, before it is validated.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Order {
@@ -43,7 +44,7 @@ pub struct Order {
 }
 
 impl Order {
-    /// One without a maker, labels or any right beyond the default.
+    /// An order without a maker, labels or any right beyond the default.
     pub fn new(workflow: Arc<str>, until: Timestamp) -> Self {
         Self {
             maker: None,
@@ -57,11 +58,11 @@ impl Order {
     }
 }
 
-/// What a pass allows. Tokens in use have it as it stands here: new fields need `#[serde(default)]`.
+/// What a pass allows. Issued tokens contain this struct as it is serialized, so new fields need `#[serde(default)]`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Pass {
-    /// Names it in the record, and opens nothing.
+    /// Identifies the pass in the journal. It grants no access by itself.
     pub id: Arc<str>,
     /// The name of the token that has made it, which is also the submitter of its runs.
     pub maker: Option<Arc<str>>,
@@ -80,11 +81,11 @@ pub struct Pass {
     pub regenerate: bool,
     /// When it expires.
     pub until: Timestamp,
-    /// The erasures of its thread and its tenant that had begun before it was made.
+    /// The last erasures of the thread and its tenant when the pass was made. A later erasure revokes the pass.
     pub marks: EraseMarks,
 }
 
-/// What the link to one file of a thread allows. Links in use have it as it stands here.
+/// What the link to one file of a thread allows. Issued links contain this struct as it is serialized.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct FileGrant {
@@ -92,9 +93,10 @@ pub struct FileGrant {
     pub thread: Thread,
     /// When the pass expires for which the link was made.
     pub until: Timestamp,
-    /// The marks of that pass.
+    /// The erasures that the pass knew of. A later erasure revokes the link.
     pub marks: EraseMarks,
-    /// The turn in which a shown call has returned the file, which the thread then need not name.
+    /// The turn in which a call that the page may see returned the file. If this is set, the thread need not refer to
+    /// the file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<RunId>,
 }
@@ -125,7 +127,7 @@ impl Pass {
             && run.thread().map(Thread::line) == Some(self.thread.line())
     }
 
-    /// What the record says of its message with this id.
+    /// The data that the journal records about a message which was sent with this pass.
     pub fn sent(&self, message: &str, replaces: Option<RunId>) -> Sent {
         let mut fixed = Value::Object(self.sight.fixed.clone());
         fixed.sort_all_objects();
@@ -156,7 +158,7 @@ impl Pass {
         };
         Request {
             id: Some(id),
-            // With it, another content for this id is refused.
+            // With an idempotency key, a message that reuses this id with other content is refused.
             key: Some(key),
             by: self.maker.clone(),
             terms: Some(Box::new(terms)),

@@ -1,4 +1,5 @@
-//! What triggers and the service for workers use beyond the services of models.
+//! The shared state of the runtime's triggers layer: task queues, webhooks, notifications, concurrency keys and
+//! threads. It extends the `Services` of the models layer, and the code that serves workers uses it too.
 
 use std::sync::{Arc, PoisonError, RwLock, Weak};
 
@@ -30,7 +31,7 @@ pub(crate) struct Services {
     pub(crate) threads: LocalThreads,
     /// Notified when schedules or the owned shards have changed.
     pub(crate) schedules_changed: Notify,
-    /// Runs of all shards and nodes, once they are connected.
+    /// The port for reaching a run on any shard or node, once it is connected.
     pub(crate) runs: RwLock<Option<Weak<dyn Runs>>>,
 }
 
@@ -54,13 +55,13 @@ impl Services {
         }
     }
 
-    /// Runs of all shards and nodes; `None` before they are connected, and when the node is closed.
+    /// The port for reaching a run on any shard or node; `None` before it is connected, and when the node is closed.
     pub(crate) fn runs(&self) -> Option<Arc<dyn Runs>> {
         let runs = self.runs.read().unwrap_or_else(PoisonError::into_inner);
         runs.as_ref()?.upgrade()
     }
 
-    /// Connects the runs of all shards and nodes, in place of those that were connected before.
+    /// Connects the port for reaching runs on any shard or node, replacing the previous one.
     pub(crate) fn connect(&self, runs: Weak<dyn Runs>) {
         let mut connected = self.runs.write().unwrap_or_else(PoisonError::into_inner);
         *connected = Some(runs);

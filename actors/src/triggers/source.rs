@@ -1,4 +1,5 @@
-//! The run that a fork, a replay or a case of an evaluation is made from.
+//! Loads the *source*: the run from which a fork, a replay or a case of an evaluation is made. Its large values
+//! (payloads) are read on demand, up to a limit.
 
 use crane_core::payload::Payload;
 use crane_core::{Json, Run, RunId, limits};
@@ -7,7 +8,7 @@ use crate::mail::submit::{SubmitError, read_to_submit};
 use crate::support::error::finding;
 use crate::triggers::services::Services;
 
-/// A copy of that run.
+/// An in-memory copy of the source run.
 pub(crate) struct Source<'a> {
     pub(crate) services: &'a Services,
     pub(crate) run: Run,
@@ -23,7 +24,7 @@ impl<'a> Source<'a> {
         Ok(Self { services, run })
     }
 
-    /// The value itself, or that of a reference.
+    /// Resolves a payload reference to its value. Any other value is returned as it is.
     pub(crate) async fn whole(&self, value: &Json) -> Result<Json, SubmitError> {
         self.services
             .payloads
@@ -32,7 +33,8 @@ impl<'a> Source<'a> {
             .map_err(read_to_submit)
     }
 
-    /// What `read` makes of the run once it has the payloads that it asks for.
+    /// Calls `read` until it succeeds, each time loading the payloads that it reports as missing. `bytes` counts them
+    /// against the limit.
     pub(crate) async fn with_payloads<T>(
         &mut self,
         bytes: &mut usize,

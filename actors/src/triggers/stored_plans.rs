@@ -130,7 +130,7 @@ pub(crate) async fn put(
         };
         let is_new = before.is_none();
         let parts = parts(text.as_str()).map(|part| Some(Json::from_value(&part.into())));
-        // What the old text has in addition is deleted.
+        // If the old text had more parts, delete the extra ones.
         let parts = parts.chain(std::iter::repeat_n(None, old.saturating_sub(new.parts)));
         write.rows = (0..).map(|part| text_key(name, part)).zip(parts).collect();
         write.rows.insert(head_key(name), Some(new.to_row()));
@@ -187,7 +187,7 @@ pub(crate) async fn version(store: &dyn RunStore, name: &str) -> Result<Option<S
     Ok(head(store, name).await?.map(|(_, head)| head.version))
 }
 
-/// The first stored plans behind the name `after`, by name.
+/// Lists stored plans in name order, starting after the name `after`.
 pub(crate) async fn list(
     store: &dyn RunStore,
     after: Option<&str>,

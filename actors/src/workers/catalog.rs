@@ -1,4 +1,5 @@
-//! Declarations in the store, and from there into the registry.
+//! The catalog of tools and workflows that workers declare. It validates a declaration, stores it, and installs it in
+//! the node's registry and task queues.
 //!
 //! A tool has the row `NAME/` and a row `NAME/HASH` for each of its schemas, in a shared table. One write changes
 //! them all, if the first is still as it was read.
@@ -78,8 +79,8 @@ pub(super) async fn declare(
     Ok(record)
 }
 
-/// Adds the schema of a worker that takes no new runs to the older ones of a tool, and returns its hash. Only a tool
-/// that is not declared gets the declaration, without the members that start runs.
+/// Declares a tool for a worker that takes no new runs, and returns the hash of its schema. The schema is added as an
+/// older one. The definition is used only if the tool is not declared at all, and then without its schedule and hook.
 pub(super) async fn declare_older(
     services: &Services,
     name: &ToolName,
@@ -137,7 +138,8 @@ async fn check(
     Ok(format!("{:032x}", Json::from_value(&sorted).fingerprint()).into())
 }
 
-/// The stored schemas with this one at `place`. Only a new schema displaces old ones, and then those that no worker serves.
+/// The stored schemas, with this one inserted at the index `place`. Old schemas are dropped only when a new one is
+/// added, and then those that no worker serves.
 fn with_schema(
     services: &Services,
     stored: Option<&CatalogRecord>,
@@ -270,7 +272,7 @@ pub(crate) async fn learn_for(services: &Services, plan: &Value) -> Result<(), E
     Ok(())
 }
 
-/// By the time of day, so that revisions also grow over a restore from a backup.
+/// Revisions follow the wall clock, so that they also increase after a restore from a backup.
 fn next_revision(services: &Services, record: &CatalogRecord) -> i64 {
     services.clock.now().0.max(record.revision + 1)
 }
@@ -440,7 +442,8 @@ fn install(services: &Services, record: CatalogRecord) {
     queues.wake_sessions();
 }
 
-/// A change of the delivery counts from when this node learns of it, which may be long after its revision.
+/// Since when this node has given out the tool's tasks with its current delivery guarantee. A change counts from when
+/// the node learns of it, which may be long after its revision.
 fn delivery_since(
     new: &CatalogRecord,
     old: Option<&DeclaredTool>,

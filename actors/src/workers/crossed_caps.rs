@@ -1,6 +1,7 @@
-//! Warns the runs of this node whose calls wait for each other's places under caps.
+//! Detects deadlocks between *caps* (cluster-wide concurrency limits), and warns this node's runs that are involved. A
+//! deadlock is a cycle (a *circle*) of caps in which all slots of each are held by calls that wait for the next.
 //!
-//! The nodes do not answer at one instant, so a circle counts only if two looks in a row have found it.
+//! The nodes do not answer at the same instant, so a cycle counts only if two consecutive checks found it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -15,10 +16,10 @@ use crate::mail::queued::Queued;
 use crate::mail::shards::Shards;
 use crate::triggers::services::Services;
 
-/// A caller with the step of its function, and the caps of its circle.
+/// A deadlocked caller with the step of its function, and the names of the caps in its cycle.
 type Member = ((Lender, StepIndex), Vec<Arc<str>>);
 
-/// Looks until the node goes down.
+/// Checks for deadlocks regularly, until the node stops.
 pub(super) async fn watch(services: &Weak<Services>, shards: &Weak<Shards>) {
     let mut looks = BTreeMap::<Member, u8>::new();
     loop {

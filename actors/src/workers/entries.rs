@@ -1,4 +1,5 @@
-//! The way of entries from the task service to their runs, and of the answers back.
+//! Delivers *entries* to their runs, and returns the runs' answers to the worker. An entry is the message in which a
+//! workflow's function reports its new calls and results.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +24,7 @@ use crate::tasks::messages::{Entries, SessionId};
 use crate::tasks::token::TaskId;
 
 impl TaskService {
-    /// Lets the calls fail whose options a node of the cluster would not follow.
+    /// Marks calls as refused if they use an option that a node of an older release would ignore.
     async fn refuse_new_options(&self, entries: &mut [Entry]) -> Result<(), Error> {
         for entry in entries {
             for call in &mut entry.calls {
@@ -38,8 +39,8 @@ impl TaskService {
         Ok(())
     }
 
-    /// Has the runs of this node decide entries; one answer for each, in order. An entry that is not durable in time
-    /// gets `later`. Dropping the future takes nothing back.
+    /// Passes entries to this node's runs, and returns one answer for each, in order. An entry that is not durable in
+    /// time gets the answer `later`. Dropping the future cancels nothing.
     ///
     /// # Errors
     /// As [`TaskService::update`].
@@ -80,7 +81,7 @@ impl TaskService {
         }
         let (mut answers, mut is_kept) = (Vec::with_capacity(sent.len()), false);
         let mut refused = Vec::new();
-        // From the last, which comes last, so that this task is woken once.
+        // Await the last answer first. It arrives last, so this task is woken only once.
         for each in sent.into_iter().rev() {
             let Some((id, suspends, reports, answer)) = each else {
                 answers.push((None, Answer::over(OverReason::Stale)));
@@ -97,7 +98,8 @@ impl TaskService {
         if !late::keep_refused(services, refused).await {
             return Ok(vec![Answer::later(); answers.len()]);
         }
-        // A function that waits for a cap is not suspended, and a full worker would ask again at once.
+        // Delay the answer: a function that waits for a cluster-wide limit is not suspended, and a full worker would
+        // ask again at once.
         if may_be_kept && is_kept {
             tokio::time::sleep(limits::TASK_SWEEP).await;
         }
@@ -188,7 +190,8 @@ fn is_cut_short(answer: &Answer) -> bool {
     )
 }
 
-/// The lease only names the session. The run's actor replaces it with the one that the queues have.
+/// Builds the run's input for an entry. Its lease is a placeholder that only names the session, and the run's actor
+/// replaces it with the lease from the task queues.
 fn input(id: TaskId, session: &SessionId, room: usize, entry: Entry) -> Box<EntryInput> {
     Box::new(EntryInput {
         step: id.step,

@@ -1,4 +1,4 @@
-//! For which run a worker stores or reads a file.
+//! Finds the run on whose behalf a worker stores or reads a file, from the token of its task.
 
 use crane_core::RunId;
 use crane_store::Error;

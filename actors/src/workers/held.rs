@@ -1,4 +1,6 @@
-//! Offers the code versions of the workers to the held runs of this node, which are not in memory.
+//! Tells this node's *held* runs which code versions the workers serve, so that they can continue on another version. A
+//! run is held when its workflow's code has diverged from its record. Such runs are not in memory, so they are listed
+//! from the store.
 
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
@@ -18,7 +20,8 @@ use crate::support::error::ChangeError;
 use crate::support::supervised::{fail_point, supervise};
 
 impl Sweeper {
-    /// Does so whenever a version appears, and for each shard that the node gets.
+    /// Starts the task that offers the versions to held runs whenever a version appears, and whenever the node gets a
+    /// shard.
     pub(super) fn start_offering(&self) {
         let appeared = self.services.tasks.lock().rosters.appeared.clone();
         let (services, shards) = (Arc::downgrade(&self.services), Arc::downgrade(&self.shards));
@@ -37,7 +40,8 @@ impl Sweeper {
         });
     }
 
-    /// `done` has the terms of the shards whose held runs know the present versions.
+    /// Offers the current versions to the held runs that have not seen them. `done` has the shards, each with its
+    /// epoch, in which that is complete.
     async fn offer_to_new(&self, done: &mut HashSet<Fence>) {
         let owned = HashSet::from_iter(self.services.fences());
         let served = {

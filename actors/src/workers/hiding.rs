@@ -1,5 +1,5 @@
-//! Makes the values of an entry fit for the journal: written as Crane writes JSON, and with secrets and links hidden.
-//! No input or output is parsed.
+//! Prepares the values that a workflow's function reports (in an *entry*) for the journal: it normalizes their JSON,
+//! and masks secrets and links. Inputs and outputs are processed as text, without being parsed into values.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crane_core::{Json, json, limits, number};
 
 use crate::ports::secrets::Secrets;
 
-/// Changes all that the journal would keep of an entry.
+/// Normalizes and masks every part of an entry that the journal would store.
 pub(super) fn hide_in(secrets: &Secrets, entry: &mut Entry) {
     for result in &mut entry.results {
         result.is_changed = hide_end(secrets, &mut result.output, &mut result.error);
@@ -56,7 +56,7 @@ pub(super) fn error_log(secrets: &Secrets, sent: &[Arc<str>]) -> Vec<Arc<str>> {
     sent.iter().map(hide).collect()
 }
 
-/// Returns whether a reader would get another output than the one that was sent.
+/// Normalizes and masks an output or an error. Returns whether the stored output differs from the one that was sent.
 fn hide_end(secrets: &Secrets, output: &mut Option<Json>, error: &mut Option<RaisedError>) -> bool {
     if let Some(error) = error {
         error.message = error_text(secrets, error.message.take());
@@ -95,7 +95,7 @@ fn hide_changes(secrets: &Secrets, changes: &mut Option<Json>) -> bool {
     is_changed
 }
 
-/// A value as it is stored, and whether that is another one.
+/// A value in its stored form, and whether its content differs from what was sent.
 fn hide_value(secrets: &Secrets, sent: &Json) -> serde_json::Result<(Json, bool)> {
     let written = exact(sent)?;
     let is_rewritten = written != *sent && loses_something(sent.as_str());
@@ -104,7 +104,8 @@ fn hide_value(secrets: &Secrets, sent: &Json) -> serde_json::Result<(Json, bool)
     Ok((hidden, is_changed))
 }
 
-/// The input of a local call is only shown. That of any other call is what its target gets, so it stays as it is.
+/// Normalizes a call's input. Only the input of a local call is masked, since it is merely displayed. Any other input
+/// is passed to the call's target, and must stay as it is.
 fn hide_input(secrets: &Secrets, call: &mut Call) {
     for part in [&mut call.input, &mut call.wait] {
         match part.take().as_ref().map(exact).transpose() {
@@ -131,7 +132,7 @@ fn hide_input(secrets: &Secrets, call: &mut Call) {
     }
 }
 
-/// The text and the arguments of an approval are made from the input, and are only shown too.
+/// Masks the text and the arguments of an approval, which are made from the input and are also merely displayed.
 fn hide_question(secrets: &Secrets, options: &mut Json) {
     let mut read = exact(options)
         .map(|exact| exact.to_value())

@@ -1,4 +1,6 @@
-//! How tasks come into the queues: from a step that starts, and from a run that was loaded.
+//! Puts *tasks* (step attempts that workers execute) into the task queues: when a step starts, and again when a run is
+//! loaded after a restart or a takeover. It also prepares each task's input, by filling in secrets and links and
+//! checking it against the tool's schema.
 
 use std::sync::Arc;
 
@@ -42,7 +44,8 @@ impl Sweeper {
             return;
         }
         let (id, mut content) = (task.id, content_of(services, run, &start));
-        // A later attempt is recorded at once, so that crashes in a row do not poison a step that only waits.
+        // A later attempt is recorded as waiting at once, so that repeated crashes are not blamed on a step that only
+        // waits.
         if services.admission.slots.is_short() || id.attempt.0 > 1 {
             task.due = task.since;
         }
@@ -74,7 +77,8 @@ impl Sweeper {
         });
     }
 
-    /// Checks a large input against its tool when there is room for that. It is filled in again for its worker.
+    /// Checks a large input against its tool's schema once there is memory for it. Its secrets and links are filled in
+    /// again when the worker fetches it.
     async fn prepare_large(
         self,
         id: TaskId,
@@ -99,7 +103,8 @@ impl Sweeper {
         self.prepared(id, prepared);
     }
 
-    /// The input of a task is ready, or cannot be made. A worker that holds the task has it already.
+    /// Sets a task's prepared input, or fails the task if preparing it failed. A task that a worker holds does not
+    /// fail, since the worker already has the input.
     pub(super) fn prepared(&self, id: TaskId, content: Result<TaskContent, ToolError>) {
         let content = match content {
             Ok(content) if !thread::is_whole(&content) => {
@@ -116,8 +121,8 @@ impl Sweeper {
         });
     }
 
-    /// Makes the queues agree with a run that was loaded. Returns the inputs that keep its tasks from being taken
-    /// for lost attempts.
+    /// Makes the queues agree with a run that was loaded. Returns the commands that keep the run from treating its
+    /// tasks as lost attempts.
     pub(crate) fn adopt(&self, run: &Run, term: &Arc<ShardTerm>) -> Vec<Command> {
         let services = &self.services;
         let calls = run
@@ -191,7 +196,8 @@ impl Sweeper {
         let mut lags = self.services.rewinds.is_ahead_of(&run);
         for id in tasks {
             while self.services.tasks.lock().task(id).is_some() && !self.services.is_stopping() {
-                // No task leaves without its input, and the record of a rewind ends those that must not leave.
+                // Have the run record the rewind first, which ends the tasks that must not be given out. Until then
+                // they have no input, so no worker gets them.
                 if lags {
                     lags = !matches!(
                         self.shards.ask(id.run, Command::TimerFired).await,
@@ -289,8 +295,8 @@ fn task_of(
     Some(task)
 }
 
-/// The task of a running attempt that outlives its node: the journal shows where it is, or it is at most once and
-/// so cannot have left without a record.
+/// The task of a running attempt, if it survives the loss of its node. That is so if the journal shows where the task
+/// is, or if it is at most once and so cannot have been given out without a record.
 fn surviving(
     services: &Services,
     run: &Run,

@@ -1,4 +1,5 @@
-//! Keeps the results of at-most-once calls that come after the end of their attempts, and adds them to runs that are read.
+//! Stores *late results*: results of at-most-once calls that arrive after their attempt has ended. They tell a person,
+//! or the run itself, what became of a call whose outcome was unknown, and are added to a run when it is read.
 //!
 //! Each is an [attachment](crane_store::attach) of its run, so any node can write it. One more attachment says that a
 //! run has any, which spares the readers of other runs a read for each call.
@@ -75,7 +76,7 @@ fn if_certain(message: &Arc<str>) -> Option<Arc<str>> {
     (!Cause::of(message).is_outcome_unknown()).then(|| message.clone())
 }
 
-/// Keeps the reports that a person needs, reading each run once. Returns their fates in the order of their runs.
+/// Stores the reports that are still needed, reading each run once. Returns what became of each, ordered by run.
 pub(super) fn keep(
     services: &Services,
     reports: Vec<(TaskId, Report)>,
@@ -145,7 +146,8 @@ async fn keep_one(
     let mut late = LateResult::new(address, attempt, services.clock.now());
     let is_needed = |it: &Json| it.size() <= limits::LATE_OUTPUT_BYTES || run.doubt(step).is_some();
     match report.end {
-        // Its task is gone, which alone could find these links in every encoding.
+        // Store only the size of an output that is too large or may contain links. Only the task, which is gone, could
+        // mask those links in every encoding.
         End::Output(output) if run.may_have_given_links(step) || !is_needed(&output) => {
             late.output_bytes = Some(output.size())
         }
@@ -180,7 +182,8 @@ async fn keep_one(
     Ok(Keeping::Kept)
 }
 
-/// Brings a late success to its call in doubt. If the run cannot be reached, the worker has to send it again.
+/// Delivers a late successful result to its call in doubt, which settles the call. If the run cannot be reached, the
+/// worker has to send the result again.
 async fn settle(services: &Services, run: RunId, late: LateOutput) -> Result<(), Error> {
     let stopping = || Error::Unavailable("the node is stopping".into());
     match services
@@ -198,7 +201,7 @@ async fn settle(services: &Services, run: RunId, late: LateOutput) -> Result<(),
 /// Sets the content of a result, with secrets and links hidden.
 fn fill(services: &Services, late: &mut LateResult, end: End) {
     match end {
-        // With room for what is around it, for readers that limit the depth of JSON.
+        // Check that the output still parses with extra nesting around it, for readers that limit the depth of JSON.
         End::Output(sent) => match crane_core::json::exact(&sent) {
             Ok(output)
                 if serde_json::from_str::<serde_json::Value>(&format!(

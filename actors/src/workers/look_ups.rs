@@ -1,5 +1,8 @@
-//! The tasks that look up calls in doubt. Workers announce their queues in polls, and nothing declares those, so no
-//! plan, agent or list of tools can name one.
+//! Queues *look-ups*: tasks in which a worker checks whether a call with an unknown outcome (a call *in doubt*) took
+//! effect.
+//!
+//! Workers name the queues of look-ups in their polls. These queues are never declared as tools, so no plan, agent or
+//! list of tools can refer to one.
 
 use std::sync::{Arc, Weak};
 
@@ -36,7 +39,7 @@ impl Sweeper {
         let Some((doubt, target)) = doubt.zip(run.tool(step)) else {
             return;
         };
-        // It gets the key and the secrets of the call.
+        // The look-up gets the idempotency key and the secrets of the original call.
         start.attempt = doubt.attempt;
         let queue = std::mem::replace(&mut start.tool, target.clone());
         let (id, now) = (
@@ -82,7 +85,7 @@ impl Sweeper {
         });
     }
 
-    /// The inputs that tell a loaded run which of its look-ups have ended with its earlier owner.
+    /// The commands that tell a loaded run which of its look-ups were lost with its previous owner.
     pub(super) fn lost_look_ups(&self, run: &Run) -> Vec<Command> {
         let lost = |step| {
             let attempt = run.look_up(step)?;
@@ -103,7 +106,7 @@ impl Sweeper {
     }
 }
 
-/// Gives a queue of look-ups the terms that a tool has from its declaration.
+/// Gives a queue of look-ups a fixed definition, in place of the declaration that a tool would have.
 fn open_queue(queues: &mut TaskQueues, name: &ToolName) -> Option<()> {
     let queue = Some(queues.queue(name)).filter(|queue| queue.tool.is_none())?;
     let record = Arc::new(CatalogRecord {
@@ -140,7 +143,8 @@ fn open_queue(queues: &mut TaskQueues, name: &ToolName) -> Option<()> {
     Some(())
 }
 
-/// The bodies that workers name to this node after the end of their attempts.
+/// Tells a run whether a call's code may still be running after its attempt ended, from what workers report to this
+/// node.
 #[derive(Debug)]
 pub(crate) struct ReportedBodies(Weak<Services>);
 

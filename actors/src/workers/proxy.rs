@@ -1,4 +1,5 @@
-//! The way of a request from the task service to its run, and to the response that the run gives it.
+//! The node's side of the model proxy, through which a workflow's code sends requests to model providers. It parses a
+//! request, has the run record it as a call, and returns either the live response or the one that was recorded earlier.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -125,7 +126,8 @@ impl TaskService {
         }
     }
 
-    /// The warnings are on their way to the run before the function has its answer.
+    /// Warns the run about headers of the caller that the proxy does not pass on. The warnings are sent before the
+    /// function gets its response.
     fn warn_of_dropped(
         &self,
         id: TaskId,
@@ -148,7 +150,8 @@ impl TaskService {
         }
     }
 
-    /// A request that `follows` one which the run has matched is sure of its key, and so of its place once it is sent.
+    /// Sends a request to its run, and waits for the decision. If the request `follows` one that the run has already
+    /// matched, its key is known to be valid, so its position among the calls is fixed as soon as it is sent.
     async fn decide_request(
         &self,
         id: TaskId,
@@ -212,7 +215,8 @@ impl TaskService {
         let answer = replayed.response;
         let mut headers = vec![("content-type".to_owned(), answer.content_type.clone())];
         if !StoredAnswer::is_recorded(answer.status) {
-            // The client has slept between its tries when the error was new, and need not do so in each replay.
+            // The client already slept between its retries when the error first occurred, and need not do so in each
+            // replay.
             headers.push(("retry-after-ms".to_owned(), "1".to_owned()));
         }
         let head = ResponseHead {
@@ -237,7 +241,7 @@ impl TaskService {
 /// A request, the name of the entry that serves it, and what its run gets of it.
 type Parsed = (Arc<HeldRequest>, Arc<str>, Option<Arc<RequestDigest>>);
 
-/// Reads a request of a run; a large one on a thread that no run needs.
+/// Parses a request of a run. A large one is parsed on a blocking thread, so that it delays no run.
 async fn parse(
     services: &Arc<Services>,
     run: RunId,

@@ -1,4 +1,5 @@
-//! What the task service does for the frontends that relay their sessions to this node.
+//! Serves workers that poll another node. That node, the worker's *frontend*, relays the worker's session and its
+//! requests for tasks (*claims*) to this node, which responds with tasks, or with *hints* that it has work.
 
 use std::pin::pin;
 
@@ -13,7 +14,7 @@ use crate::tasks::messages::{PollId, SessionId, UpdateReply, WorkerUpdate};
 use crate::tasks::relay::{Hint, RelayBatch, RelayedClaim};
 
 impl TaskService {
-    /// The node that has got the last poll of a session, and whether it relays the session to this one.
+    /// The node that received a session's last poll, and whether it relays the session to this node.
     pub fn frontend_of(&self, session: &SessionId) -> Option<(NodeName, bool)> {
         self.0.services.tasks.lock().frontend_of(session)
     }
@@ -30,7 +31,8 @@ impl TaskService {
         self.0.services.tenants.label().is_some()
     }
 
-    /// Notes a relayed poll and takes what this node has for it; `None` as from [`TaskService::update`].
+    /// Applies a relayed poll, and takes the tasks that this node has for it. Returns `None` in the same case as
+    /// [`TaskService::update`].
     ///
     /// # Errors
     /// As [`TaskService::update`].

@@ -1,5 +1,5 @@
-//! What workers send about their tasks: results and progress. The store is read only for tasks that are not on the
-//! queues.
+//! Accepts the results and progress that workers report for their tasks, masks secrets in them, and passes them to the
+//! runs. The store is read only for tasks that are not in the queues.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -20,7 +20,7 @@ use crate::tasks::messages::{Acknowledgment, TaskEnd, TaskProgress};
 use crate::tasks::queues::task::{AttemptEnd, Holder};
 use crate::tasks::token::{TaskId, parts_of};
 
-/// How the attempts of a run have ended by its journal; `None` if the store has no such run.
+/// How a run's attempts ended according to its journal; `None` if the store has no such run.
 struct StoredEnds(Option<HashMap<TaskId, TaskOutcome>>);
 
 impl StoredEnds {
@@ -61,7 +61,7 @@ impl Sweeper {
             if !is_timeout {
                 queues.end_overdue(id);
             }
-            // Its end must pass the guard, and so is part of an entry.
+            // A function must report its end in an entry, where the run checks it.
             if is_foreign || !is_release && queues.task(id).is_some_and(|task| task.is_function) {
                 return Acknowledgment::Stale;
             }

@@ -1,4 +1,5 @@
-//! The handle through which the requests of workers reach the queues, from this node and from others.
+//! The entry point for workers' requests on a node: declaring tools, polling for tasks and reporting results. The
+//! requests may come from a worker directly, or through the node that it polls.
 
 use std::sync::Arc;
 
@@ -103,7 +104,8 @@ impl TaskService {
         Ok(TaskSeal::new(mac, marks.as_deref()))
     }
 
-    /// The attempt of a valid token, unless that is of a namesake in the time that a rewind has lost.
+    /// Verifies a task token, and returns its attempt. Returns `None` if the token is invalid, or belongs to an attempt
+    /// with the same numbers in a period that a rewind (a restore of the store) has lost.
     pub(super) async fn open(&self, seal: &TaskSeal, token: &str) -> Result<Option<TaskId>, Error> {
         let (services, opened) = (&self.0.services, seal.open(token));
         let Some(id) = opened.filter(|_| seal.is_old(token)) else {
@@ -339,8 +341,8 @@ impl TaskService {
         Ok(fate.unwrap_or(Keeping::NotNeeded))
     }
 
-    /// Notes that this node cannot reach another one, which may be hearing its workers. Their at-most-once calls get
-    /// one more lease.
+    /// Notes that this node cannot reach another node, to which its workers may be reporting. Their at-most-once calls
+    /// get one more lease period.
     pub fn note_partition(&self) {
         let services = &self.0.services;
         services.tasks.lock().cut_off_at = services.clock.now();
@@ -351,7 +353,8 @@ impl TaskService {
         self.0.has_lease()
     }
 
-    /// A hold for the output of a task. If the task is on this node, waiting for room does not use up its timeout.
+    /// A memory reservation for a task's output. If the task is on this node, waiting for memory does not use up its
+    /// timeout.
     pub fn hold_for(&self, token: &str) -> crate::support::memory::Hold {
         let services = &self.0.services;
         let is_here = |id: &TaskId| {

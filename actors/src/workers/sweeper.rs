@@ -1,4 +1,5 @@
-//! Carries to the runs what the queues decide: that tasks wait, are taken, are lost or have taken too long.
+//! The *sweeper*: a background task that regularly checks the task queues, and sends their decisions to the runs as
+//! commands. That is how a run learns that a task is waiting, was taken by a worker, was lost or timed out.
 
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ use crate::tasks::token::TaskId;
 use crate::tools::large_input::LargeInput;
 use crate::triggers::services::Services;
 
-/// The way from the queues to the runs of this node.
+/// Connects the task queues to the runs of this node.
 #[derive(Clone, Debug)]
 pub(crate) struct Sweeper {
     pub(crate) services: Arc<Services>,
@@ -75,7 +76,7 @@ impl Sweeper {
         (self.services.lease.as_ref()).is_none_or(|lease| lease.has_time())
     }
 
-    /// Does a update in the background.
+    /// Carries out an update in the background.
     pub(crate) fn begin(&self, update: TaskUpdate) {
         let this = self.clone();
         background(async move {
@@ -124,7 +125,8 @@ impl Sweeper {
         whole.inspect_err(|error| tracing::warn!(run_id = %id.run, %error, "the input of a task cannot be read")).ok()
     }
 
-    /// A hold for the input or output of a task. While it waits, the timeout of the task moves.
+    /// A memory reservation for a task's input or output. The task's timeout is extended by the time that this waits
+    /// for memory.
     pub(super) fn hold_for(&self, id: TaskId) -> Hold {
         let services = self.services.clone();
         self.services.memory.extending_hold(move |more| {
@@ -159,7 +161,7 @@ impl Sweeper {
         };
         let verdict = until_answered(ChangeError::Lost(id.run), attempt).await;
         if let Err(ChangeError::Rejected(_)) = verdict {
-            // The attempt is over, and the actor that ended it may have died before it followed that.
+            // The attempt is over, but the actor that ended it may have died before it removed the task.
             self.services.tasks.lock().remove(id);
         }
         verdict

@@ -1,4 +1,4 @@
-//! The way of a worker's text from the task service to those who follow its run.
+//! Streams the text that a worker produces during a task to the clients that follow its run.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! What the task of a function has of its thread.
+//! Adds the thread's data, its state and its interrupted messages, to the task of a workflow's function. Large values
+//! are read from the store before the task is offered to workers.
 
 use crane_core::tool::ToolError;
 use crane_core::{Run, StepIndex, limits};
@@ -21,7 +22,8 @@ pub(super) fn given(run: &Run, code: StepIndex) -> Option<Box<GivenThread>> {
     }))
 }
 
-/// Why this step may not begin the function of a workflow that has a thread. A run from before the workflow had one goes on.
+/// The reason why this step may not start the function of a workflow that has a thread. A run that began before the
+/// workflow had a thread may continue.
 pub(super) fn refusal(run: &Run, code: StepIndex, workflow: &DeclaredTool) -> Option<String> {
     let is_own = || {
         let name = run.plan.as_ref().and_then(|plan| plan.same_as_workflow());

@@ -1,4 +1,4 @@
-//! The dry run of a declared tool: a task without a run, of which nothing is stored.
+//! The dry run (*trial*) of a tool that a worker serves: a task that belongs to no run, and of which nothing is stored.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,7 +49,7 @@ pub(crate) async fn try_out(
     if matches!(reason, WaitKind::NoWorker | WaitKind::Breaker) {
         return refused(unavailable(name, reason));
     }
-    // The result finds this node by the shard of the id.
+    // Choose an id in a shard that this node owns, since the result is routed by that id.
     let mut ids = (0..crane_core::ids::SHARD_COUNT).map(|_| new_id());
     let Some((run, term)) = ids.find_map(|run| Some((run, services.terms.open(run.shard())?)))
     else {
@@ -112,7 +112,7 @@ fn with_warning(mut error: ToolError) -> ToolError {
     error
 }
 
-/// Takes the place of the run for an input about a dry run.
+/// Handles a command for a dry run, which has no run that could receive it.
 pub(super) fn decide(queues: &mut TaskQueues, id: TaskId, input: Command) {
     let Command::StepReported {
         outcome,

@@ -1,4 +1,5 @@
-//! The question of a worker whether a call may run with its input as validation has changed it. The run decides.
+//! Answers a worker that asks whether a call may still run after its own validation changed the input, for example by
+//! converting values. The changed input may need an approval, so the run decides.
 
 use crane_core::run::{Command, Outcome, ValidatedInput};
 use crane_core::tool::ToolCatalog as _;
@@ -73,7 +74,7 @@ impl Sweeper {
         }
     }
 
-    /// A dry run has no run that could wait, so it fails instead.
+    /// Decides for a dry run. It has no run that could wait for an approval, so it fails instead.
     fn judge_trial(&self, id: TaskId, tool: &ToolName, input: &Json) -> Clearance {
         let tools = self.services.tools.current();
         if !(tools.approval(tool.as_str())).is_some_and(|rule| rule.applies(input)) {

@@ -1,4 +1,5 @@
-//! The one actor of a node that others can call. It never waits: what takes time is a task.
+//! The gateway actor, which receives the requests of other nodes. It never blocks: each request is handled in a task of
+//! its own.
 
 use std::fmt;
 use std::panic::AssertUnwindSafe;
@@ -19,17 +20,17 @@ use super::chunks::{CHUNK_BYTES, Frame, Transfers, length, piece};
 use super::envelope::{Reply, Request};
 use crate::ownership::protocol::Elapsed;
 
-/// When to try again if there are more.
+/// How long a caller is told to wait when too many requests are in progress.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 
-/// What the node does about the requests of others; the node implements it.
+/// The handler for requests from other nodes, which the node implements.
 pub trait Dispatch: Send + Sync + 'static {
     /// Answers `request`. The future is dropped when its deadline is over, and a panic in it is
     /// answered as [`Reply::Failed`].
     fn dispatch(&self, request: Request) -> BoxFuture<'static, Reply>;
 }
 
-/// All that a gateway understands: bytes, whose layout is Crane's own.
+/// The gateway's only message: a call with opaque bytes, in Crane's own format.
 #[derive(RactorClusterMessage)]
 pub(crate) enum GatewayMsg {
     #[rpc]
@@ -142,7 +143,7 @@ impl GatewayState {
         let dispatch = self.dispatch.clone();
         let (outgoing, started) = (self.outgoing.clone(), self.started);
         self.tasks.spawn(async move {
-            // Made inside, so that a panic in making it is caught as well.
+            // Create the future inside the async block, so that a panic in `dispatch` itself is caught too.
             let work = AssertUnwindSafe(async move { dispatch.dispatch(request).await });
             let reply = match tokio::time::timeout(deadline, work.catch_unwind()).await {
                 Ok(Ok(reply)) => reply,

@@ -1,4 +1,5 @@
-//! Cutting what is long, so that a small call never waits behind a large one for long.
+//! Splits long requests and replies between nodes into pieces, so that a small call never waits long behind a large
+//! one.
 //!
 //! ```text
 //!   to a node:    Whole(bytes)   or   Part(transfer, total, offset, bytes) ... the last one is answered
@@ -20,10 +21,10 @@ pub(crate) const CHUNK_BYTES: usize = 64 << 10;
 /// A transfer that gets no new piece for so long is dropped.
 const STALLED: Duration = Duration::from_secs(10);
 
-/// One call's bytes.
+/// The payload of one call to a gateway, or of its answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Frame {
-    /// All of it.
+    /// A complete message, or a fetched piece of a reply.
     Whole(Vec<u8>),
     /// A piece of a request.
     Part {
@@ -32,7 +33,7 @@ pub(crate) enum Frame {
         offset: u32,
         bytes: Vec<u8>,
     },
-    /// The piece was taken in; the next one.
+    /// Acknowledges a piece, and asks for the next one.
     GoOn,
     /// The first piece of a reply.
     Head {
@@ -40,7 +41,7 @@ pub(crate) enum Frame {
         total: u32,
         bytes: Vec<u8>,
     },
-    /// The piece of a reply from `offset` on.
+    /// Asks for the piece of a reply that starts at `offset`.
     Fetch { transfer: u64, offset: u32 },
     /// Nothing is known of this transfer, or it does not fit.
     Lost,
@@ -121,12 +122,12 @@ pub(crate) fn length(bytes: usize) -> u32 {
 #[derive(Debug)]
 struct Transfer {
     bytes: Vec<u8>,
-    /// Length that it will have, or has.
+    /// The length of the complete message.
     total: usize,
     touched: Elapsed,
 }
 
-/// What is on its way in pieces, in one direction.
+/// The messages that are being transferred in pieces, in one direction.
 #[derive(Debug, Default)]
 pub(crate) struct Transfers {
     known: BTreeMap<u64, Transfer>,
@@ -227,7 +228,7 @@ impl Transfers {
     }
 }
 
-/// A piece that does not fit, or is too much.
+/// A piece that does not match its transfer, or a transfer that exceeds the limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Refused;
 

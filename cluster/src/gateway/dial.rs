@@ -17,11 +17,11 @@ const POLITENESS: Duration = Duration::from_secs(2);
 /// How often the address of a node that is down is tried.
 const PROBE: Duration = Duration::from_millis(500);
 
-/// What is to be done about one wanted node.
+/// A connection attempt that is due.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Dial {
     pub(super) wanted: Wanted,
-    /// Only to learn whether somebody listens there.
+    /// Whether the attempt only checks that something listens at the address.
     pub(super) probe: bool,
 }
 
@@ -102,8 +102,8 @@ impl Dialer {
             .all(|target| target.is_done(&connected))
     }
 
-    /// A dial has ended, with a connection or without: if no session comes of it, there will be
-    /// another. `spread` is any number; it keeps nodes from dialing in step.
+    /// Records that a dial has ended, with or without a connection. If no session results, the node is dialed again.
+    /// `spread` is a random number for jitter.
     pub(super) fn dialed(&mut self, now: Elapsed, wanted: &Wanted, spread: u64) {
         let Some(target) = self.targets.get_mut(&wanted.node) else {
             return;
@@ -124,14 +124,14 @@ impl Dialer {
         self.targets.get(node).map_or(0, |target| target.tries)
     }
 
-    /// The address of a node that is down refused: there is nothing more to learn.
+    /// Stops probing a node that is down, because its address refused the connection.
     pub(super) fn learned(&mut self, node: &NodeName) {
         if let Some(target) = self.targets.get_mut(node) {
             target.tries = limits::PROBES;
         }
     }
 
-    /// A session with the node is ready: the next dial, if it is lost, comes soon.
+    /// Resets the backoff because a session with the node is ready.
     pub(super) fn met(&mut self, now: Elapsed, node: &NodeName) {
         if let Some(target) = self.targets.get_mut(node) {
             target.tries = 0;
@@ -139,13 +139,13 @@ impl Dialer {
         }
     }
 
-    /// Whether this life of the node is wanted, and not down.
+    /// Whether this process (`boot`) of the node is wanted, and not down.
     pub(super) fn wants(&self, node: &NodeName, boot: &str) -> bool {
         let target = self.targets.get(node);
         target.is_some_and(|target| target.wanted.boot == boot && !target.wanted.down)
     }
 
-    /// Whether gossip has listed this life of the node.
+    /// Whether gossip has listed this process (`boot`) of the node.
     pub(super) fn knows(&self, node: &NodeName, boot: &str) -> bool {
         let target = self.targets.get(node);
         target.is_some_and(|target| target.wanted.boot == boot)

@@ -1,4 +1,5 @@
-//! Sessions with all other nodes, kept.
+//! The gateway's event loop, which keeps a ractor session open to every other node. It dials the nodes that gossip
+//! lists, accepts their connections, dials again when a session is lost, and stops the sessions of nodes that are down.
 
 use std::collections::HashMap;
 use std::future::Future;
@@ -42,12 +43,12 @@ enum SessionChange {
 
 enum Made {
     Dialed(Wanted, std::io::Result<NetworkStream>),
-    /// One that is down: whether somebody listens there.
+    /// The result of probing a node that is down, which tells whether anything listens at its address.
     Knocked(Wanted, std::io::Result<()>),
     Welcomed(std::io::Result<NetworkStream>),
 }
 
-/// Called inside of ractor's own actor: it must not wait.
+/// Forwards session events to the driver. It is called inside ractor's own actor, so it must not block.
 struct SessionListener(mpsc::Sender<SessionChange>);
 
 impl SessionListener {
@@ -253,7 +254,7 @@ impl Driver {
         }
     }
 
-    /// Logs it: as a warning once it is clear that the node is not just starting.
+    /// Logs a failed dial, as a warning once it is clear that the node is not just starting.
     fn not_reached(&self, wanted: &Wanted, error: &std::io::Error) {
         let Wanted { node, address, .. } = wanted;
         if self.dialer.tries(node) == PATIENT {
@@ -333,7 +334,7 @@ impl Driver {
     }
 }
 
-/// However it ends: actors without a driver would answer for a gateway that nobody can reach.
+/// Stop the actors however the driver ends. Otherwise they would answer for a gateway that nobody can reach.
 impl Drop for Driver {
     fn drop(&mut self) {
         self.server.stop(None);

@@ -1,4 +1,4 @@
-//! Requests and replies between nodes, as bytes. The layout is Crane's own, and so are its versions.
+//! The binary format of requests and replies between nodes. It is Crane's own, and has its own version number.
 //!
 //! ```text
 //!   request  = version(1) kind(2) run(17) epoch(8) trace(26) deadline ms(4) hops(1) body
@@ -15,9 +15,8 @@ use crate::ownership::protocol::Owner;
 
 /// The only version so far.
 const VERSION: u8 = 1;
-/// Set in the kind of a request whose answer may be held back on purpose, for as long as its deadline
-/// allows: such requests have bounds of their own, so that they never keep out one that is answered at
-/// once.
+/// A flag in a request's kind, which marks a long poll: its answer may be held back until the deadline. Such requests
+/// have their own limits, so that they never crowd out those that are answered at once.
 pub const WAITS: u16 = 1 << 15;
 /// Longest text of an error, in bytes.
 const TEXT_BYTES: usize = 4_096;
@@ -44,7 +43,7 @@ pub struct Request {
     pub epoch: Epoch,
     /// Where it belongs in a trace.
     pub trace: Option<Trace>,
-    /// How long the answer is waited for. Clocks differ, so it is what is left, not a time.
+    /// How long the caller waits for the answer. It is a duration and not a time, since the nodes' clocks differ.
     pub deadline: Duration,
     /// How often it was forwarded.
     pub hops: u8,
@@ -59,7 +58,7 @@ pub enum Reply {
     Done(Vec<u8>),
     /// Another node owns the run's shard, as far as this one knows.
     NotOwner {
-        /// Who; `None` if nobody.
+        /// The owner; `None` if the shard has none.
         owner: Option<Owner>,
         /// The epoch that this is known from.
         epoch: Epoch,
@@ -69,15 +68,15 @@ pub enum Reply {
         /// When to try again.
         retry_after: Duration,
     },
-    /// The time was over before there was an answer; it may have been done or not.
+    /// The deadline passed before there was an answer. The request may or may not have been carried out.
     Expired,
     /// The request was not understood; nothing was done.
     NotUnderstood(String),
-    /// Something went wrong in answering; it may have been done or not.
+    /// Handling the request failed. It may or may not have been carried out.
     Failed(String),
 }
 
-/// Bytes that are not what they should be.
+/// Why bytes cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
     /// Another version.
@@ -212,7 +211,7 @@ fn millis(duration: Duration) -> u32 {
     u32::try_from(duration.as_millis()).unwrap_or(u32::MAX)
 }
 
-/// Takes fields off the front.
+/// Reads fields from the front of a byte slice.
 pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
 
 impl Reader<'_> {

@@ -1,5 +1,5 @@
-//! How two nodes prove to each other that they know a secret of the cluster, before they send anything
-//! else.
+//! The handshake (*greeting*) in which two nodes prove to each other that they know a secret of the cluster, before
+//! they send anything else.
 //!
 //! ```text
 //!   who dials                                              who is dialed
@@ -9,10 +9,9 @@
 //!      <───────────────────────── proof: the same ────────────
 //! ```
 //!
-//! The key is the first one of who is dialed that both have, so that secrets can be changed one node
-//! after the other: nodes that have one in common understand each other, whichever each has first. A
-//! proof holds for the hellos of this connection and for one side of it alone. What nodes send later
-//! is neither encrypted nor bound to it; TLS is for that.
+//! The nodes use the first of the dialed node's keys that both have. Secrets can therefore be rotated one node at a
+//! time: any two nodes with a key in common can connect. A proof is valid only for the hellos of this connection, and
+//! for one side of it. Later traffic is neither encrypted nor bound to the proof; that is what TLS is for.
 
 use std::io::{Error, ErrorKind, Result};
 
@@ -20,7 +19,7 @@ use hmac::{Hmac, Mac as _};
 use sha2::Sha256;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-/// The version of all this.
+/// The version of the handshake.
 const VERSION: u8 = 1;
 const NONCE: usize = 32;
 /// Bytes of the name of a key.
@@ -35,14 +34,14 @@ pub(crate) type Key = [u8; 32];
 /// The side of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Side {
-    /// Who dials.
+    /// The node that opened the connection.
     Dials = 1,
-    /// Who is dialed.
+    /// The node that accepted the connection.
     IsDialed = 2,
 }
 
-/// Proves to the other side of `stream` that one of `keys` is known, and has that proved; reads no
-/// byte beyond.
+/// Proves to the other side of `stream` that this node knows one of `keys`, and verifies the other side's proof. It
+/// reads nothing beyond the handshake.
 ///
 /// # Errors
 /// The other side is of no such cluster, or the connection ends.
@@ -118,7 +117,7 @@ fn names(hello: &[u8]) -> impl Iterator<Item = &[u8]> {
     hello[HEAD..].chunks_exact(NAME)
 }
 
-/// The first key of who is dialed that who dials has as well; known to both sides.
+/// The first of the dialed node's keys that the dialing node also has. Both sides compute the same one.
 fn common<'a>(dialing: &[u8], dialed: &[u8], keys: &'a [Key]) -> Option<&'a Key> {
     let mut shared = names(dialed).filter(|name| names(dialing).any(|other| other == *name));
     let chosen = shared.next()?;
@@ -134,7 +133,7 @@ fn name(key: &Key) -> [u8; NAME] {
 }
 
 fn proof(key: &Key, side: Side, dialing: &[u8], dialed: &[u8]) -> Hmac<Sha256> {
-    // The length of a hello is in it, so that the two cannot be read in another way.
+    // Each hello contains its own length, so their concatenation is unambiguous.
     let mut mac = mac(key, b"crane proof");
     mac.update(&[side as u8]);
     mac.update(dialing);

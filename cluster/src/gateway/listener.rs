@@ -1,4 +1,4 @@
-//! Where the connections of a gateway come from.
+//! The source of a gateway's incoming connections: its own socket, or a port that it shares with the replicated store.
 
 use std::io;
 use std::net::SocketAddr;

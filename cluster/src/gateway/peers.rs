@@ -1,5 +1,5 @@
-//! Calling another node: cut into pieces, with a deadline, and never more at a time than a peer can
-//! take; the queue of a session has no bound of its own.
+//! The client side of calls to other nodes. A call has a deadline, and a long message is sent in pieces. The number of
+//! concurrent calls to each peer is limited here, because a ractor session's queue is unbounded.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -19,7 +19,7 @@ use super::envelope::{Malformed, Reply, Request};
 /// arrives.
 const GRACE: Duration = Duration::from_millis(200);
 
-/// Why a node was not reached, or gave no answer that means anything.
+/// Why a call to another node failed.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum CallError {
     /// There is no session with it; nothing was sent.
@@ -28,17 +28,16 @@ pub enum CallError {
     /// Too many calls to it are in progress; nothing was sent.
     #[error("too many calls to node {0} are in progress")]
     Busy(NodeName),
-    /// The time is over; it may have been done or not.
+    /// The deadline passed. The request may or may not have been carried out.
     #[error("node {0} did not answer in time")]
     Expired(NodeName),
-    /// The session was lost; it may have been done or not.
+    /// The session was lost. The request may or may not have been carried out.
     #[error("the connection with node {0} was lost before the answer")]
     Lost(NodeName),
-    /// More than a gateway carries; nothing was sent.
+    /// The request is larger than a gateway accepts; nothing was sent.
     #[error("the request takes {0} bytes, the limit is {MESSAGE_BYTES}")]
     TooLarge(usize),
-    /// The peer gave up a message in pieces; a request was not carried out if it had not all
-    /// arrived.
+    /// The peer abandoned a transfer in pieces. A request that did not arrive completely was not carried out.
     #[error("node {0} gave up a message that was on its way in pieces")]
     GivenUp(NodeName),
     /// The answer cannot be read.
@@ -146,7 +145,7 @@ impl Peers {
         self.change(|links| drop(links.insert(node, link)));
     }
 
-    /// Whether there was a link with this life of the node.
+    /// Removes the link to this process (`boot`) of the node. Returns whether there was one.
     pub(super) fn disconnect(&self, node: &NodeName, boot: &str) -> bool {
         self.change(|links| {
             let is_it = links.get(node).is_some_and(|link| link.boot == boot);
@@ -174,8 +173,8 @@ struct Call<'a> {
 }
 
 impl Call<'_> {
-    /// One round trip. Always with a time limit: a gateway that is gone, or does not understand
-    /// what it gets, is not answered for by ractor.
+    /// Sends one frame and waits for the answer. It always has a timeout, because ractor sends no error if the gateway
+    /// is gone or does not understand the message.
     async fn frame(&self, frame: Frame) -> Result<Frame, CallError> {
         let left = self.until.saturating_duration_since(Instant::now());
         let millis = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);

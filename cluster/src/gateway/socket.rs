@@ -1,4 +1,5 @@
-//! Sockets to and from other nodes, made so that a peer that falls silent is noticed.
+//! Opens and accepts connections between nodes. It sets TCP options so that a silent peer is noticed, and runs the
+//! optional TLS handshake and the *greeting*, in which both sides prove that they know a secret of the cluster.
 
 use std::io;
 use std::os::fd::AsFd as _;
@@ -23,13 +24,13 @@ fn tune(stream: &TcpStream) -> io::Result<()> {
     crane_system::limit_unacknowledged(stream.as_fd(), UNACKNOWLEDGED)
 }
 
-/// How long a greeting may take. A connection that sends nothing holds a place for so long.
+/// How long a greeting may take. A connection that sends nothing occupies a handshake slot for this long.
 pub(crate) const GREETING: Duration = Duration::from_secs(2);
 
-/// How long a listener rests when the system gives no more sockets.
+/// How long a listener pauses when the system has run out of sockets.
 pub(crate) const REST: Duration = Duration::from_millis(200);
 
-/// What a node shows to others.
+/// The credentials with which a node authenticates itself to others.
 #[derive(Clone, Debug)]
 pub(crate) struct Papers {
     pub(crate) keys: Vec<Key>,
@@ -102,7 +103,7 @@ pub(crate) async fn introduce(stream: TcpStream, papers: &Papers) -> io::Result<
     })
 }
 
-/// Makes a session's stream of a connection that came in.
+/// Runs the handshake of an incoming TCP connection, and returns the stream for its session.
 pub(crate) async fn welcome(stream: TcpStream, papers: &Papers) -> io::Result<NetworkStream> {
     tune(&stream)?;
     let Some(tls) = &papers.tls else {

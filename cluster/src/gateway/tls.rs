@@ -1,5 +1,4 @@
-//! Mutual TLS between nodes: who has no certificate of the cluster's authority gets no further than
-//! the handshake.
+//! Mutual TLS between nodes. A peer without a certificate from the cluster's authority fails the handshake.
 
 use std::path::Path;
 use std::sync::Arc;

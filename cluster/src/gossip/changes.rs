@@ -1,4 +1,5 @@
-//! A transport that reports when a message brings a change, and does not send those that would only wake the other node.
+//! A wrapper around gossip's transport that saves work in an idle cluster. It signals when a received message contains
+//! changes, and drops empty acknowledgments, which would only wake the other node.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -28,7 +29,7 @@ impl Transport for Watched<Box<dyn Transport>> {
 #[async_trait]
 impl Socket for Watched<Box<dyn Socket>> {
     async fn send(&mut self, to: SocketAddr, message: ChitchatMessage) -> anyhow::Result<()> {
-        // It has no heartbeats.
+        // An `Ack` carries no heartbeats, so one without changes is useless.
         if matches!(message, ChitchatMessage::Ack { .. }) && !has_changes(&message) {
             return Ok(());
         }

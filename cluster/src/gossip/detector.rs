@@ -1,7 +1,7 @@
-//! The failure detector: a node is alive while its heartbeat moves.
+//! The failure detector: a node is alive as long as its heartbeat counter increases.
 //!
-//! Silence is counted in this node's own rounds, not in time. So neither a rest nor a stall of this node makes another
-//! one look down, which a detector that learns the usual interval could not promise.
+//! Silence is counted in this node's own gossip rounds, not in time. So neither a slower idle pace nor a stall of this
+//! node makes another node look down, which a detector that learns the usual interval could not guarantee.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use super::info::NodeInfo;
 use super::members::Observation;
 use crate::ownership::protocol::Phase;
 
-/// One life of another node at the last round.
+/// The state of one incarnation (*life*) of another node, as of the last round.
 struct Life {
     heartbeat: u64,
     /// Rounds since its heartbeat has moved; `None` while it is down, and before the first move.
@@ -33,7 +33,7 @@ impl Detector {
     pub(super) fn observe(&mut self, chitchat: &Chitchat, patience: u32) -> Vec<Observation> {
         let (me, states) = (chitchat.self_chitchat_id(), chitchat.node_states());
         self.lives.retain(|id, _| states.contains_key(id));
-        // Of some only the name is known yet.
+        // Skip the nodes of which only the name is known so far.
         let others = states
             .iter()
             .filter(|(id, state)| id.node_id != me.node_id && state.max_version() > 0);

@@ -1,4 +1,5 @@
-//! What keeps gossip going.
+//! The event loop of gossip. It starts and restarts chitchat, sends the gossip rounds, looks up the seeds, publishes
+//! this node's state, and updates the list of members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -29,11 +30,11 @@ use crate::ownership::protocol::{Elapsed, Liveness, Phase};
 const UPKEEP: Duration = Duration::from_secs(5);
 /// The threshold of chitchat's own failure detector, which only decides when [`REMEMBER`] begins.
 const PHI: f64 = 100.0;
-/// Intervals that it computes the usual one from.
+/// The number of samples from which chitchat's detector computes the usual heartbeat interval.
 const SAMPLES: usize = 200;
 /// Longer silences do not count as intervals.
 const LONGEST: Duration = Duration::from_secs(20);
-/// A key whose only purpose is that its changes end the rest of other nodes.
+/// A key that is changed only to switch other nodes from their idle pace to fast rounds.
 const ALERT: &str = "alert";
 /// How long a node that is down stays listed.
 const REMEMBER: Duration = Duration::from_secs(3_600);
@@ -41,11 +42,12 @@ const REMEMBER: Duration = Duration::from_secs(3_600);
 const REMOVED: Duration = Duration::from_secs(600);
 /// How often seeds are looked up while this node sees nobody.
 const ALONE: Duration = Duration::from_secs(2);
-/// How often otherwise: two halves of a cluster may know nothing of each other.
+/// How often seeds are looked up while this node sees others. That is still needed, since two halves of a cluster may
+/// know nothing of each other.
 const TOGETHER: Duration = Duration::from_secs(60);
 /// How long between two starts of chitchat.
 const RESTART: Duration = Duration::from_secs(1);
-/// Bits of chitchat's generation that count starts in one life of a node.
+/// The low bits of chitchat's generation, which count the starts of chitchat within one generation of the node.
 pub(super) const INCARNATION_BITS: u32 = 16;
 
 type Ended = Pin<Box<dyn Future<Output = anyhow::Result<()>> + Send>>;
@@ -58,7 +60,7 @@ struct Running {
     detector: Detector,
 }
 
-/// What outlives a driver that fails.
+/// The state that survives a failure of the driver.
 pub(super) struct Shared {
     pub(super) members: Arc<watch::Sender<Arc<Members>>>,
     pub(super) incarnations: Arc<AtomicU64>,
@@ -165,7 +167,7 @@ impl Driver {
                     self.options.info = info.borrow_and_update().clone();
                     self.publish().await;
                 }
-                // The handle may be gone without a goodbye; gossip then ends as well.
+                // Gossip also ends if all handles were dropped without a call of `leave`.
                 said = asked_to_leave(&mut leave) => {
                     if said {
                         self.announce_leave().await;

@@ -50,7 +50,7 @@ fn round(number: u32) -> u32 {
     number.saturating_add(step / 2) / step * step
 }
 
-/// An open breaker of a peer: advice to try carefully, never a reason to refuse for ever.
+/// A peer's open circuit breaker. It is advice to try carefully, never a reason to refuse calls for good.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PeerBreaker {
     /// It is open until then, in milliseconds since the Unix epoch.
@@ -70,7 +70,7 @@ pub struct NodeInfo {
     pub version: String,
     /// Id of its process, new at each start.
     pub boot: String,
-    /// Where it is in its life.
+    /// The node's lifecycle phase.
     pub phase: Phase,
     /// The generation of its lease, once it has one.
     pub lease: Option<Generation>,

@@ -1,4 +1,5 @@
-//! Who is there: what the failure detector sees, with the rules that make it usable.
+//! Turns the failure detector's observations into the list of cluster members. A *life* is one start of a node,
+//! identified by its generation. The rules are:
 //!
 //! * A node is its name; of several lives that are listed, the latest counts.
 //! * A node that was down and comes back in the same life is under suspicion for a while: a link
@@ -24,7 +25,7 @@ const SUSPICION: Duration = Duration::from_secs(5);
 pub struct Member {
     /// Its name.
     pub node: NodeName,
-    /// Which life of it.
+    /// The generation, which identifies one start of the node.
     pub generation: Generation,
     /// Where it gossips.
     pub address: SocketAddr,
@@ -51,7 +52,7 @@ impl Member {
     }
 }
 
-/// Whether a node has company.
+/// Whether this node sees other nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Company {
     /// It has never seen another node.
@@ -83,23 +84,23 @@ struct Known {
     heartbeat: u64,
     seen_at: Elapsed,
     suspect_until: Elapsed,
-    /// Whether this life was ever seen alive: what was not there before cannot come back.
+    /// Whether this life was ever seen alive. Only then can it count as having come back.
     was_alive: bool,
 }
 
-/// What has been seen so far.
+/// Tracks the liveness of each node across rounds.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tracker {
     known: BTreeMap<NodeName, Known>,
     company: Company,
 }
 
-/// What a look at gossip gives.
+/// The result of processing one round's observations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Look {
     /// By name.
     pub(crate) members: Vec<Member>,
-    /// For each that was just found down: how long after the last sign of life.
+    /// For each node that was just found to be down, the time since its last heartbeat.
     pub(crate) detections: Vec<Duration>,
 }
 

@@ -13,13 +13,13 @@ use crate::ownership::protocol::{Elapsed, Phase};
 pub(crate) const ROUND: Duration = Duration::from_millis(200);
 /// Their interval at rest.
 const REST: Duration = Duration::from_secs(1);
-/// The rest begins so long after the last reason to hurry.
+/// The rest begins this long after the last reason to hurry.
 const CALM: Duration = Duration::from_secs(5);
-/// Up to so many nodes, rounds have the shortest interval.
+/// Clusters of up to this many nodes use the shortest interval.
 const FAST_NODES: usize = 30;
-/// Up to so many nodes, each round goes to all of them, so a missed heartbeat means something.
+/// In clusters of up to this many nodes, each round goes to all nodes, so a missed heartbeat is significant.
 const DIRECT_NODES: usize = 5;
-/// Otherwise a round goes to so many.
+/// The number of nodes to which a round goes in a larger cluster.
 const FAN_OUT: usize = 3;
 
 /// The pace of one node.
@@ -56,7 +56,8 @@ impl Pace {
     }
 }
 
-/// After so many rounds without a new heartbeat a node is down. In a large cluster heartbeats need several hops.
+/// The number of rounds without a new heartbeat after which a node is down. It grows with the cluster, since heartbeats
+/// then need several hops.
 pub(super) fn patience(nodes: usize) -> u32 {
     3 + nodes.max(2).ilog2()
 }
@@ -72,7 +73,7 @@ pub(super) fn targets(
         chosen.map(|node| node.address).collect()
     };
     let (mut alive, mut silent) = (addresses(true), addresses(false));
-    // An earlier life of a node has the address of its present one.
+    // An earlier incarnation of a node has the same address as its current one.
     silent.retain(|address| !alive.contains(address));
     let mut targets = match alive.len() < DIRECT_NODES {
         true => alive,

@@ -1,4 +1,5 @@
-//! Datagrams that only members can write and read.
+//! Encrypts and authenticates (*seals*) gossip datagrams, so that only members of the cluster can write and read them,
+//! and drops replayed ones.
 //!
 //! ```text
 //!   datagram = nonce(24) || XChaCha20-Poly1305(message, aad = cluster id)
@@ -38,7 +39,7 @@ pub(crate) enum Dropped {
     Replayed,
     /// Sealed by a member, and not understood.
     Malformed,
-    /// Sealed by this very node, for an earlier life of it at the same address; nothing to count.
+    /// Sent by this node itself, to an earlier incarnation of it at the same address. It is not counted.
     Own,
 }
 
@@ -68,7 +69,7 @@ impl Dropped {
 pub(crate) struct Seal {
     cluster: String,
     tag: [u8; 4],
-    /// The first seals, all open.
+    /// The first key encrypts, and all keys are tried for decrypting.
     keys: Vec<Cipher>,
     sender: [u8; 12],
     counter: u64,
@@ -142,7 +143,8 @@ impl Seal {
         }
     }
 
-    /// Only what was opened gets here, so that nobody else can fill the table.
+    /// Whether this counter is new for the sender. Only authenticated datagrams get here, so outsiders cannot fill the
+    /// table.
     fn is_new(&mut self, sender: [u8; 12], counter: u64) -> bool {
         self.opened += 1;
         if !self.windows.contains_key(&sender) && self.windows.len() >= limits::GOSSIP_SENDERS {

@@ -1,4 +1,5 @@
-//! Looking seeds up: a name may have several addresses, and other ones later.
+//! Resolves the *seeds*, the configured nodes through which gossip joins the cluster. A name may have several
+//! addresses, and they may change.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Sealed datagrams over UDP.
+//! The UDP transport for chitchat, which encrypts and authenticates (*seals*) each datagram.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -126,7 +126,7 @@ impl Socket for SealedSocket {
     }
 }
 
-/// What the system reports on a UDP socket about an earlier datagram, or while it lacks memory.
+/// Whether a receive error is transient: it concerns an earlier datagram, or a shortage of memory.
 fn is_passing(error: &std::io::Error) -> bool {
     use std::io::ErrorKind;
     matches!(

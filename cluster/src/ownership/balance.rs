@@ -1,5 +1,5 @@
-//! Moving shards of the living to where they should be: the one that lacks them asks, so that it
-//! sets the pace.
+//! Rebalances shards among live nodes. A node that lacks shards which it should own asks their owners for them, so the
+//! receiver sets the pace.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,12 +9,12 @@ use crane_core::ShardId;
 use super::Machine;
 use super::protocol::{Action, Elapsed, Owner, Phase};
 
-/// How often a node asks. Owners let go of a few shards at a time, so that it takes several times to
-/// get what it may have in a second.
+/// How often a node asks. Owners release only a few shards at a time, so it takes several requests to use up one
+/// second's allowance.
 const EVERY: Duration = Duration::from_millis(150);
-/// After that it may ask for more.
+/// The period after which the allowance is refilled.
 const SECOND: Duration = Duration::from_secs(1);
-/// It asks for this part of its missing shards in a second, and for one at least.
+/// Each second, a node asks for its missing shards divided by this number, and for at least one.
 const PART: usize = 5;
 
 /// At what pace a node asks.
@@ -80,7 +80,8 @@ impl Machine {
         }
     }
 
-    /// Lets go of the quietest of `shards`, if this node too finds that `by` should own them.
+    /// Handles a request for shards: starts handing over the least busy of `shards`, if this node agrees that `by`
+    /// should own them.
     pub(super) fn asked(
         &mut self,
         by: &Owner,

@@ -1,5 +1,5 @@
-//! Handing shards over: a shard is closed here, then given to its next owner in the store, then the
-//! next owner gets a message.
+//! Hands shards over to other nodes, for rebalancing or because this node *drains* (prepares to leave). A shard is
+//! closed here, then transferred in the store, and then its new owner gets a message.
 //!
 //! ```text
 //!   Open ── CloseShard ──> Closing ── Closed ──> Closed ── Hand ──> Handing ── Handed ──> gone, Assign
@@ -13,14 +13,14 @@ use crane_core::{Epoch, Generation, RunId, ShardId};
 use super::protocol::{Action, Call, Elapsed, Event, Handover, How, Owner, Phase, Reason};
 use super::{Held, Machine, Stage};
 
-/// A shard that has been closing for so long has long steps.
+/// A shard that has been closing for this long is taken to have long-running steps.
 const LONG: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct State {
-    /// No hand-over is tried before, after one failed.
+    /// After a failed hand-over, no other is tried before this time.
     pub(super) retry_at: Elapsed,
-    /// Whether some shard went to another node, which may still be asked for here.
+    /// Whether any shard went to another node, so that requests for it may still arrive here.
     handed_any: bool,
     /// When the last shard was gone.
     empty_since: Option<Elapsed>,
@@ -64,9 +64,9 @@ impl Machine {
         }
     }
 
-    /// Closes a few shards at a time, the quietest first: they are gone at once, and all the others get
-    /// the same time for their running steps, or nearly so. Leaves when none is left and late messages
-    /// have been forwarded long enough.
+    /// Drains the node. It closes a few shards at a time, the least busy first: those are gone at once, so all others
+    /// get about the same time for their running steps. The node leaves when no shard is left and it has forwarded late
+    /// messages for long enough.
     pub(super) fn drain(&mut self, out: &mut Vec<Action>) {
         if self.phase != Phase::Draining {
             return;
@@ -142,9 +142,9 @@ impl Machine {
         }
     }
 
-    /// A shard that rests may have been meant for a node that is not fit any more. A draining node
-    /// then finds another one. A node that stays hands the shard to itself, in a new epoch: an
-    /// earlier hand-over whose answer was lost may have been carried out, or may be yet.
+    /// Chooses another owner for each closed shard whose intended owner is no longer eligible. A draining node picks a
+    /// different node. A node that stays hands the shard to itself in a new epoch, because an earlier hand-over whose
+    /// answer was lost may have been carried out, or may still be.
     fn find_fit_owners(&mut self, me: &Owner) {
         let resting = |(shard, held): (&ShardId, &Held)| match &held.stage {
             Stage::Closed { to, .. } => Some((*shard, to.clone())),
@@ -172,7 +172,8 @@ impl Machine {
         }
     }
 
-    /// Nobody knows what the store did; asking again is harmless, since it names the epoch.
+    /// Schedules a retry of a failed hand-over. Its outcome is unknown, but repeating it is harmless, since the request
+    /// names the epoch.
     pub(super) fn hand_failed(&mut self) {
         for held in self.held.values_mut() {
             if let Stage::Handing { to, hot } = &mut held.stage {

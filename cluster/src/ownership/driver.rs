@@ -1,4 +1,5 @@
-//! The driver carries out the actions of the state machine and gives it their outcome as events.
+//! Runs the shard ownership state machine. The driver carries out its actions against the store, the node's runtime
+//! (the *host*), gossip and other nodes, and feeds the outcomes back as events.
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
@@ -25,12 +26,12 @@ const TICK: Duration = Duration::from_millis(200);
 /// How often the host is asked how busy its shards are.
 const LOADS: Duration = Duration::from_secs(1);
 
-/// Where a node is in its life, for status and readiness.
+/// A node's ownership status, for status pages and readiness checks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Standing {
-    /// Where it is in its life.
+    /// The node's lifecycle phase.
     pub phase: Phase,
-    /// This life, once it has a lease.
+    /// The node with the generation of its lease, once it has one.
     pub owner: Option<Owner>,
     /// Shards that it owns.
     pub owned: usize,
@@ -66,17 +67,17 @@ impl Ownership {
     }
 }
 
-/// All that the driver works with.
+/// The driver's configuration and dependencies.
 pub struct Parts {
-    /// The numbers of the protocol.
+    /// The parameters of the protocol.
     pub config: Config,
     /// Name of this node.
     pub node: NodeName,
     /// The node's runtime.
     pub host: Arc<dyn RunHost>,
-    /// The store's side.
+    /// Carries out the calls to the store.
     pub store: Arc<dyn OwnershipStore>,
-    /// The way to other nodes.
+    /// Sends messages to other nodes.
     pub messenger: Arc<dyn Messenger>,
     /// Gossip.
     pub gossip: Gossip,
@@ -224,7 +225,8 @@ impl Driver {
         self.down = down.map(|m| (m.node.clone(), since(&m.node))).collect();
     }
 
-    /// Of the shards that came to this node, those whose owner was found down: how long ago.
+    /// Records the takeover time of each taken shard whose owner was down, and tells the host how many shards came from
+    /// each node.
     fn note_takeover(&self, rows: &[(ShardId, Epoch)]) {
         let now = (self.parts.clock)();
         let mut taken = std::collections::BTreeMap::new();
@@ -298,8 +300,8 @@ impl Driver {
                 table_version,
             } => {
                 self.parts.gossip.update(|info| {
-                    // It still passes requests on, for which it needs the others. Its goodbye comes
-                    // when the node ends ([`crate::gossip::Gossip::leave`]).
+                    // Publish `Left` as `Draining`, since the node still forwards requests and needs the others for
+                    // that. It announces its departure when it ends ([`crate::gossip::Gossip::leave`]).
                     info.phase = match phase {
                         Phase::Left => Phase::Draining,
                         Phase::Joining | Phase::Up | Phase::Draining => phase,

@@ -1,4 +1,6 @@
-//! The lease of this node: asked for, prolonged each quarter of its time, and given up in time.
+//! This node's lease in the store, without which it may own no shards. The node requests it, renews it every quarter of
+//! its TTL, and stops working before it can expire. Each new lease begins a new *life* of the node, with a new
+//! generation.
 //!
 //! ```text
 //!   sent ──── TTL/4 ──── next renewal ──── 0.9 TTL ──── no step starts ──── TTL ──── all is dropped
@@ -16,18 +18,18 @@ use super::{Config, Machine, Phase};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Lease {
     pub(super) generation: Option<Generation>,
-    /// When the last request that was granted had left.
+    /// When the last request that was granted had been sent.
     granted: Elapsed,
     /// Steps may start until then.
     pub(super) until: Elapsed,
     /// When it is renewed, or asked for.
     pub(super) next: Elapsed,
-    /// Earlier lives of this very process, which are certainly gone.
+    /// The generations of this process's earlier leases, which are certainly over.
     pub(super) earlier: Vec<Generation>,
-    /// Until then no shard is taken from another node: a node that could not reach the store cannot
-    /// know which others could not either.
+    /// No shard is taken from another node before this time. A node that could not reach the store cannot know whether
+    /// the others could.
     pub(super) patient_until: Elapsed,
-    /// Whether the store failed to begin this node's life.
+    /// Whether a request for a new lease has failed.
     starved: bool,
 }
 
@@ -100,7 +102,7 @@ impl Machine {
         }
     }
 
-    /// This life is over: others may act for the shards of it.
+    /// Gives up an expired or lost lease, and drops all shards, since other nodes may now take them.
     fn lapse(&mut self, out: &mut Vec<Action>) {
         self.drop_all(out);
         self.lease.earlier.extend(self.lease.generation.take());

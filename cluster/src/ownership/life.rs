@@ -1,13 +1,15 @@
-//! From joining to up, and back when this node finds itself ill.
+//! The lifecycle of a node in the cluster. It goes from `Joining` to `Up` once it has a lease, has passed its self-test
+//! and has seen the other nodes for a while. It goes back if it loses the lease or cannot write its journal. A *life*
+//! is one generation of its lease.
 
 use super::Machine;
 use super::protocol::{Action, Elapsed, Phase};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct State {
-    /// It looks around until then.
+    /// Until this time the node only observes the cluster, and takes no shards.
     settled_at: Elapsed,
-    /// Whether it was up before: the others know it, it need not be looked at again.
+    /// Whether the node was up before. The others then know it, so it need not wait again.
     known: bool,
     healthy: bool,
     testing: bool,
@@ -38,7 +40,7 @@ impl Machine {
     pub(super) fn end_life(&mut self) {
         match self.phase {
             Phase::Up => self.phase = Phase::Joining,
-            // What it still owned is no longer its own to hand over.
+            // The shards that it still had are no longer its own to hand over.
             Phase::Draining => self.phase = Phase::Left,
             Phase::Joining | Phase::Left => {}
         }
@@ -81,8 +83,8 @@ impl Machine {
         }
     }
 
-    /// A node that answers gossip and renews its lease but cannot write would keep its shards and
-    /// do nothing for them: it gives them up.
+    /// Gives up all shards if journal writes have failed for half a lease. A node that gossips and renews its lease but
+    /// cannot write would otherwise keep them without making progress.
     fn notice_illness(&mut self, out: &mut Vec<Action>) {
         let ill = self
             .life
@@ -93,7 +95,7 @@ impl Machine {
         }
         self.life.healthy = false;
         self.life.test_at = self.now.after(self.config.ttl / 4);
-        // Those in the table are given back by the rule for what is over.
+        // The shard table still shows them as this node's. `follow_table` releases them, since their epochs are over.
         self.drop_all(out);
         if self.phase == Phase::Up {
             self.phase = Phase::Joining;

@@ -1,4 +1,4 @@
-//! Messages between the ownership machines of two nodes, as bytes of a gateway's request.
+//! The messages with which two nodes move shards between them, and their encoding as the body of a gateway request.
 
 use crane_core::{Epoch, Generation, NodeName, RunId, ShardId, limits};
 
@@ -13,22 +13,22 @@ pub const KIND: u16 = 1;
 pub enum Message {
     /// `by` asks for some of these shards, which it should own.
     Ask {
-        /// Who asks.
+        /// The node that asks.
         by: Owner,
-        /// For which.
+        /// The shards that it wants.
         shards: Vec<ShardId>,
         /// How many at most.
         at_most: u32,
     },
     /// A shard is now `to`'s.
     Assign {
-        /// Whose.
+        /// The new owner.
         to: Owner,
-        /// Which.
+        /// The shard.
         shard: ShardId,
         /// Its new epoch.
         epoch: Epoch,
-        /// Runs to take up first.
+        /// The runs to load first.
         hot: Vec<RunId>,
     },
 }

@@ -1,4 +1,5 @@
-//! The other nodes, as gossip knows them; a hint.
+//! The ownership machine's view of the other nodes, which comes from gossip and is only a hint. It tells which nodes
+//! may receive shards, and which are gone. A *life* (`Owner`) is a node together with one generation of its lease.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -53,8 +54,8 @@ impl Peers {
         }
     }
 
-    /// Whether this life is gone for certain: gossip has lost the node (or knows a later life of
-    /// it), and there is evidence.
+    /// Whether this life is certainly gone: gossip has lost the node or knows a later life of it, and there is direct
+    /// evidence, such as a refused connection.
     pub(super) fn is_gone(&self, owner: &Owner) -> bool {
         let lost = self.known.get(&owner.node).is_none_or(|known| {
             known.liveness == Liveness::Down || known.generation > Some(owner.generation)
@@ -137,7 +138,7 @@ impl Machine {
         }
     }
 
-    /// Wanted owners are computed over the nodes that are up, alive and hold a lease.
+    /// Recomputes the desired owner of each shard, among the nodes that are up, alive and hold a lease.
     pub(super) fn reconsider_wanted(&mut self) {
         let lives = self.peers.lives();
         let mut nodes: BTreeSet<NodeName> = lives

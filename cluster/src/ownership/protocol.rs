@@ -1,5 +1,5 @@
-//! The vocabulary of ownership: owners, phases, leases, the shard table, and the machine's events and
-//! actions.
+//! The types of the shard ownership protocol: owners, phases, leases, the shard table, and the state machine's events
+//! and actions.
 
 mod events;
 
@@ -22,22 +22,22 @@ impl Elapsed {
         Self(self.0.saturating_add(duration))
     }
 
-    /// How long `earlier` is ago; zero if it is not.
+    /// The time since `earlier`; zero if that is in the future.
     pub fn since(self, earlier: Self) -> Duration {
         self.0.saturating_sub(earlier.0)
     }
 }
 
-/// Where a node is in its life, as it publishes it.
+/// A node's lifecycle phase, as it publishes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Phase {
-    /// It has no shards yet: it tests itself, and looks around.
+    /// The node has no shards yet. It tests itself, and observes the cluster.
     Joining,
     /// It owns shards.
     Up,
     /// It hands its shards over.
     Draining,
-    /// It is done.
+    /// The node has left the cluster.
     Left,
 }
 
@@ -89,18 +89,18 @@ pub struct Peer {
     pub node: NodeName,
     /// The generation of its lease, once it has one.
     pub generation: Option<Generation>,
-    /// How it looks.
+    /// The failure detector's verdict on the node.
     pub liveness: Liveness,
-    /// Where it is in its life, as it publishes it.
+    /// The node's lifecycle phase, as it publishes it.
     pub phase: Phase,
 }
 
 /// A shard that goes from one node to another.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Handover {
-    /// Which.
+    /// The shard.
     pub shard: ShardId,
-    /// Its epoch: before, in the action; after, in the answer.
+    /// The shard's epoch: the old one in the action, and the new one in the answer.
     pub epoch: Epoch,
     /// The next owner; `None` when there is no other node.
     pub to: Option<Owner>,

@@ -1,6 +1,6 @@
-//! The store's table as this node knows it: old by nature, so that every use of it is checked by
-//! the store again, with the epoch that was seen. What is known of a shard never goes back to an
-//! earlier epoch, however late an answer comes.
+//! This node's cached copy of the store's shard table, which has the owner and epoch of each shard, and the nodes'
+//! leases. The copy may be stale, so the store checks every action again against the epoch that was seen. A shard's row
+//! never goes back to an earlier epoch, however late an answer arrives.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +28,7 @@ impl View {
         self.asked.is_some()
     }
 
-    /// The sum of the epochs.
+    /// The table's version, which is the sum of its epochs.
     pub(super) fn version(&self) -> u64 {
         self.rows.iter().map(|row| row.epoch.0).sum()
     }
@@ -82,7 +82,7 @@ impl View {
         self.leases.retain(|lease| lease.owner != *owner);
     }
 
-    /// The owner has a lease, though it may be newer than the table.
+    /// Records that the owner has a lease, which may be newer than the table that was read.
     pub(super) fn learn_life(&mut self, owner: &Owner, remaining: Duration) {
         if self.is_dead(owner) {
             let owner = owner.clone();
@@ -105,7 +105,7 @@ impl View {
         })
     }
 
-    /// Has the table read at `at`, or earlier if that is due already.
+    /// Schedules a read of the table at `at`, unless an earlier one is already due.
     pub(super) fn read_at(&mut self, at: Elapsed) {
         self.next = self.next.min(at);
     }
@@ -117,7 +117,7 @@ impl Machine {
         self.view.merge(table);
     }
 
-    /// Somebody has seen this version.
+    /// Schedules a read of the table if another node has seen a newer version.
     pub(super) fn table_version(&mut self, version: u64) {
         if version > self.view.version() {
             // Not at once: a hand-over of many shards raises it many times.
@@ -174,7 +174,7 @@ impl Machine {
         }
     }
 
-    /// Owned by this node and open, quietest first.
+    /// This node's open shards, the least busy first.
     pub(super) fn open_by_load(&self) -> Vec<ShardId> {
         let mut shards: Vec<ShardId> = self.open().map(|(shard, _)| shard).collect();
         // Stable: those that are equally busy stay in order.

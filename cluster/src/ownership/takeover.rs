@@ -1,4 +1,5 @@
-//! Taking shards that nobody acts for: those without an owner, and those of the dead.
+//! Takes over shards that have no owner, or whose owner is dead. The store must first declare an owner dead, and the
+//! table shows when a node asks it to. A *life* is one generation of a node's lease.
 //!
 //! ```text
 //!   row's owner             before it is taken
@@ -7,8 +8,9 @@
 //!   down, and gone by evidence   declare it dead before its lease is over
 //!   down, or lease seen over   declare it dead when the lease is over
 //! ```
-//! Never on a time-out of gossip alone: the epoch would keep the journal safe, but effects could be
-//! doubled.
+//!
+//! A gossip timeout alone is never enough. The epoch would keep the journal safe, but the effects of steps could happen
+//! twice.
 
 use crane_core::{Epoch, Generation, ShardId};
 
@@ -54,7 +56,7 @@ impl Machine {
         }
     }
 
-    /// On what ground `owner` may be declared dead by now.
+    /// The reason for which `owner` may be declared dead now, if there is one.
     fn ground(&self, owner: &Owner) -> Option<Death> {
         if self.is_earlier_self(owner) || self.peers.is_gone(owner) {
             return Some(Death::Gone);
@@ -70,7 +72,7 @@ impl Machine {
 
     pub(super) fn declared_dead(&mut self, owner: &Owner, dead: bool) {
         self.busy.remove(&Call::Declare);
-        // Evidence that has come while the lease was checked is not used up, and does not come again.
+        // Keep evidence of death that arrived while only the lease was being checked, since it is not reported again.
         if self.declared_on.take() == Some(Death::Gone) || dead {
             self.peers.forget_gone(owner);
         }
@@ -80,7 +82,7 @@ impl Machine {
                 self.lease.earlier.retain(|life| *life != owner.generation);
             }
         } else {
-            // It lives, by the store's clock; see how long.
+            // The lease is still valid by the store's clock. Read the table to see for how long.
             self.declare_at = self.now.after(self.config.ttl / 16);
             self.view.read_at(self.now);
         }

@@ -1,4 +1,5 @@
-//! Accepts connections and runs their handshakes, each in a task of its own.
+//! Accepts connections on the cluster port, which the replicated store and the gateway share. The first byte tells them
+//! apart: a connection of the store gets its handshake in a task of its own, and any other is passed to the gateway.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
@@ -19,7 +20,8 @@ use crate::gateway::socket::{self, Papers};
 /// Shortest time between two warnings of one kind.
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 
-/// All state is in here and none in the future of [`Acceptor::accept`], which makes that cancel safe.
+/// Accepts the store's connections. All state is here and none in the future of [`Acceptor::accept`], which makes that
+/// future cancel safe.
 pub(super) struct Acceptor {
     port: Port,
     papers: Papers,

@@ -1,4 +1,4 @@
-//! Answers that reach a run through a link.
+//! The response to an answer that a person sent to a waiting run through a link.
 
 use crane_core::RunId;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,5 @@
-//! What the function of a workflow sends with `POST /work/calls`, and the answers.
+//! The request and response of `POST /work/calls`. A workflow's function reports its new calls and results in
+//! *entries*, and gets an answer to each from its run.
 
 use std::ops::Not;
 

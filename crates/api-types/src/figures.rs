@@ -1,4 +1,4 @@
-//! The figures of a selection of runs.
+//! Statistics (*figures*) over the runs that match a filter, in total and by group.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Follow links, and all that their streams contain.
+//! Follow links, with which a browser can watch one run without an API token, and the messages of their event streams.
 
 use crane_core::{Json, Timestamp};
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! The drawing of a run.
+//! The layout of a run's steps as a graph of boxes and edges, for drawing it.
 
 use crane_core::{Seq, StepStatus};
 use serde::{Deserialize, Serialize};

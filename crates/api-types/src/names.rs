@@ -1,4 +1,4 @@
-//! Enums of the domain in the OpenAPI document: a string with the names that users read.
+//! OpenAPI schemas for the enums of the domain. Each is described as a string with a fixed set of values.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! Orders of operators to a node.
+//! API types for operating a node: changing its log filter, and shutting it down.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

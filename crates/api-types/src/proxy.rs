@@ -1,4 +1,5 @@
-//! The model proxy: which providers it stands in for, and how a function opens it.
+//! API types of the model proxy, which records the requests that a workflow's code sends to model providers: the
+//! providers that it supports, and the request with which a workflow's function enables it.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -1,4 +1,4 @@
-//! Waits that somebody can end.
+//! Open waits: steps that wait for a signal, an approval or an answer.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What a run tells its developer where a replay may differ from the first attempt.
+//! Warnings that a run records for its developer, for example where a replay may differ from the first attempt.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -1,4 +1,5 @@
-//! Workflows as workers declare them, and as people see one that is held.
+//! The settings with which a worker declares a workflow, and the details of a run that is *held* because its code
+//! diverged from its record.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! The load generator: closed loop, durable; against a server over HTTP, or in process.
+//! The load generator of `crane bench`. It submits durable runs in a closed loop, to a server over HTTP or to a node in
+//! this process. A *shape* is the form of the plan that is measured.
 //!
 //! ```text
 //!   worker 1..concurrency:  submit ──> accepted, durable ──> ... ──> run ended ──> again
@@ -31,7 +32,7 @@ pub use worker::Source;
 use tally::Tally;
 use worker::{Prepared, Worker};
 
-/// Steps that a shape is measured with unless the number of runs is given.
+/// The total number of steps with which a shape is measured, unless the number of runs is given.
 const STEPS: usize = 200_000;
 /// Fewest runs that make percentiles worth printing.
 const LEAST_RUNS: usize = 1_000;
@@ -39,7 +40,7 @@ const LEAST_RUNS: usize = 1_000;
 /// How much is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Amount {
-    /// So many runs.
+    /// This many runs.
     Runs(usize),
     /// As many runs as start within this time.
     Time(Duration),
@@ -105,7 +106,7 @@ struct Load {
 }
 
 impl Load {
-    /// The number of the next run, unless there were enough.
+    /// The number of the next run; `None` once enough runs have started.
     fn next(&self) -> Option<usize> {
         let number = self.started.fetch_add(1, Ordering::Relaxed);
         let more = match self.amount {
@@ -187,8 +188,8 @@ async fn warm_up_and_measure(
     })
 }
 
-/// Starts runs until there were enough, and waits for the last of them. The workers come back, with
-/// their connections.
+/// Starts runs until the amount is reached, and waits for the last of them. Returns the workers too, so that their
+/// connections can be reused.
 async fn round(
     workers: Vec<Worker>,
     plans: &[Prepared],

@@ -1,5 +1,5 @@
-//! Figures of the machine itself, without which a throughput means little: the time of an fdatasync,
-//! the memory of a process.
+//! Measures the machine itself, to put a benchmark's throughput in context: the time of an fdatasync, and the memory of
+//! a process.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;

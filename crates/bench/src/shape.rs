@@ -11,13 +11,13 @@ const STEPS: usize = 10_000;
 /// What the DAG of a plan looks like.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Shape {
-    /// So many steps, each with the output of the one before as its input.
+    /// A chain of this many steps, each with the previous step's output as its input.
     Chain(usize),
     /// A chain of this many steps with effects. Each waits until the one before is on disk.
     Effects(usize),
     /// One step, two that take its output, one that takes both of theirs.
     Diamond,
-    /// One step, so many that wait for it, one that waits for all of those.
+    /// One step, then this many that wait for it, then one that waits for all of those.
     Fanout(usize),
     /// Of ten runs, six chains of 5, three diamonds and a fan of 20.
     Mixed,

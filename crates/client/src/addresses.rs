@@ -1,7 +1,8 @@
-//! The addresses of a client: it stays with one, and moves to the next when that fails.
+//! Failover between a client's server addresses. The client keeps using one address, and moves to the next when that
+//! fails.
 //!
-//! Only a request that got no connection is sent again here. After any other failure the next address gets the next
-//! request, and the caller decides whether that is a repeat.
+//! Only a request that got no connection is sent again here. After any other failure, the next request goes to the next
+//! address, and the caller decides whether to repeat the failed one.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

@@ -22,7 +22,7 @@ use super::{Client, Error, Refusal};
 
 /// The longest time that the API waits for the end of a run.
 const WAIT: &str = "wait=60s";
-/// Longest time for a request: that, and the usual time for a response.
+/// The timeout of a request: the API's longest wait, plus the usual time for a response.
 const LONGEST: Duration = Duration::from_secs(90);
 
 /// Submits runs, one at a time.

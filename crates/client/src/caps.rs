@@ -1,11 +1,11 @@
-//! The caps of a cluster.
+//! Client methods for *caps*: limits on calls that hold for the whole cluster, or for each tenant.
 
 use crane_api_types::{Cap, CapSettings};
 
 use super::{Client, Error};
 
 impl Client {
-    /// Stores a cap under a name, in place of the one that has it.
+    /// Stores a cap under a name, replacing any cap with that name.
     ///
     /// # Errors
     /// The server's refusal with its findings; or no response.

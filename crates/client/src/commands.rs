@@ -1,4 +1,5 @@
-//! Commands for a run. Route, body and repetition follow from the [`RunCommand`].
+//! Client methods that send commands to a run, such as cancel, pause and retry. The [`RunCommand`] determines the
+//! route, the body, and whether the request may be repeated.
 
 use crane_api_types::UndoOptions;
 use crane_core::run::RetryOptions;

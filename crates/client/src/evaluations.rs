@@ -55,7 +55,7 @@ impl Client {
         self.read(self.result(id).await?.as_str().as_bytes())
     }
 
-    /// The grounds of the verdict that this replay of a rehearsal has found.
+    /// The reasons for the verdict that this replay of a rehearsal reached.
     ///
     /// # Errors
     /// As [`Client::result`].

@@ -1,4 +1,4 @@
-//! The events of a run as a server streams them, over broken connections and restarts of the node.
+//! Reads a run's event stream from a server, and reconnects after broken connections and restarts of the node.
 //!
 //! ```text
 //!   connect (Last-Event-ID) ──> message ──> event, in order, each once ──> ... ──> terminal event
@@ -23,8 +23,8 @@ use super::{Client, Error, Event, StepDelta};
 
 /// How long a stream tries to reconnect: long enough for a restart of the node's machine.
 const RECONNECT: Duration = Duration::from_secs(300);
-/// A connection that lasted for so long ends an outage, also without an event. A server that is
-/// overloaded closes it sooner.
+/// A connection that lasted this long ends an outage, even if no event arrived. An overloaded server closes a
+/// connection sooner.
 const STABLE: Duration = Duration::from_secs(15);
 
 /// Reads the events of one run, each once and in order, also over restarts of the server.
@@ -34,7 +34,7 @@ pub struct Events {
     run: RunId,
     /// The last event that was returned.
     last: Seq,
-    /// Whether that ended a round of the run.
+    /// Whether that event ended a round of the run (its first execution, or a retry).
     is_terminal: bool,
     stream: Option<Messages>,
     outage: Outage,

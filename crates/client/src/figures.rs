@@ -1,4 +1,4 @@
-//! Scores of runs, and the figures of a selection of runs.
+//! Client methods for the scores of runs, and for statistics (*figures*) over the runs that match a filter.
 
 use crane_api_types::{NewScore, Score, Selection};
 use crane_core::RunId;
@@ -7,7 +7,7 @@ use serde::Deserialize;
 use super::{Client, Error, RunQuery};
 
 impl Client {
-    /// Keeps a number with a run, in place of an earlier one with this name.
+    /// Stores a numeric score for a run, replacing an earlier one with this name.
     ///
     /// # Errors
     /// As [`Client::run`]; `validation_error` for an invalid name or value, `conflict` if the run has too many scores.
@@ -16,8 +16,8 @@ impl Client {
         self.read(&self.repeat(self.0.http.put(url).json(score)).await?.body)
     }
 
-    /// The figures of all runs that match the filters of a query, whatever its page is. `by` is `label:NAME`, `plan`,
-    /// `model` or `status`.
+    /// Statistics over all runs that match a query's filters; its paging is ignored. `by` groups them, and is
+    /// `label:NAME`, `plan`, `model` or `status`.
     ///
     /// # Errors
     /// As [`Client::run`].

@@ -1,5 +1,5 @@
-//! A run of a server, folded here from its events: the same run as on the node, and so the same live
-//! view, tables and reports.
+//! Rebuilds (*folds*) a server's run in the client from its events. The result is the same `Run` as on the node, so the
+//! same live view, tables and reports work on it.
 
 use crane_core::event::CallKind;
 use crane_core::payload::{Payload, is_left_out};
@@ -11,7 +11,7 @@ use crane_core::{Event, Json, Record, Run, RunId, StepIndex};
 use super::events::Events;
 use super::{Client, Error, StepDelta};
 
-/// What a node shows of a run beside its events.
+/// The parts of a run's view that do not come from its events.
 #[derive(serde::Deserialize)]
 struct Additions {
     seq: crane_core::Seq,
@@ -26,7 +26,7 @@ struct Additions {
 pub struct Follower {
     events: Events,
     run: Run,
-    /// What the run may still keep of the values of calls inside of groups and loops.
+    /// How many more bytes the run may keep for the values of calls inside groups and loops.
     budget: ValueBudget,
 }
 
@@ -45,7 +45,7 @@ impl Client {
         }
     }
 
-    /// The run as its events so far make it, with the checks and late results of its unknown outcomes.
+    /// Folds a run from its events so far, and adds the checks and late results of its unknown outcomes.
     ///
     /// # Errors
     /// As [`Client::run`], or when the events do not make a run.
@@ -64,7 +64,7 @@ impl Client {
     ) -> Result<Run, Error> {
         let mut run = Run::empty(id);
         for event in self.stored_events::<Json>(id).await? {
-            // The list of events has had its own budget.
+            // No budget is needed here, since the list of events was already limited by one.
             if let Some(record) = self.fold(&mut run, event.as_str(), None).await? {
                 each(&run, &record);
             }

@@ -1,4 +1,5 @@
-//! The time in which a server does not respond: the pauses between attempts, and the notifications.
+//! Retry state for a server that does not respond: the backoff between attempts, and the messages that tell the user
+//! about the outage.
 
 use std::time::Duration;
 
@@ -22,7 +23,7 @@ pub(crate) struct Outage {
     limit: Duration,
     since: Option<Instant>,
     pauses: ExponentialBackoff,
-    /// Once people have been told of it: whether that was about a refused token.
+    /// Set once the user was told of the outage, to whether that message was about a refused token.
     notified: Option<bool>,
 }
 

@@ -8,8 +8,8 @@ use serde_json::Value;
 use super::{Client, Error};
 
 impl Client {
-    /// Stores a plan under a name, in place of the one that has it. [`crate::NewRun::stored_plan`] starts a
-    /// run of it.
+    /// Stores a plan under a name, replacing any plan with that name. [`crate::NewRun::stored_plan`] starts a run of
+    /// it.
     ///
     /// # Errors
     /// The server's refusal with its findings; or no response.

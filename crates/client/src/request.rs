@@ -1,4 +1,5 @@
-//! Requests and responses; what may be repeated is repeated while the server does not respond.
+//! Builds and sends the client's HTTP requests. Those that are safe to repeat are retried while the server does not
+//! respond.
 
 use std::fmt::Display;
 use std::sync::atomic::Ordering;
@@ -15,8 +16,8 @@ use super::{Client, Error, Refusal};
 /// A response is given up when no byte of it arrives for so long. Event streams send a comment every
 /// 15 s.
 pub(crate) const SILENCE: Duration = Duration::from_secs(45);
-/// What is escaped in a segment before `Url` escapes the rest. It would drop tabs and line breaks, and so name
-/// something else.
+/// The characters that are escaped in a path segment before `Url` escapes the rest. `Url` would drop tabs and line
+/// breaks, so that the path would name something else.
 const IN_SEGMENT: &AsciiSet = &CONTROLS.add(b'%').add(b'/').add(b'\\');
 /// How long a request is repeated.
 const REPEAT: Duration = Duration::from_secs(30);

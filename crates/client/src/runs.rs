@@ -126,7 +126,8 @@ impl Client {
         self.create_or_find(self.route(&["runs"]), run, key).await
     }
 
-    /// As [`Client::submit_or_find`], for a person whom `not_submitter` excludes like the submitter.
+    /// As [`Client::submit_or_find`], but on behalf of a person. An approval with `not_submitter` excludes that person
+    /// as it does the submitter.
     ///
     /// # Errors
     /// As [`Client::submit`].

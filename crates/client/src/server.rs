@@ -1,4 +1,5 @@
-//! From options to a connection: the address of the server, its token, the certificates to trust.
+//! Builds a client from its options: parses the server's addresses, and sets up the token and the certificates to
+//! trust.
 
 mod token_file;
 
@@ -15,7 +16,7 @@ use super::transport::Transport;
 use super::{Client, Error, Inner, Options, error, tls};
 pub(crate) use token_file::TokenFile;
 
-/// Longest time until a connection stands, the name's resolution and TLS included.
+/// The timeout for establishing a connection, including name resolution and TLS.
 const CONNECT: Duration = Duration::from_secs(10);
 /// The name that the client sends with each request.
 const AGENT: &str = concat!("crane/", env!("CARGO_PKG_VERSION"));

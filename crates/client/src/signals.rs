@@ -1,4 +1,4 @@
-//! What is sent to runs that wait: signals, approvals, answers.
+//! Client methods that send signals, approvals and answers to waiting runs.
 
 use crane_api_types::DecisionComment;
 use crane_core::{Attempt, RunId, Timestamp};
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{Client, Error, RunSummary};
 
-/// The step that gets a decision or an answer. A string converts to one without `since`.
+/// The waiting step that receives a decision or an answer. A string converts to an `Asker` without `since`.
 #[derive(Clone, Copy, Debug)]
 pub struct Asker<'a> {
     /// Its address.
@@ -47,16 +47,16 @@ impl Resolution {
     }
 }
 
-/// What a person has found out about a call in doubt.
+/// What a person found out about a call in doubt, that is, a call whose outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(tag = "outcome", content = "output", rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum OutcomeAnswer {
-    /// It has had its effect, and completes with this output.
+    /// The call took effect, and completes with this output.
     Assume(Value),
-    /// It has had none, and is made again.
+    /// The call had no effect, and is made again.
     Repeat,
-    /// It has had none, and fails.
+    /// The call had no effect, and fails.
     Fail,
 }
 

@@ -1,4 +1,5 @@
-//! Members of the replicated store, backups and rewinds.
+//! Client methods that manage the store: the members of a replicated store, backups, and rewinds. A *rewind* is the
+//! record that the store was set back to an earlier state, for example by restoring a backup.
 
 use crane_api_types::{Backup, ChangedMember, NEXT, NewBackup, NewMember, RunSummary, StoreRewind};
 use crane_core::RunId;

@@ -1,4 +1,5 @@
-//! Removes repeated text: each connection gets the text of a running attempt from its beginning.
+//! Removes duplicates from the streamed text of steps. After a reconnection, the server sends the text of each running
+//! attempt again from its beginning, and the caller should see only the new part.
 
 use std::collections::HashMap;
 

@@ -59,8 +59,8 @@ struct Named {
     usual: Arc<WebPkiServerVerifier>,
 }
 
-/// Whether a certificate was refused for being an authority, and for nothing that is checked before
-/// that: its validity period is.
+/// Whether a certificate was refused because it is marked as an authority. The verifier checks the validity period
+/// first, so this error implies that the period is fine.
 fn is_authority(error: &Error) -> bool {
     match error {
         Error::InvalidCertificate(CertificateError::Other(other)) => {

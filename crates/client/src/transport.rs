@@ -40,7 +40,7 @@ pub trait Routes: Send + Sync {
     }
 }
 
-/// The way of a client's requests.
+/// How a client's requests reach the node.
 #[derive(Clone)]
 pub(crate) enum Transport {
     Http,

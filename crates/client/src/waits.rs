@@ -1,4 +1,4 @@
-//! What runs of a server wait for and somebody can send.
+//! Client methods that list open waits: the steps that wait for a signal, an approval or an answer.
 
 use crane_api_types::{NEXT, OpenWait, OutcomeQuestion};
 use crane_core::RunId;
@@ -20,7 +20,7 @@ pub struct WaitQuery {
     pub labels: Vec<(String, String)>,
     /// Longest page, from 1 to 100.
     pub limit: usize,
-    /// Only what follows: [`WaitPage::next`] of the page before.
+    /// The cursor for the next page: [`WaitPage::next`] of the previous one.
     pub before: Option<String>,
 }
 
@@ -29,7 +29,7 @@ pub struct WaitQuery {
 pub struct WaitPage {
     /// The waits, those of the newest run first.
     pub waits: Vec<OpenWait>,
-    /// What continues the list, if there are more.
+    /// The cursor for the next page, if there is one.
     pub next: Option<String>,
 }
 
@@ -37,7 +37,7 @@ pub struct WaitPage {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ListedWait {
-    /// What every wait has. A question about an outcome has the kind [`OpenWaits::OUTCOME`].
+    /// The fields common to all waits. A question about a call's outcome has the kind [`OpenWaits::OUTCOME`].
     pub wait: OpenWait,
     /// The call in doubt that it asks about.
     pub outcome: Option<OutcomeQuestion>,
@@ -45,7 +45,7 @@ pub struct ListedWait {
     pub call: Option<CallToApprove>,
     /// The people who may not decide it.
     pub excluded: Vec<String>,
-    /// All of it as the node has written it.
+    /// The whole entry, as the node sent it.
     pub json: Value,
 }
 

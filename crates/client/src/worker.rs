@@ -89,11 +89,12 @@ impl Worker {
     /// Declares the tool, and calls `handler` for each task, which always has its `input`. The handler's future is
     /// dropped when its task is cancelled or takes too long; a panic fails the attempt.
     ///
-    /// When `stop` resolves, the worker takes no more tasks and begins to await `grace`. It returns when its tasks
-    /// are done, or when `grace` resolves: then it releases the rest.
+    /// When `stop` resolves, the worker takes no more tasks and begins to await `grace`. It returns when its tasks are
+    /// done, or when `grace` resolves: then it releases the rest.
     ///
-    /// A server that cannot be reached is tried for ever, in turn with the other nodes that it has named. These get
-    /// the token as well. Once the tool is declared, so is one for which something else than Crane answers.
+    /// If the server cannot be reached, the worker retries forever, alternating with the other nodes that the server
+    /// advertised. Those nodes get the token as well. Once the tool is declared, the worker also retries when something
+    /// other than Crane answers, such as a proxy.
     ///
     /// # Errors
     /// A refusal that a repeat cannot change, such as an invalid declaration or token.

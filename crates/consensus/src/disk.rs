@@ -1,4 +1,4 @@
-//! The port to the disk, and its implementation on files.
+//! The `Disk` trait, through which the replicated log does all its I/O, and its implementation on real files.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -99,7 +99,7 @@ impl Disk for FileDisk {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(true);
         let mut created = options.open(self.path_of(file))?;
-        // Blocks that are written, not only reserved, leave later syncs no metadata to commit.
+        // Write the zeros instead of only reserving the blocks, so that later syncs have no metadata to commit.
         let mut writer = io::BufWriter::with_capacity(1 << 20, &mut created);
         io::copy(&mut io::repeat(0).take(size), &mut writer)?;
         writer.into_inner()?;

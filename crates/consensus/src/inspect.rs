@@ -1,4 +1,5 @@
-//! A look at the log of a stopped member.
+//! Reads the log of a stopped member without changing it, for example to choose the member from which to recover a
+//! cluster.
 
 use crate::log::Log;
 use crate::{Disk, Error, Identity, Members, Options, codec};

@@ -1,4 +1,4 @@
-//! The port to the state that the log replicates.
+//! The `StateMachine` trait: the application state that the log replicates.
 
 use std::io;
 

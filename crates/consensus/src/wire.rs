@@ -45,9 +45,9 @@ pub(crate) const KINDS: [MessageType; 13] = [
 /// What identifies a request for a read index, and the heartbeats that confirm it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReadContext {
-    /// A random number of the member's start.
+    /// A random number that the member draws each time it starts.
     pub(crate) start: u64,
-    /// The number of the request in that start.
+    /// The number of the request since that start.
     pub(crate) request: u64,
     /// The leader's number for one arrival of the request; zero before that.
     pub(crate) round: u64,

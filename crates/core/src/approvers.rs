@@ -1,4 +1,7 @@
-//! Who may decide an approval, where a plan or a workflow does not leave that to every operator.
+//! Restricts who may decide an approval. By default every operator may; a plan or a workflow can require certain
+//! groups, or exclude the run's submitter.
+//!
+//! The *sender* is the caller that sends a decision or an answer. `by` is a caller's name as events record it.
 
 mod people;
 
@@ -12,13 +15,13 @@ use crate::json::kind;
 use crate::limits::{APPROVER_GROUPS, GROUP_CHARS, SHOWN_NAME_CHARS};
 pub use people::{People, check_person};
 
-/// The people who may decide an approval. It is stored as it stands here.
+/// The people who may decide an approval. This struct is also the stored format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Approvers {
     /// The sender must be in one of these groups. Without any, it needs the right to approve in general.
     #[serde(default)]
     pub groups: Vec<Arc<str>>,
-    /// Whether the sender must be another one than the submitter of the run.
+    /// Whether the submitter of the run is barred from deciding.
     #[serde(default)]
     pub not_submitter: bool,
 }
@@ -29,10 +32,11 @@ pub struct Sender {
     /// The groups of its token.
     #[serde(default)]
     pub groups: Vec<Arc<str>>,
-    /// Whether it has submitted the run, or the topmost run above it; `None` if the run's owner has not looked.
+    /// Whether the sender submitted the run or its topmost ancestor; `None` if the node that owns the run has not
+    /// checked.
     #[serde(skip)]
     pub is_submitter: Option<bool>,
-    /// Set if a page answers a question with this message.
+    /// Set if a chat page answers a question with this message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<Sent>,
 }
@@ -55,7 +59,7 @@ impl Sender {
         self.groups.is_empty()
     }
 
-    /// Whether there is nothing that another node has to be told.
+    /// Whether the sender has no groups and no message, so that nothing about it has to be sent to another node.
     pub(crate) fn is_plain(&self) -> bool {
         self.has_no_groups() && self.message.is_none()
     }
@@ -63,7 +67,7 @@ impl Sender {
 
 /// The `by` of a caller from an identity provider: a name that is only shown, and the number that identifies it.
 pub fn identified_name(shown: &str, number: u64) -> Arc<str> {
-    // The marks of writing direction and of lines could make the number read as another one.
+    // Remove bidirectional controls and line separators, which could make the number appear to be a different one.
     let is_mark = |c| matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     let visible = shown.chars().filter(|c| !c.is_control() && !is_mark(*c));
     let shown: String = visible.take(SHOWN_NAME_CHARS).collect();
@@ -106,7 +110,8 @@ pub fn check_group(name: &str) -> Result<Arc<str>, String> {
 }
 
 impl Approvers {
-    /// Reads them as users write them. A slip must not leave an approval open to more people than was meant.
+    /// Parses approvers as users write them. Parsing is strict, because a typo must not leave an approval open to more
+    /// people than intended.
     ///
     /// # Errors
     /// The first thing that is wrong.

@@ -41,7 +41,7 @@ pub const TRANSITIONS: usize = 32;
 #[must_use = "a permit that is not reported blocks a half-open breaker until its deadline"]
 pub struct Permit {
     generation: u64,
-    /// Which of the permits of its generation.
+    /// Distinguishes this permit from the others of its generation.
     number: u64,
 }
 
@@ -53,7 +53,7 @@ enum Inner {
     HalfOpen { out: Vec<Probe>, succeeded: u32 },
 }
 
-/// A half-open permit that is out.
+/// A permit that was issued while half-open, and not returned yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Probe {
     number: u64,
@@ -78,7 +78,7 @@ pub struct Breaker {
     asked_until: Option<Timestamp>,
     /// Whether it opened because calls were slow: then a slow probe is a failed one.
     was_slow: bool,
-    /// Until when a peer's breaker was to be open, as far as that was acted upon.
+    /// The end of the open time in the last advice from a peer that this breaker acted on.
     advised_until: Option<Timestamp>,
     transitions: VecDeque<Transition>,
     changes: u64,
@@ -183,7 +183,7 @@ impl Breaker {
         }
     }
 
-    /// Whether what was counted is too much.
+    /// The reason to open, if the window's rate of failed or slow calls is too high.
     fn window_verdict(&self) -> Option<Reason> {
         let Counts {
             calls,
@@ -265,8 +265,8 @@ impl Breaker {
         }
     }
 
-    /// Forces the breaker open or closed, or gives it back to itself: then it is closed and has
-    /// counted nothing.
+    /// Forces the breaker open or closed, or returns it to automatic mode, in which it starts closed and with empty
+    /// counts.
     pub fn force(&mut self, mode: Mode, now: Timestamp) {
         self.mode = mode;
         self.forget();
@@ -283,9 +283,9 @@ impl Breaker {
         self.become_state(inner, reason, now);
     }
 
-    /// Receives the advice that a peer's breaker of the same tool is open until then. A closed one becomes
-    /// half-open: whether the tool is well is found out here, by a few calls at a time. The same
-    /// advice again changes nothing. Returns whether the state changed.
+    /// Handles the news that a peer's breaker for the same tool is open until `until`. A closed breaker becomes
+    /// half-open, so that this node tests the tool itself with a few calls at a time. Repeating the same advice changes
+    /// nothing. Returns whether the state changed.
     pub fn advise(&mut self, until: Timestamp, now: Timestamp) -> bool {
         self.advance(now);
         if until <= now || self.advised_until.is_some_and(|before| until <= before) {
@@ -315,7 +315,7 @@ impl Breaker {
             policy.open_max,
             self.openings,
         );
-        // A fifth to either side, so that many nodes do not try the tool in the same moment.
+        // Add a jitter of up to 20% either way, so that many nodes do not try the tool at the same moment.
         let share = 0.8 + 0.4 * retry::fraction(self.seed.wrapping_add(self.generation));
         let jittered = retry::scale(grown, share).min(policy.open_max);
         let asked = self

@@ -10,9 +10,9 @@ use crate::money::Usd;
 use crate::names::named;
 use crate::plan::{Finding, nearest, parse_duration};
 
-/// How the error of a call begins that does not fit.
+/// The prefix of the error for a call that exceeds a budget.
 pub const EXHAUSTED: &str = "budget exhausted";
-/// The beginning of the error of a call that the daily budget of a label has no room for.
+/// The prefix of the error for a call that exceeds the daily budget of a label.
 pub const DAILY_BUDGET: &str = "the daily budget of";
 /// A part of the error of a call that is refused because a budget limits money, and its model has no price.
 pub const NO_PRICE: &str = "has no price, so the usd budget";
@@ -28,7 +28,7 @@ pub enum BudgetKind {
     ModelCalls,
     /// Calls of all other tools; further attempts of a call do not count.
     ToolCalls,
-    /// Microseconds, without those in which only people are awaited.
+    /// Time in microseconds, excluding periods spent waiting only for people.
     Time,
 }
 
@@ -266,19 +266,19 @@ impl Budget {
         self.limits == [None; 5]
     }
 
-    /// With the fields of `defaults` where it has none.
+    /// Fills the budget's unset fields from `defaults`.
     #[must_use]
     pub fn or(self, defaults: &Self) -> Self {
         self.merge(defaults, Option::or)
     }
 
-    /// With the lower limit of each kind.
+    /// Combines two budgets by taking the lower limit of each kind.
     #[must_use]
     pub fn within(self, other: &Self) -> Self {
         self.merge(other, |own, other| own.into_iter().chain(other).min())
     }
 
-    /// With higher limits; a kind without one gets none.
+    /// Raises the limits by those of `more`. A kind without a limit stays unlimited.
     #[must_use]
     pub fn plus(self, more: &Self) -> Self {
         Self {
@@ -289,7 +289,7 @@ impl Budget {
         }
     }
 
-    /// With what was spent in place of the limits that it has passed.
+    /// Raises each limit that was exceeded to the amount that was spent.
     pub(crate) fn at_least(self, mut spent: Amounts) -> Self {
         // Users see a limit in whole milliseconds.
         spent[BudgetKind::Time] = spent[BudgetKind::Time] / 1_000 * 1_000;

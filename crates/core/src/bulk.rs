@@ -1,4 +1,5 @@
-//! What can be done to many runs at once.
+//! The actions that a bulk operation can apply to many runs at once. A *held* function is a workflow that stopped for a
+//! person's decision, because its code no longer matches its recorded calls.
 
 use serde::{Deserialize, Serialize};
 
@@ -51,8 +52,8 @@ impl BulkAction {
 
 named!(BulkAction);
 
-/// What a bulk run does about calls that may have had an effect. A node that does not know one of these refuses it, and
-/// never takes it for a [`BulkAction`].
+/// Bulk actions for calls that may have had an effect. A node that does not know one of these refuses it, and never
+/// mistakes it for a [`BulkAction`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]

@@ -1,4 +1,4 @@
-//! Caps: limits on the rate, the tokens and the number of parallel calls, which hold for a whole cluster.
+//! Caps: cluster-wide limits on the rate of calls, on model tokens and on the number of parallel calls.
 //!
 //! ```text
 //!   call ──> Holder (each node) ── Report: what runs, what was used, what is wanted ──> Owner (one node)
@@ -6,7 +6,11 @@
 //!              └────────────── Reply: grants that expire, or what is in the way ──────────┘
 //! ```
 //!
-//! Both sides are values without a clock or a socket. A node that is the owner passes the same messages by calls.
+//! One node, the *owner*, keeps the counts and issues *grants*, which are short-lived permits for one call each. A
+//! *place* is one of the concurrency slots that a cap's `parallel` allows.
+//!
+//! Both sides are plain values without a clock or a socket. On the owner's own node, the same messages are passed by
+//! function calls.
 
 mod account;
 mod bucket;
@@ -63,7 +67,7 @@ pub struct Settings {
 pub struct Cap {
     /// Its limits.
     pub settings: Settings,
-    /// When its name was first used. A cap that is deleted and put again is another one.
+    /// When the cap was created. A cap that is deleted and created again under the same name counts as a different cap.
     pub created_at: Timestamp,
     /// When it was last changed. It grows with each change.
     pub updated_at: Timestamp,
@@ -94,7 +98,7 @@ pub enum Resource<'a> {
     },
 }
 
-/// What a cap has too little of.
+/// The reason why a cap cannot admit a call now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Shortage {
@@ -104,7 +108,7 @@ pub enum Shortage {
     Rate,
     /// Its `tokens` are used up.
     Tokens,
-    /// No owner has responded yet, or a new one does not know yet what runs.
+    /// The owner has not responded yet, or a new owner does not know yet which calls are running.
     Owner,
 }
 
@@ -141,7 +145,7 @@ impl Settings {
 }
 
 impl Resource<'_> {
-    /// A text that differs between resources.
+    /// A string that uniquely identifies the resource.
     pub fn key(self) -> Arc<str> {
         match self {
             Self::Runs => Arc::default(),

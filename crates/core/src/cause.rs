@@ -9,7 +9,7 @@ use crate::tool::{
     UNAVAILABLE,
 };
 
-/// Begins the error of a loop, a poll or an agent that has had all its turns.
+/// The prefix of the error of a loop, a poll or an agent that used up its iterations or turns.
 pub(crate) const NOT_DONE: &str = "not done after";
 /// Begins the error of a step that a person has rejected.
 pub(crate) const REJECTED: &str = "rejected";
@@ -108,8 +108,8 @@ impl ToolError {
         self.message.starts_with(NO_EFFECT)
     }
 
-    /// Whether an at-most-once attempt that has ended with this error may have had its effect. A run has turned the
-    /// timeout of such an attempt into an unknown outcome by then.
+    /// Whether an at-most-once attempt that ended with this error may have had its effect. Timeouts need no check here,
+    /// since the run has already turned them into unknown outcomes.
     pub fn leaves_doubt(&self) -> bool {
         use ErrorKind::{Limit, OutcomeUnknown, Transient};
         matches!(self.kind, Transient | OutcomeUnknown | Limit) && !self.had_no_effect()
@@ -122,7 +122,7 @@ impl ToolError {
     }
 }
 
-/// Whether a message begins with the address of an item of the loop with this id, so that it needs no other.
+/// Whether a message already begins with the address of an item of the loop `id`, so that it needs no further prefix.
 pub(crate) fn names_item_of(id: &str, message: &str) -> bool {
     message
         .strip_prefix(id)

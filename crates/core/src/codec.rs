@@ -1,4 +1,6 @@
-//! The packed forms of facts that must keep their bytes, on disk or between nodes of different releases.
+//! Encodes newer information inside stored and wire formats that cannot change, because existing data and nodes of
+//! other releases depend on them. For example, a new kind of event is stored as an old one with a reserved id. Such an
+//! encoding is called a *packed form*.
 //!
 //! Architecture Invariant: no other module knows a packed form. Logic sees only what these modules unpack.
 

@@ -14,7 +14,8 @@ use crate::ids::Address;
 use crate::json::Json;
 use crate::run::{Command, Control, Retry, RetryOptions, Run};
 
-/// An operation on a run. It is sent to other nodes as it stands here, unless it has a message of its own.
+/// An operation on a run. This enum is also the wire format between nodes, except for commands that have a message of
+/// their own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -53,7 +54,8 @@ pub enum Hazard {
 }
 
 impl RunCommand {
-    /// Why only an operator of the installation may send it while the run has such a call; `None` if anybody may.
+    /// The risk of this command for a call whose effect is uncertain. While the run has such a call, only an operator
+    /// of the installation may send a command with a hazard. `None` means that anybody may.
     #[doc(hidden)]
     pub fn hazard(&self) -> Option<Hazard> {
         match self {

@@ -1,4 +1,8 @@
-//! Concurrency keys: what a plan declares, and the places that a run needs before it starts.
+//! Concurrency keys, which limit how many runs with the same key execute at once. This module has a plan's declaration,
+//! and computes the key from a run's input.
+//!
+//! A run needs a slot (a *place*) under its key before it starts, and a `Claim` describes that need. A key's *line* is
+//! the queue of the runs that hold or wait for its places.
 
 pub mod constant;
 pub mod thread;
@@ -60,7 +64,7 @@ impl Overflow {
     }
 }
 
-/// A place that a run needs. It is stored as it stands here.
+/// A run's request for a slot under a concurrency key. This struct is also the stored format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
     /// The concurrency key, or the name of the schedule.
@@ -76,7 +80,7 @@ pub struct Claim {
 }
 
 impl Claim {
-    /// Identifies the line of the key; nodes are chosen for it as for a run.
+    /// The id of the key's queue. It has the type of a run id, so that it is assigned to a node in the same way.
     pub fn line(&self) -> RunId {
         RunId::from_key(
             if self.of_schedule {
@@ -125,7 +129,7 @@ impl Concurrency {
     }
 }
 
-/// What a key sees; the check of the plan has refused all other names.
+/// The scope of a key's expression: the input and the tenant. Plan validation has rejected all other names.
 pub(crate) struct OnlyRequest<'a>(pub(crate) &'a Json, pub(crate) Option<&'a str>);
 
 impl ScopeSource for OnlyRequest<'_> {

@@ -1,4 +1,4 @@
-//! Text that a running step has produced so far, in pieces. It is not an event, and no piece is stored.
+//! Streamed output: the pieces of text that a step produces while it runs. They are not events, and are never stored.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,6 @@
-//! An evaluation replays recorded runs with a change, and judges what comes of it. Here is all that it decides.
+//! The pure logic of evaluations. An evaluation replays recorded runs with a change, such as another plan or model, and
+//! scores the results. Its settings are an `Order`. Each recorded run is a *source*, and a *case* is a source together
+//! with its replay.
 //!
 //! ```text
 //!   Order ──> waves: which cases are next, with how much money ──> case: outcome and scores ──> report: thresholds
@@ -55,15 +57,15 @@ impl RunId {
     }
 }
 
-/// What an evaluation is to do. It is stored as JSON, in the input of its run.
+/// The settings of an evaluation. They are stored as JSON, in the input of its run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Order {
-    /// The plan in place of those of the sources.
+    /// The plan that replaces the plans of the source runs.
     pub plan: Option<Value>,
     /// Names of models, each with the model that is asked in its place.
     pub models: BTreeMap<String, String>,
-    /// Plans, or until the order is checked also names of stored plans and workflows.
+    /// The scorers, as plans. Until the order is checked, they may also be names of stored plans and workflows.
     pub scorers: Vec<Value>,
     /// What replays and scorers may spend together.
     pub usd: Option<Usd>,
@@ -75,7 +77,7 @@ pub struct Order {
     pub max_diverged: Option<f64>,
     /// What a replay does at a call that its source has not made.
     pub on_miss: OnMiss,
-    /// Whether the unchanged plan is asked anew as well.
+    /// Whether each case is also replayed with the unchanged plan and fresh model answers, for comparison.
     pub baseline: bool,
     /// The group of the replay worker.
     pub worker_group: Option<String>,
@@ -84,7 +86,7 @@ pub struct Order {
 }
 
 impl Order {
-    /// What is wrong with its settings, as far as that shows without a node.
+    /// The problems with the settings that can be found without a node.
     pub fn findings(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
         let mut check = |is_wrong: bool, path: &str, message: String| {

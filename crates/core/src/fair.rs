@@ -1,5 +1,5 @@
-//! A queue that divides something scarce among tenants by their weights, and within a tenant by priority. A value: no
-//! lock, no clock.
+//! A weighted fair queue. It shares a scarce resource among tenants by their weights, and within a tenant by priority.
+//! It is a plain value, without a lock or a clock.
 //!
 //! ```text
 //!   FairQueue ── lane ── tenant ── priority ── entries, by key
@@ -7,6 +7,9 @@
 //!                 │        the fewest places in use, or the least recent use, for its weight
 //!                 what a taker can take or not: a tool, a group of workers
 //! ```
+//!
+//! A *lane* is a sub-queue that consumers can select, a *place* is a concurrency slot, and a `Share` is a tenant with a
+//! priority.
 //!
 //! The owner asks for the [next](FairQueue::next) entry and tries to admit it. If that works, it
 //! [removes](FairQueue::remove) the entry and [charges](FairQueue::charge) its tenant. If only this tenant is blocked,
@@ -41,7 +44,7 @@ pub enum Scarce {
 pub struct Turn<L, K> {
     /// Its lane.
     pub lane: L,
-    /// For whom it waits.
+    /// The tenant and priority under which the entry is queued.
     pub share: Share,
     /// Its key.
     pub key: K,
@@ -76,7 +79,7 @@ impl<L: Ord + Clone, K: Ord + Clone, V> FairQueue<L, K, V> {
         }
     }
 
-    /// Takes an entry out, whether it is served or gives up. Its tenant keeps its standing.
+    /// Removes an entry, whether it was served or gave up. Its tenant's recorded usage stays the same.
     pub fn remove(&mut self, lane: &L, share: &Share, key: &K) -> Option<V> {
         let value = self.lanes.get_mut(lane)?.remove(share, key)?;
         self.len -= 1;
@@ -89,9 +92,9 @@ impl<L: Ord + Clone, K: Ord + Clone, V> FairQueue<L, K, V> {
         self.next_in(self.lanes.keys(), |_, _, _| true)
     }
 
-    /// The entry whose turn it is among those in `lanes` that `accepts` is true for. It changes nothing. Each entry that
-    /// is not accepted costs time, so what is refused often belongs in a lane of its own. `accepts` sees all its
-    /// entries of one lane before the next is taken from `lanes`.
+    /// The next entry to serve among those in `lanes` for which `accepts` returns true. The queue is not changed. Each
+    /// rejected entry costs time, so entries that are often rejected belong in a lane of their own. `accepts` is called
+    /// for the entries of one lane before the next lane is taken from `lanes`.
     pub fn next_in<'a>(
         &self,
         lanes: impl IntoIterator<Item = &'a L>,
@@ -234,8 +237,9 @@ pub struct Load<'a, K> {
     pub first: Option<&'a K>,
 }
 
-/// Whether a tenant that has `own` of the `taken` places may have one more of `limit`. The last tenth goes only to
-/// tenants with less than a hundredth, so that a flood leaves room for everybody else.
+/// Whether a tenant that holds `own` of the `taken` places may take another, out of `limit` in total. The last tenth of
+/// the places is reserved for tenants that hold less than 1% of the limit, so that one tenant's flood leaves room for
+/// the others.
 pub fn has_room(limit: usize, taken: usize, own: usize) -> bool {
     taken < limit - limit / 10 || (taken < limit && own.saturating_mul(100) < limit)
 }

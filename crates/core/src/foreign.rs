@@ -1,4 +1,4 @@
-//! Text that somebody else wrote, made fit to be shown to a person.
+//! Makes untrusted text safe to display, by escaping the characters that control a terminal or the direction of text.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;

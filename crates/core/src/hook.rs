@@ -1,4 +1,5 @@
-//! The `hook` of a plan: who may start it with a webhook, and which run a request stands for.
+//! Incoming webhooks. A plan's `hook` says how the sender signs its requests, and computes a run's key, input and
+//! labels from a request.
 
 use std::borrow::Cow;
 
@@ -65,7 +66,7 @@ impl Hook {
         holds.map_err(|error| finding("when", error.to_string()))
     }
 
-    /// What all copies of the webhook have in common; `None` if the hook leaves that to its scheme.
+    /// The key that identifies repeated deliveries of the same webhook; `None` if the hook leaves that to its scheme.
     ///
     /// # Errors
     /// When `key` fails, or gives neither a string nor a number.
@@ -150,7 +151,7 @@ fn finding(field: &str, message: String) -> Finding {
     Finding { path, message }
 }
 
-/// The check of the plan has refused all names but the two words.
+/// Plan validation has rejected all variables except `body` and `headers`.
 impl ScopeSource for Webhook {
     fn run_id(&self) -> RunId {
         RunId::from_bytes([0; 16])

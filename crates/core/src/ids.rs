@@ -161,8 +161,7 @@ impl Epoch {
 }
 
 number! {
-    /// Which life of a node with this name: a node that starts again, or lost its lease, gets a
-    /// higher one.
+    /// The incarnation of a node with a given name. It increases when the node restarts or loses its lease.
     Generation(u64)
 }
 

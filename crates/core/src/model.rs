@@ -1,4 +1,5 @@
-//! What is sent to a language model and what it answers, in a form that does not depend on its provider.
+//! Provider-independent types for the requests to a language model and its answers. A *wire* is the adapter for one
+//! provider's API format.
 //!
 //! ```text
 //!   run ── ModelCall { model, request } ──> a wire ──> provider ──> Completion { reply, usage } or ModelFailure
@@ -45,7 +46,8 @@ pub const LLM: &str = "llm";
 /// The tool that lets a model call tools until it has an answer.
 pub const AGENT: &str = "agent";
 
-/// The entry of `[models]` in the name of a call's model. That name is `MODEL via ENTRY` if the entry takes any model.
+/// The name of the `[models]` entry that serves a call's model. If the entry accepts any model, `name` has the form
+/// `MODEL via ENTRY`.
 pub fn entry_of(name: &str) -> &str {
     name.rsplit_once(" via ").map_or(name, |(_, entry)| entry)
 }
@@ -280,7 +282,7 @@ pub struct Reply {
 /// Reasoning and signatures of an answer, and their places between its text and calls.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Opaque {
-    /// Identifies wire, provider and model. No other gets the parts.
+    /// Identifies the wire, provider and model that produced the parts. They are never sent to any other.
     pub source: String,
     /// In the form of the wire.
     pub parts: Value,
@@ -374,6 +376,7 @@ pub struct ModelFailure {
     /// (refused), `Disconnected` or `Timeout` (broken), `InvalidAnswer` (the provider has found a mistake of the
     /// model), `Unavailable` (not called: breaker or pause) or `Budget` (not called: the budget of a label).
     pub error: ToolError,
-    /// Whether the provider may charge for it: it has neither refused the request nor missed it for certain.
+    /// Whether the provider may charge for the call. This is false only if it refused the request, or certainly never
+    /// received it.
     pub is_billed: bool,
 }

@@ -1,4 +1,4 @@
-//! Enums without fields: a name for users, a number on disk.
+//! The `named!` macro, which serializes an enum without fields as a name in JSON, and as a number on disk.
 
 /// Implements serde for an enum that has `ALL` and `as_str`: JSON has the name, stored bytes have the
 /// place in `ALL`, so that a new variant goes to the end. With `or VALUE`, a name that only a newer

@@ -1,7 +1,8 @@
-//! Notifications: what can be subscribed to, the message that a receiver gets, and the run that delivers it.
+//! Notifications: the topics that can be subscribed to, the message that a receiver gets, and the *delivery*, which is
+//! the run that sends one message.
 //!
-//! A delivery is recognized by its id. That needs no field in any event, users cannot forge it, and code that has
-//! nothing but the id can tell.
+//! A delivery is recognized by marker bits in its run id. This needs no field in any event, users cannot forge it, and
+//! it works in code that has only the id.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -115,8 +116,8 @@ pub struct Message {
     pub data: MessageData,
 }
 
-/// The types of the messages about a question for the outcome of a call, each with the topic that stands for it in a
-/// [`Message`] of the kind [`OUTCOME_KIND`]. A subscription gets them only if it names them.
+/// The message types for questions about a call's unknown outcome, each with the topic that represents it in a
+/// [`Message`] of the kind [`OUTCOME_KIND`]. A subscription gets these messages only if it names their types.
 pub const OUTCOME_TYPES: [(&str, Topic); 2] = [
     ("outcome.asked", Topic::WaitOpened),
     ("outcome.settled", Topic::WaitClosed),

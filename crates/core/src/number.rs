@@ -1,8 +1,8 @@
-//! Numbers in text: which of them lose digits when they are read.
+//! Detects numbers in JSON text that would lose digits when parsed.
 //!
-//! JSON has no limit for numbers. Crane keeps whole numbers of up to 64 bits and doubles, so that
-//! `123456789012345678901234567890` would become `1.2345678901234568e29`. What writes such a number
-//! usually means an id, so it is refused, or stays a string, and is never changed.
+//! JSON has no limit for numbers, but Crane keeps only integers of up to 64 bits and doubles, so
+//! `123456789012345678901234567890` would become `1.2345678901234568e29`. Such a number is usually an id, so it is
+//! either refused or kept as a string, and never changed.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;

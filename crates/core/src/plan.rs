@@ -121,7 +121,7 @@ pub struct Plan {
     pub written_output: Option<Value>,
     /// The plans that its steps may carry out, as written.
     pub written_plans: Option<Value>,
-    /// The names under which a run of the plan can be answered.
+    /// The names of the signals and questions that a run of the plan can wait for.
     pub answers: Answers,
     /// Which items of a loop it carries out, in the plan of a child run.
     pub(crate) slice: Option<child::Slice>,
@@ -135,9 +135,9 @@ pub struct Plan {
     pub concurrency: Option<Box<Concurrency>>,
     /// The priority of its runs, unless a request or a parent gives them one.
     pub priority: Option<crate::tenant::Priority>,
-    /// What cannot be evaluated in a plan of an earlier version.
+    /// The steps and output that cannot be evaluated, because an earlier version accepted a field that is now invalid.
     refusals: outdated::Refusals,
-    /// What the run that has this copy has added for the calls of its workflows.
+    /// The call definitions (*forms*) that a run added to its own copy of the plan, for the calls of its workflows.
     forms: forms::Forms,
     pub(crate) derived: derived::Derived,
 }
@@ -182,8 +182,8 @@ impl Plan {
         }
     }
 
-    /// The names in `given` that the plan neither declares nor uses: a slip in a name would let the
-    /// plan's own value stand. A plan without `input` declares nothing, and refuses nothing.
+    /// Reports the names in `given` that the plan neither declares nor uses, since a misspelled name would silently
+    /// leave the default in effect. A plan without `input` declares nothing, and refuses nothing.
     pub fn check_input(&self, given: &Map<String, Value>) -> Vec<Finding> {
         let Some(declared) = self.input.as_object().filter(|_| self.declares_input) else {
             return Vec::new();

@@ -1,4 +1,5 @@
-//! What the model proxy and a run say to each other.
+//! The messages between the model proxy and a run. A workflow's function sends its model requests through the proxy, so
+//! that the run can record each answer, and return it again when the function is replayed.
 //!
 //! ```text
 //!   request ── RequestDigest ─> Command::Proxy ─> Turn::proxied ─┬─ Recorded: the stored answer
@@ -7,7 +8,7 @@
 //!   Effect::StartStep with Forwarding ──> provider ──> Outcome::Forwarded or Outcome::Unanswered
 //! ```
 //!
-//! Only the data is here, and none of it depends on a wire. The decisions are in `run/workflow/proxy`.
+//! Only the data is here, and none of it depends on a provider's format. The decisions are in `run/workflow/proxy`.
 
 mod digest;
 mod prompts;
@@ -28,11 +29,12 @@ pub use prompts::{Head, Prompts};
 pub use stored::ReplayedAnswer;
 pub use stored::{Exchange, StoredAnswer};
 
-/// The member `proxy` of an entry: this run of the function will send requests to models.
+/// The `proxy` member of an entry that a worker sends to the run. It announces that this execution of the function will
+/// send model requests.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Opening {
-    /// The SHA-256 of the key in its address, as 64 hexadecimal digits.
+    /// The SHA-256 of the key in the function's proxy URL, as 64 hexadecimal digits.
     pub key_sha256: Arc<str>,
     /// The worker's clock when this run of the function began, in milliseconds since 1970.
     pub started_ms: i64,
@@ -41,10 +43,12 @@ pub struct Opening {
     /// How far the worker's zone is ahead of UTC, in seconds.
     #[serde(default)]
     pub utc_offset_s: i32,
-    /// Whether the clock rule is off.
+    /// Whether the clock rule is off. That rule lets requests match although they mention different current dates or
+    /// times.
     #[serde(default)]
     pub exact: bool,
-    /// Whether a request may take the answer that another code version has got for another prompt.
+    /// Whether a request may reuse the answer that another code version got for the same messages with a different
+    /// prompt.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub conversation: bool,
     /// Set by the node: why the worker's token may not call models.
@@ -71,12 +75,13 @@ pub struct ProxyInput {
     pub is_retry: bool,
     /// The name of its model, which has the [entry](crate::model::entry_of) that serves it.
     pub model: Arc<str>,
-    /// What it asks; `None` for a request that is no step, such as for a count of tokens. That only gets
-    /// [`ProxyAnswer::Allowed`] or a refusal.
+    /// The content of the request. It is `None` for a request that is not recorded as a step, such as a token count,
+    /// which only gets [`ProxyAnswer::Allowed`] or a refusal.
     pub digest: Option<Arc<RequestDigest>>,
 }
 
-/// What a request gets. One that waits for a place or for room in a budget gets it in a later turn.
+/// The run's response to a request. A request that waits for a concurrency slot or for budget gets its response in a
+/// later turn.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ProxyAnswer {
     /// The record has its answer.
@@ -86,11 +91,13 @@ pub enum ProxyAnswer {
         /// A [`StoredAnswer`] as JSON, or a [reference](Json::reference) to one.
         answer: Json,
     },
-    /// This attempt of a call answers it. If the request has started it, the same turn has the effect; else it joins.
+    /// This attempt of a call will answer the request. If the request started it, the same turn has the effect that
+    /// makes the call; otherwise the request joins an attempt in progress.
     Running(ProxiedCall),
     /// It has no digest, and may be forwarded.
     Allowed,
-    /// The attempt runs, but no entry has brought this key yet. Nothing has changed, and it may be sent again.
+    /// The attempt is running, but the worker has not announced this key yet. Nothing has changed, and the request may
+    /// be sent again.
     UnknownKey,
     /// It is not made.
     Refused(Refusal),

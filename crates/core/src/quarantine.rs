@@ -1,4 +1,5 @@
-//! Which run crashes a node: when the runs restart that were lost in several crashes in a row.
+//! Finds the run that keeps crashing a node. Runs whose attempts were lost in several crashes in a row are restarted
+//! one after another, so that the next crash points to its cause. This module computes that schedule.
 //!
 //! ```text
 //!   0 s          5 s                                          18 s
@@ -8,10 +9,11 @@
 //!   ├── quiet ───┼─ likely ones ────┼ the rest ───┼─ trial of an accused run ─ ...
 //! ```
 //!
-//! A crash clears those that have not restarted yet. Of the others, the one that restarted last comes first the next
-//! time, so a few crashes bring the cause to the front, however many runs there are. The run at the front is on
-//! *trial* until the next one restarts, and only a crash during its trial is blamed on it. A run that one more such crash
-//! poisons is *accused*. It comes last: the node first has to survive all others, and any kills from outside.
+//! A crash clears the runs that had not restarted yet. Of the others, the one that restarted last comes first the next
+//! time, so a few crashes bring the cause to the front, however many runs there are. The run at the front is on *trial*
+//! until the next one restarts, and only a crash during its trial is blamed on it. A run is *accused* if one more such
+//! crash would fail it as `poisoned`. An accused run restarts last, so that the node first has to survive all other
+//! runs, and any kills from outside.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -22,7 +24,7 @@ use crate::limits::{
 };
 use crate::time::Timestamp;
 
-/// What speaks against a run. The greater of two is the more probable cause.
+/// The evidence against a run. Of two suspects, the greater one is the more probable cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Suspect {
     /// Whether the next crash that is blamed on it poisons it.

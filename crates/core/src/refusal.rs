@@ -1,4 +1,4 @@
-//! Keeps refusals short, whatever they repeat of a request.
+//! Shortens error messages that quote long parts of a request, by cutting out the middle.
 
 use std::borrow::Cow;
 
@@ -16,7 +16,7 @@ pub fn cut(text: &str) -> Cow<'_, str> {
     }
     let words = text.split_inclusive(char::is_whitespace);
     let words = words.map(|word| ends(word, limits::REFUSAL_WORD_BYTES, WORD_END_BYTES));
-    // A name may have spaces.
+    // A long name may contain spaces, so limit the whole text as well.
     let text = String::from_iter(words);
     let text = ends(&text, limits::REFUSAL_TEXT_BYTES, TEXT_END_BYTES);
     text.into_owned().into()

@@ -1,5 +1,6 @@
-//! A replay is a fork that calls nothing outside but models. Here are its options, and the record by which it is compared
-//! with its source. `run/fork/replay.rs` decides.
+//! The data types of replays. A replay executes a recorded run (its *source*) again as a fork, answers its calls from
+//! the record, and calls nothing outside except models. This module has the options of a replay, and the `Record` by
+//! which it is compared with its source. The logic is in `run/fork/replay.rs`.
 
 mod provider_tools;
 pub mod rehearsal;
@@ -22,7 +23,8 @@ pub const STORED_LABEL: &str = "=replay";
 pub const LISTED_LABEL: &str = "=replay_listed";
 /// The label of a replay with the id of its evaluation. Lists leave replays out unless they filter by it.
 pub const EVALUATION_LABEL: &str = "evaluation";
-/// How the groups of replay workers begin. Only they run the functions of replays, and they get no other task.
+/// The prefix of the worker groups for replays. Only these workers run the functions of replays, and they get no other
+/// tasks.
 pub const GROUP_PREFIX: &str = "replay:";
 
 /// Whether a filter by this label also finds replays.
@@ -35,7 +37,8 @@ pub fn is_replay_group(group: Option<&str>) -> bool {
     group.is_some_and(|group| group.starts_with(GROUP_PREFIX))
 }
 
-/// Whether this built-in tool runs in a replay. That a worker declares a tool as pure is not enough.
+/// Whether this built-in tool is actually executed in a replay. A worker's declaration that a tool is pure is not
+/// enough.
 pub fn is_harmless(tool: &str) -> bool {
     matches!(tool, "calculator" | "echo")
 }

@@ -112,7 +112,7 @@ pub struct Run {
     pub plan: Option<Arc<Plan>>,
     /// Where it stands.
     pub phase: Phase,
-    /// How often it was opened.
+    /// The current round. It starts at 1, and grows each time the ended run is reopened, as by a retry.
     pub round: Round,
     /// Its last event.
     pub seq: Seq,
@@ -131,7 +131,8 @@ pub struct Run {
     pub started_at: Option<Timestamp>,
     /// When it ended.
     pub completed_at: Option<Timestamp>,
-    /// The checks of its unknown outcomes in this round, oldest first. They are not in the events: only readers add them.
+    /// The records that a person checked the unknown outcomes of this round, oldest first. They are not in the events:
+    /// only readers add them.
     pub outcome_checks: Vec<OutcomeCheck>,
     facts: RunFacts,
     live: Unfolded<Live>,
@@ -149,13 +150,13 @@ impl Run {
         self.facts.origin.people.as_ref()?.on_behalf_of.as_ref()
     }
 
-    /// All who have asked for it by its own record. A child run also has the people of its parent.
+    /// The people who requested the run, according to its own events. A child run also has the people of its parent.
     pub fn people(&self) -> crate::approvers::People {
         let others = self.facts.origin.people.as_deref().cloned();
         others.unwrap_or_default().with_submitter(self.submitter())
     }
 
-    /// The run as the fold of its events makes it, without what only its actor knows.
+    /// A copy of the run with only the state that is folded from events, without what only its actor knows.
     #[must_use]
     pub fn to_folded(&self) -> Self {
         Self {
@@ -218,8 +219,8 @@ impl Run {
         self.facts.bytes
     }
 
-    /// Continues behind the next event, which is of a type that this version does not know. Only for readers of
-    /// another node: what that event has changed is missing in the run.
+    /// Skips the next event, whose type this version does not know. Only for readers of another node's events: the run
+    /// then lacks whatever that event changed.
     pub fn skip(&mut self, seq: Seq) {
         if seq == self.seq.next() {
             self.seq = seq;
@@ -280,7 +281,7 @@ impl Run {
         self.facts.graph.find_part(self.plan.as_deref()?, address)
     }
 
-    /// How far the part of a step is.
+    /// The progress of the part (the run itself, a group, or a loop's item or turn) that contains the step.
     fn part_of(&self, step: StepIndex) -> Progress {
         self.part(self.facts.graph.part_of(step))
     }
@@ -325,7 +326,7 @@ impl Run {
         address.map_or_else(|| format!("step {step}"), |address| address.to_string())
     }
 
-    /// Whether a step was taken over from the source of the run.
+    /// Whether this run is a fork that took the step's result from its source instead of running the step.
     pub fn is_kept(&self, step: StepIndex) -> bool {
         self.kept(step).is_some()
     }

@@ -1,4 +1,5 @@
-//! Schedules: when a plan starts, and which ticks are caught up. The time is always an argument.
+//! Computes the *ticks* of a schedule, the times at which it starts a run of its plan, and which missed ticks are
+//! caught up. The current time is always an argument.
 
 mod advice;
 mod pattern;
@@ -127,7 +128,8 @@ impl Schedule {
         missed
     }
 
-    /// The place that keeps a run from overlapping with others. The runs of a backlog start one after the other.
+    /// The concurrency claim that keeps a run from overlapping with others of its schedule. The runs of a backlog start
+    /// one after the other.
     pub fn claim(&self, name: &str, is_backlog: bool) -> Option<Claim> {
         let max_queued = match self.overlap {
             Overlap::Allow => return None,

@@ -1,4 +1,5 @@
-//! For whom a run works, and how urgent it is.
+//! Tenants and priorities: the customer that a run belongs to, and how urgent the run is. Queues use both to share
+//! capacity.
 
 use std::fmt;
 use std::str::FromStr;
@@ -13,12 +14,12 @@ use crate::names::named;
 use crate::payload::PayloadHash;
 use crate::run::Run;
 
-/// The label of a run that a caller who is bound to a tenant has started. As a label, it passes to all that comes from
-/// that run, and to the runs of a chat pass.
+/// The label that marks a run as started by a caller who is bound to a tenant. Being a label, it is inherited by
+/// everything that comes from that run, and by the runs of a chat pass.
 pub const BOUND_LABEL: &str = "tenant_bound";
 const BOUND_VALUE: &str = "true";
 
-/// Lets the concurrency keys of a run with these labels count within its tenant.
+/// Adds the label that scopes a run's concurrency keys to its tenant.
 pub fn bind(labels: &mut Labels) {
     labels.insert(BOUND_LABEL.to_owned(), BOUND_VALUE.to_owned());
 }
@@ -28,7 +29,7 @@ pub fn is_bound(labels: &Labels) -> bool {
     labels.get(BOUND_LABEL).is_some_and(|it| it == BOUND_VALUE)
 }
 
-/// The runs that have one value of the tenant label. The default is the tenant of the runs without that label.
+/// A tenant, identified by the value of the tenant label. Runs without that label belong to the default tenant.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Tenant(Option<Arc<str>>);
@@ -64,7 +65,7 @@ impl Tenant {
         self.0.is_none()
     }
 
-    /// Stands for its name where only letters and digits may.
+    /// A hash of the name, for places that allow only letters and digits.
     pub fn hash_text(&self) -> String {
         let name = self.name().unwrap_or_default();
         format!("{:.32}", PayloadHash::of(name.as_bytes()).to_string())
@@ -85,15 +86,15 @@ impl Tenant {
     }
 }
 
-/// How many turns a run and its calls get among the others of its tenant.
+/// How often a run and its calls are served from a queue, relative to the others of its tenant.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Priority {
-    /// Four turns for each of a normal run.
+    /// Served four times as often as a normal run.
     High,
-    /// Unless another is given.
+    /// The default.
     #[default]
     Normal,
-    /// One turn for four of a normal run.
+    /// Served a quarter as often as a normal run.
     Low,
 }
 
@@ -112,7 +113,7 @@ impl Priority {
         }
     }
 
-    /// Its turns while all three classes wait.
+    /// The weight of this priority in a queue.
     pub fn turns(self) -> u32 {
         match self {
             Self::High => 16,
@@ -142,7 +143,7 @@ impl FromStr for Priority {
     }
 }
 
-/// For whom a run or a call waits in a queue.
+/// The tenant and priority under which a run or a call is queued.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Share {
     /// The tenant of the run.

@@ -101,7 +101,8 @@ pub trait ToolCatalog {
     /// As [`ToolCatalog::check_input`], for any schema that has passed [`ToolCatalog::check_schema`].
     fn check_data(&self, schema: &Value, data: &Value) -> Vec<(String, String)>;
 
-    /// Since when a tool of workers has been idempotent, or has not; `None` for a tool that runs in the node.
+    /// When a worker's tool last changed whether it is idempotent, or first declared that; `None` for a tool that runs
+    /// in the node.
     fn delivery_since(&self, _tool: &str) -> Option<crate::Timestamp> {
         None
     }
@@ -111,7 +112,7 @@ pub trait ToolCatalog {
         None
     }
 
-    /// What the runs of a workflow are told if it has a [constant key](crate::concurrency::constant::ConstantKey).
+    /// The warning for the runs of a workflow that has a [constant key](crate::concurrency::constant::ConstantKey).
     fn key_warning(&self, _workflow: &str) -> Option<&str> {
         None
     }
@@ -144,10 +145,10 @@ pub trait ToolCatalog {
 
 /// How the message of [`ErrorKind::Unavailable`] begins when a tool or its endpoint could not be called.
 pub const UNAVAILABLE: &str = "tool_unavailable: ";
-/// How it continues when that is because of an open breaker.
+/// The text that follows `UNAVAILABLE` when the cause is an open circuit breaker.
 pub const BREAKER: &str = "the breaker of ";
 
-/// What the error of an attempt contains that its worker has given back.
+/// The text in the error of an attempt that its worker released.
 pub const RELEASED: &str = "released by its worker";
 
 /// How the message of a worker's error begins when the call may have had its effect. It is not a kind of its own,
@@ -159,7 +160,8 @@ pub const INVALID_OUTPUT: &str = "outcome unknown: the tool has returned an inva
 
 /// How the message of a worker's error begins when the call had no effect, and can have none any more.
 pub const NO_EFFECT: &str = "no effect: ";
-/// Before the name of a tool or a workflow, this names the queue of its look-ups. No tool can have such a name.
+/// The prefix that turns the name of a tool or a workflow into the name of its look-up queue. No tool can have such a
+/// name.
 pub const LOOK_UPS: &str = ToolName::LOOK_UP_PREFIX;
 
 /// The kinds of failure of a call; they decide over retries and the breaker. `docs/events.md` lists them.
@@ -317,12 +319,12 @@ impl ToolError {
         Self::new(ErrorKind::InvalidInput, message)
     }
 
-    /// A failure that may pass.
+    /// A temporary failure.
     pub fn transient(message: impl Into<Arc<str>>) -> Self {
         Self::new(ErrorKind::Transient, message)
     }
 
-    /// A failure that will not pass.
+    /// A failure that a retry would not fix.
     pub fn permanent(message: impl Into<Arc<str>>) -> Self {
         Self::new(ErrorKind::Permanent, message)
     }

@@ -62,9 +62,9 @@ pub enum SpanKey {
     Group(Round, StepIndex),
     /// An attempt of a call.
     Attempt(StepIndex, Attempt),
-    /// A span without children, by the event that ends it.
+    /// A span without children, identified by the event that ends it.
     EndedBy(Seq),
-    /// A request of the planner, by its start.
+    /// A request of the planner, identified by its start time.
     Planning(Timestamp),
 }
 
@@ -167,7 +167,7 @@ pub enum Operation {
 }
 
 impl Operation {
-    /// A request to the model of this name that has ended so.
+    /// The operation for a request to the model `name`, from its settlement.
     pub fn of_model(name: Arc<str>, end: &Settlement) -> Self {
         Self::Model {
             name,

@@ -1,4 +1,4 @@
-//! What stores keep of a run for figures: the name of its plan, and what it has spent on each model.
+//! The data that stores keep of a run for usage statistics: the name of its plan, and what it spent on each model.
 //!
 //! These types are stored as they stand here, inside of a summary, and cannot get new fields.
 
@@ -11,12 +11,12 @@ use serde::{Deserialize, Serialize};
 pub struct RunUsage {
     /// The name of its plan or workflow.
     pub plan: Option<Arc<str>>,
-    /// What it has spent, by model. No name stands for child runs, the planner, and models beyond the limits.
+    /// What the run spent, by model. The name `None` covers child runs, the planner, and models beyond the limits.
     pub models: Box<[(Option<Arc<str>>, Consumption)]>,
 }
 
 impl RunUsage {
-    /// Whether it states nothing.
+    /// Whether it has neither a plan nor any spending.
     pub fn is_empty(&self) -> bool {
         self.plan.is_none() && self.models.is_empty()
     }

@@ -1,4 +1,6 @@
-//! Warnings: what a run tells its developer where a replay may differ from the first attempt. No decision reads one.
+//! Warnings tell a developer about likely mistakes in a run, mostly places where a replay may differ from the first
+//! attempt. They never affect a decision. They come from the node, or from an SDK in an *entry* (a function's message
+//! to the node).
 //!
 //! ```text
 //!   an entry, or a decision of the node ──> warnings_given ─┬─> the run's list, merged by kind and message
@@ -15,7 +17,7 @@ use crate::event::Event;
 use crate::ids::Address;
 use crate::limits::{WARNING_BYTES, WARNING_KIND_BYTES};
 
-/// Most calls that the warning about unmatched ones names.
+/// The most calls that the warning about unmatched calls names.
 const NAMED_CALLS: usize = 5;
 
 /// The kinds of warnings that this version knows. A later SDK may send others.
@@ -57,9 +59,9 @@ pub enum WarningKind {
     DroppedFields,
     /// A replay has got another result than the one that a question was about.
     ReplacedResult,
-    /// A key spells a parameter without an expression, so all runs share it.
+    /// A concurrency key names a parameter literally instead of in an expression, so all runs share the key.
     ConstantKey,
-    /// Calls wait for each other's places under caps.
+    /// Calls wait for each other's slots under cluster-wide limits.
     CrossedCaps,
     /// A model's call of a tool was left without a result.
     UnansweredCall,
@@ -69,13 +71,13 @@ pub enum WarningKind {
     RepeatedEffect,
     /// An at-most-once call has completed after its caller had given it up.
     AbandonedEffect,
-    /// A turn has completed, and its page has got none of the answers of its models.
+    /// A chat turn completed, and its page got none of the models' answers.
     HiddenAnswer,
     /// A function or a step has returned although its latest request to a model had failed.
     ModelFailed,
     /// An answer has reached a limit that its request did not set.
     AnswerCut,
-    /// A provider has billed more than was reserved, and that has passed a budget.
+    /// A provider billed more than was reserved, which exceeded a budget.
     OverBudget,
 }
 
@@ -118,7 +120,7 @@ fn once() -> u32 {
 }
 
 impl Warning {
-    /// One that was seen once.
+    /// Creates a warning with a count of 1.
     pub fn new(kind: WarningKind, message: &str) -> Self {
         Self {
             kind: kind.as_str().into(),
@@ -138,7 +140,8 @@ impl Warning {
         self.kind.len() + step + self.message.len()
     }
 
-    /// A request to a model is named by its host and path.
+    /// The warning for a tool or a model that was used without a step. For a model, `name` is the request's host and
+    /// path.
     fn of_unrecorded(name: &str) -> Self {
         // An entry of [models] does not help where the model proxy does not speak the protocol.
         let advice = match name.rsplit(['/', ':']).next().unwrap_or_default() {

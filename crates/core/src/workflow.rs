@@ -1,4 +1,6 @@
-//! What the function of a workflow and its run say to each other, in the JSON form of the protocol.
+//! The messages between a workflow's function and its run, in the JSON form of the protocol. The function sends
+//! *entries*, and gets an *answer* to each. The run's *record* holds the calls and values so far, and a *local call* is
+//! one that runs in the function's own process.
 //!
 //! ```text
 //!   function ── Entry: results, values, new calls, its end ──> run      decided in one turn
@@ -35,7 +37,7 @@ pub const RULES: u32 = 2;
 /// What a worker declares about a workflow, beside what it declares about any tool.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WorkflowSpec {
-    /// Whether any unreached call holds a new one.
+    /// Whether a new call is held whenever any recorded call has not been made again in this attempt.
     pub strict: bool,
     /// Its budget, written as in a plan.
     pub budget: Option<Value>,
@@ -49,7 +51,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// Reads a member for which `null` is a value.
+/// Deserializes a member for which an explicit `null` differs from a missing value.
 pub(crate) fn present<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<Json>, D::Error> {

@@ -1,4 +1,5 @@
-//! What the other side writes on the transport of standard input and output, repaired for `rmcp`.
+//! Wraps the input of MCP's stdio transport, and replaces lone surrogates in each line of JSON, which `rmcp` cannot
+//! parse.
 
 use std::io;
 use std::pin::Pin;

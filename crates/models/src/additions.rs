@@ -1,4 +1,5 @@
-//! What the configuration of a model adds to the form of its requests: members of the body, and the key's header.
+//! Applies the extras in a model's configuration to its requests: additional members of the JSON body, and the name of
+//! the header for the API key. A *wire* is a provider's request format.
 
 use reqwest::header::HeaderName;
 use serde_json::{Map, Value};
@@ -19,12 +20,12 @@ const OWN_HEADERS: [&str; 7] = [
 const HOP_HEADERS: [&str; 5] = ["keep-alive", "te", "trailer", "upgrade", "expect"];
 /// Objects that only group settings, so that their members are merged one by one.
 const GROUPS: [&str; 4] = ["generationConfig", "output_config", "reasoning", "text"];
-/// What a wire sends whatever the step says, so that a model's own value replaces it.
+/// The members that a wire format always sends, so that a value in the model's configuration replaces them.
 const DEFAULTS: [&str; 3] = ["store", "include", "cache_control"];
 /// What providers refuse in a request without tools.
 const FOR_TOOLS: [&str; 3] = ["tool_choice", "parallel_tool_calls", "toolConfig"];
 
-/// The settings of Chat Completions that Responses has in a group, with that group and their name in it.
+/// The Chat Completions settings that the Responses API has inside a group: old name, group, and new name.
 const MOVED: [(&str, &str, &str); 2] = [
     ("reasoning_effort", "reasoning", "effort"),
     ("verbosity", "text", "verbosity"),
@@ -35,7 +36,7 @@ const MOVED: [(&str, &str, &str); 2] = [
 pub struct Additions {
     /// Merged into the requests that Crane writes. What a step sets wins.
     pub body: Map<String, Value>,
-    /// The header for the key, in lower case; `None` for that of the wire.
+    /// The header for the API key, in lower case; `None` for the wire's default.
     pub key_header: Option<String>,
 }
 
@@ -117,7 +118,7 @@ impl Additions {
                 group.entry(name).or_insert(value);
             }
         }
-        // A named tool is not wrapped there.
+        // In the Responses API, a named tool is not wrapped in `function`.
         if let Some(Value::Object(choice)) = moved.body.get_mut("tool_choice")
             && let Some(Value::Object(function)) = choice.shift_remove("function")
         {

@@ -1,4 +1,5 @@
-//! What a user can do about a failed request: its cause, and the setting of the model's entry that is to blame.
+//! Explains a failed model request to the user: its cause, and which setting in the model's *entry* (its section of the
+//! configuration) to change. The advice comes from the first of these that applies:
 //!
 //! ```text
 //!   error ──> a known cause in its words ──> a field or header of the entry in its words ──> its kind
@@ -53,7 +54,7 @@ fn advice(cause: &str, setting: Option<&str>, change: &str) -> Advice {
     }
 }
 
-/// The dotted paths of all members of a body. Those inside an object come before it.
+/// The dotted paths of all members of a body. An object's members come before the object itself.
 fn paths(body: &Map<String, Value>) -> Vec<String> {
     let mut all = Vec::new();
     for (name, value) in body {

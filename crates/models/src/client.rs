@@ -1,4 +1,5 @@
-//! Sends one request and reads its response. It follows no redirect, so the key goes to the configured URL only.
+//! The HTTP client of a model: sends one request to the provider and reads its response. It follows no redirects, so
+//! the API key goes only to the configured URL.
 
 mod forward;
 
@@ -33,7 +34,7 @@ use crate::wire::grounds::GroundsReader;
 pub struct Timeouts {
     /// From its start to the end of the answer.
     pub total: Duration,
-    /// Without a byte of a stream, also before the first one.
+    /// The longest time without a byte of a stream, also before the first one.
     pub silence: Duration,
 }
 
@@ -51,9 +52,9 @@ impl Default for Timeouts {
 enum Awaited {
     /// More of an answer that is streamed.
     Stream,
-    /// An answer that comes whole, so that the provider is silent for as long as it works.
+    /// An answer that is not streamed, so the provider is silent until it has finished.
     Document,
-    /// What follows once the outcome is known.
+    /// Trailing data once the outcome is known, such as the usage or the body of an error.
     Trailer,
 }
 
@@ -180,8 +181,8 @@ impl HttpModel {
         body
     }
 
-    /// A request with the headers of the model, which count more than those that a caller has `passed`, unless the model
-    /// forwards these.
+    /// Builds a request. The model's own headers override those that a caller `passed`, unless the model is configured
+    /// to forward these.
     fn post(
         &self,
         url: Url,
@@ -205,7 +206,7 @@ impl HttpModel {
         for (name, value) in context.headers.iter().chain(&key).chain(forwarded) {
             let (name, mut value) = header(name, value)?;
             value.set_sensitive(true);
-            // This one is a list, and the caller's request may depend on its own members.
+            // This header is a list, and the caller's request may depend on the values that it sent.
             if name == "anthropic-beta" {
                 headers.append(name, value);
             } else {
@@ -433,7 +434,7 @@ impl HttpModel {
             {
                 Ok(Some(bytes)) => decoder.feed(&bytes)?,
                 Err(failure) if !is_whole => return Err(failure),
-                // A whole answer is paid for, so it counts also if the connection breaks behind it.
+                // A complete answer is paid for, so it counts even if the connection breaks afterward.
                 Ok(None) | Err(_) => return decoder.finish(),
             }
         }

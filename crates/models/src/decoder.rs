@@ -1,5 +1,5 @@
-//! Makes an answer of the bytes of a response: server-sent events, or one JSON document from a server that
-//! does not stream.
+//! Decodes the bytes of a provider's response into a model's answer. The response is a stream of server-sent events, or
+//! one JSON document from a server that does not stream.
 
 use crane_actors::models::OnText;
 use crane_core::limits;
@@ -18,7 +18,7 @@ pub(crate) struct Decoder<'a> {
     provider: &'a Provider,
     on_text: OnText<'a>,
     pub(crate) draft: Draft,
-    /// Set if the grounds are wanted, with the receiver of the reasoning.
+    /// Set if the reasoning and the cited sources (the *grounds*) are wanted, with the callback for the reasoning.
     pub(crate) grounds: Option<(GroundsReader, OnText<'a>)>,
     frames: Frames,
     has_events: bool,

@@ -1,11 +1,13 @@
-//! The known differences between providers of one wire, and which of them a model has shown.
+//! Adapts requests to providers that deviate from the wire format they offer. When a provider refuses a request in a
+//! known way, the client learns a *lesson*, which is a row of the table `KNOWN`. The *form* of a later request is the
+//! set of learned rows that apply to it.
 //!
 //! ```text
 //!   request ── changes that were learned ──> body ──> 400 or 422 ── a row of KNOWN fits ──> learned; the caller asks again
 //! ```
 //!
-//! A row fits if the refusal has its words and its change makes the refused request another one. So a provider
-//! gets the usual request until it has refused it, and the name of its host plays no part.
+//! A row fits if the refusal contains its phrases and its change alters the refused request. So a provider gets the
+//! usual request until it has refused one, and its host name plays no part.
 
 mod changes;
 mod known;
@@ -23,7 +25,8 @@ use crate::provider::{Provider, Wire};
 use crate::wire::{files, settings};
 use known::{Change, KNOWN, Scope};
 
-/// A difference that a model has shown: its row, and the hash of what a request must have if it holds only for some.
+/// A difference that was learned about a model: its row in `KNOWN` and, if it holds only for some requests, the hash
+/// that identifies those.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Lesson {
     row: usize,
@@ -52,13 +55,13 @@ impl Lesson {
         Self { row, only_for }
     }
 
-    /// What is sent because of it.
+    /// Describes what is sent because of this lesson.
     pub(crate) fn name(self) -> &'static str {
         KNOWN[self.row].name
     }
 }
 
-/// What a model has shown since its node started.
+/// The lessons learned about one model since the node started.
 #[derive(Debug, Default)]
 pub(crate) struct Lessons {
     /// The oldest first.
@@ -145,14 +148,14 @@ impl Form {
         body
     }
 
-    /// The names of its rows that make this request another one.
+    /// The names of the rows in this form that actually change the request.
     pub(crate) fn changes(&self, provider: &Provider, request: &ModelRequest) -> Vec<&'static str> {
         let with_first = |rows: usize| Self(self.0[..rows].to_vec()).body(provider, request);
         let places = (0..self.0.len()).filter(|place| with_first(*place) != with_first(place + 1));
         places.map(|place| KNOWN[self.0[place]].name).collect()
     }
 
-    /// These members of a body in this form.
+    /// Applies this form's body changes to these members.
     pub(crate) fn changed(&self, members: &Value) -> Value {
         let mut members = members.clone();
         for row in &self.0 {
@@ -163,7 +166,7 @@ impl Form {
         members
     }
 
-    /// What follows from a refusal of a request to which Crane has only added these members, in this form.
+    /// The lesson from the refusal of a proxied request, to which Crane only added `members` in this form.
     pub(crate) fn lesson_about(
         &self,
         wire: Wire,
@@ -177,7 +180,7 @@ impl Form {
         })
     }
 
-    /// What follows from the body of the response that has refused the request in this form.
+    /// The lesson from `refusal`, the body of the response that refused the request in this form.
     pub(crate) fn lesson(
         &self,
         provider: &Provider,
@@ -189,7 +192,7 @@ impl Form {
         Some(Lesson::new(row, request))
     }
 
-    /// The first row that has the words of a refusal, and changes what is `sent`.
+    /// The first new row whose phrases match the refusal, and whose change alters what is `sent`.
     fn row(&self, wire: Wire, refusal: &str, sent: impl Fn(&Self) -> Value) -> Option<usize> {
         let said = Words::of(refusal);
         let helps = |row: usize| {

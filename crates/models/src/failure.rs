@@ -1,5 +1,5 @@
-//! The kind of a provider's error. The status alone misleads: an empty account is reported with 400, 402 or
-//! 429, and overload also inside of a stream that began with 200.
+//! Classifies a provider's error by its status and its text. The status alone misleads: an empty account is reported
+//! with 400, 402 or 429, and overload also inside a stream that began with 200.
 
 use std::time::Duration;
 
@@ -9,7 +9,8 @@ use crane_core::{Timestamp, limits};
 use reqwest::header::HeaderMap;
 use serde_json::Value;
 
-/// Not "billing" or "quota" alone: messages about rate limits mention both.
+/// Phrases that mean an empty account. "billing" or "quota" alone would not do: messages about rate limits mention
+/// both.
 const OUT_OF_MONEY: &[&str] = &[
     "insufficient_quota",
     "credit balance",
@@ -24,10 +25,10 @@ const OUT_OF_MONEY: &[&str] = &[
     "credits are depleted",
     "used all available credits",
 ];
-/// These mean an empty account unless the error speaks of a rate, whose message may advise to raise them.
+/// These mean an empty account unless the error mentions a rate limit, whose message may advise raising them.
 const SPENDING_LIMIT: &[&str] = &["spending limit", "api usage limits"];
 const RATE: &[&str] = &["rate_limit", "rate limit", "per min", "per second"];
-/// Groq checks calls and JSON itself, and reports a slip of the model as an error.
+/// Groq validates tool calls and JSON itself, and reports a model's mistake as an error with one of these codes.
 const SLIP: &[&str] = &[
     "tool_use_failed",
     "json_validate_failed",
@@ -85,13 +86,13 @@ impl Words {
         Self(said.to_lowercase())
     }
 
-    /// Whether they have a phrase of each list.
+    /// Whether the text contains a phrase from each list.
     pub(crate) fn have(&self, signs: &[&[&str]]) -> bool {
         let has_one = |phrases: &&[&str]| phrases.iter().any(|phrase| self.0.contains(phrase));
         signs.iter().all(has_one)
     }
 
-    /// The number that directly follows the first place of this text.
+    /// The number that directly follows the first occurrence of `text`.
     pub(crate) fn number_after(&self, text: &str) -> Option<usize> {
         let (_, rest) = self.0.split_once(text)?;
         let digits = rest.split(|next: char| !next.is_ascii_digit()).next()?;
@@ -132,7 +133,7 @@ pub(crate) fn broken(message: impl Into<String>) -> ModelFailure {
     billed(ErrorKind::Disconnected, message)
 }
 
-/// An answer that the provider has ended since the model has made a mistake in it.
+/// The failure for an answer that the provider ended because the model made a mistake in it.
 pub(crate) fn slip(reason: &str) -> ModelFailure {
     let kind = ErrorKind::InvalidAnswer;
     billed(kind, format!("{}: it ends with {reason}", title(kind)))
@@ -180,7 +181,7 @@ pub(crate) fn of_response(
             detail(error, body)
         ),
     );
-    // The model has written that answer.
+    // An invalid answer is billed, since the model did generate it.
     failure.is_billed = kind == ErrorKind::InvalidAnswer;
     failure.error.retry_after = retry_after(headers, now).or_else(|| retry_delay(error));
     failure
@@ -231,7 +232,7 @@ fn title(kind: ErrorKind) -> &'static str {
     }
 }
 
-/// The provider's own words. They are not shortened here, since a part of a key would not be hidden.
+/// The provider's own message. It is not shortened here, since a truncated API key would escape masking.
 fn detail(error: &Value, whole: &str) -> String {
     // OpenRouter passes on the error of the provider behind it.
     let raw = match &error["metadata"]["raw"] {

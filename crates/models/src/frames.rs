@@ -1,6 +1,6 @@
-//! Cuts the body of a response into frames without changing a byte: the events of a stream, the elements of a JSON
-//! array and what stands between them, or one whole document.
-//! The first byte decides, since content types are often wrong.
+//! Splits the body of a response into frames without changing a byte. A frame is an event of a stream, an element of a
+//! JSON array or the punctuation between elements, or one whole document. The first byte decides the layout, since
+//! content types are often wrong.
 
 use std::mem::take;
 
@@ -28,7 +28,7 @@ enum Layout {
 /// Where a byte is in an element of an array.
 #[derive(Debug, Default)]
 struct Nesting {
-    /// Of objects.
+    /// The nesting depth of objects.
     depth: usize,
     is_in_string: bool,
     is_escaped: bool,
@@ -37,7 +37,7 @@ struct Nesting {
 /// What a frame says.
 pub(crate) enum Content {
     Json(Value),
-    /// The mark behind the last event.
+    /// The end marker that follows the last event of a stream.
     Done,
     /// A comment, a ping or punctuation.
     Nothing,

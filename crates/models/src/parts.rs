@@ -1,5 +1,6 @@
-//! An answer as its provider orders it, and its neutral form. Text and arguments are stored once: the
-//! opaque parts have only their places.
+//! Converts between a model's answer as an ordered list of provider-specific parts and the provider-neutral `Reply`.
+//! The order and extras such as signatures are kept in the reply's opaque data, so that they can be sent back. Text and
+//! arguments are stored only once: the opaque data has just *slots* that mark their positions.
 
 use crane_core::model::{Opaque, Reply, ToolCall};
 use serde::{Deserialize, Serialize};
@@ -21,7 +22,7 @@ pub(crate) enum Part {
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Slot {
-    /// So many bytes of the text.
+    /// This many bytes of the reply's text.
     Text(usize, Extra),
     /// The next call.
     Call(Extra),
@@ -87,7 +88,7 @@ pub(crate) fn split(reply: &Reply, source: &str) -> Vec<Part> {
     let slots = own
         .and_then(|opaque| Vec::<Slot>::deserialize(&opaque.parts).ok())
         .unwrap_or_default();
-    // Secrets are hidden after the places were noted, so the text may have another length.
+    // Secrets are masked after the slots were computed, so the text may have another length now.
     let last_text = slots
         .iter()
         .rposition(|slot| matches!(slot, Slot::Text(..)));
@@ -115,7 +116,8 @@ pub(crate) fn split(reply: &Reply, source: &str) -> Vec<Part> {
     parts
 }
 
-/// Malformed arguments in a history make providers refuse every further request.
+/// A copy of the call with repaired arguments, since malformed ones in a history make providers refuse every further
+/// request.
 fn acceptable(call: &ToolCall) -> ToolCall {
     let mut call = call.clone();
     if let Some(repaired) = crane_core::json::without_lone_surrogates(&call.arguments) {

@@ -1,4 +1,4 @@
-//! Where a model is, and which format its provider uses.
+//! The address of a model at its provider, and the provider's request format, which Crane calls a *wire*.
 
 use std::str::FromStr;
 
@@ -36,7 +36,8 @@ impl Wire {
         }
     }
 
-    /// The wire that stands for all whose entries serve each other's routes in the model proxy.
+    /// The representative of this wire's family. In the model proxy, a model serves the routes of all wires in its
+    /// family.
     #[must_use]
     pub fn family(self) -> Self {
         match self {
@@ -151,7 +152,7 @@ impl Provider {
         url
     }
 
-    /// Marks the opaque parts of its answers, without showing the URL to the readers of a run.
+    /// The tag for the opaque parts of this model's answers. It is a hash, so that readers of a run do not see the URL.
     pub(crate) fn source(&self) -> String {
         let place = format!("{} {}", self.url.as_str().trim_end_matches('/'), self.model);
         format!(

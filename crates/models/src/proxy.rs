@@ -1,5 +1,5 @@
-//! All that the model proxy knows about the wires. Nothing is translated: a request goes to a provider of its own
-//! wire, and the caller gets that provider's bytes.
+//! The model proxy's knowledge of the providers' request formats (*wires*). Nothing is translated: a request goes to a
+//! provider of its own wire, and the caller gets that provider's bytes.
 //!
 //! ```text
 //!   request ── route ── canonical, times ──> digest, by which the run matches and reserves
@@ -79,7 +79,7 @@ impl Wires for ProviderWires {
     }
 }
 
-/// The request whose messages are those that were `read`, followed by those in `json`.
+/// Builds the parsed request. Its messages are those already in `read`, followed by those in `json`.
 fn parsed(request: ProxyRequest, json: Value, read: Messages) -> Result<ParsedRequest, String> {
     let route = Route::required(&request.path)?;
     if route.api == Api::Interactions && !json["agent"].is_null() {

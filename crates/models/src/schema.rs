@@ -1,4 +1,5 @@
-//! JSON Schemas in the forms that providers accept. The run checks answers and arguments against the originals.
+//! Rewrites JSON Schemas into the forms that providers accept. The run still checks answers and arguments against the
+//! originals.
 
 use crane_core::model::ModelRequest;
 use serde_json::{Value, json};
@@ -82,8 +83,8 @@ pub(crate) fn openai_format(schema: &Value) -> Value {
     json!({"name": "answer", "strict": is_strict, "schema": schema})
 }
 
-/// The schema with no other members than the named ones in its objects, so that each answer fits the
-/// original as well. `None` if it uses more than what all strict modes support.
+/// The schema with additional properties forbidden in all its objects, so that each answer fits the original as well.
+/// `None` if it uses more than all providers' strict modes support.
 pub(crate) fn closed(schema: &Value, allows_optional: bool) -> Option<Value> {
     let mut members = schema.as_object()?.clone();
     let close = |inner: &mut Value| closed(inner, allows_optional).map(|closed| *inner = closed);

@@ -1,13 +1,15 @@
-//! Reasoning that a provider no longer takes back. Claude binds each block to all that precedes it, so a block goes
-//! stale with changed instructions, changed tools or shortened results. OpenAI and Google bind theirs to the account.
+//! Removes *stale* reasoning from requests: earlier reasoning blocks that the provider refuses to accept back. Claude
+//! binds each block to everything before it, so a block goes stale when instructions or tools change, or results are
+//! shortened. OpenAI and Google bind theirs to the account.
 //!
 //! ```text
 //!   body ── without the marked reasoning ──> 400 for stale reasoning ── its blocks are marked; the caller asks again
 //! ```
 //!
-//! A mark is the hash of a block and of all before it. So later turns are not refused again and keep their new
-//! reasoning, and a conversation that has the same block behind its own beginning keeps it too. Only what is sent
-//! changes: a record has all blocks, and a node that has forgotten a mark learns it from one more refusal.
+//! A *mark* is the hash of a refused block and everything before it. So later turns are not refused again and keep
+//! their new reasoning, and another conversation with the same block after a different beginning keeps it too. Only the
+//! sent request changes: the record has all blocks, and a node that has forgotten a mark learns it from one more
+//! refusal.
 
 mod blocks;
 
@@ -22,12 +24,12 @@ use crate::failure::Words;
 use crate::provider::Wire;
 use crate::wire::draft::list;
 
-/// A refusal for stale reasoning has a phrase of each list in one of these rows.
+/// A refusal is about stale reasoning if, for one of these rows, it contains a phrase from each list.
 const SIGNS: &[&[&[&str]]] = &[
     &[&["bound to a different conversation"]],
     &[&["`signature` in `thinking`", "`data` in `redacted_thinking`"]],
     &[&["thinking.signature", "must contain thinking"]],
-    // Crane hides secrets in reasoning, too.
+    // Crane masks secrets in reasoning too, which modifies it.
     &[&["thinking"], &["cannot be modified"]],
     &[&["invalid_encrypted_content"]],
     &[&["encrypted content"], &["could not be"]],
@@ -66,8 +68,8 @@ impl StaleReasoning {
         self.marks().refusals
     }
 
-    /// Whether a conversation with this opening has had stale reasoning, so that the rest is worth reading. The
-    /// `earlier` JSON has messages that precede those of the body.
+    /// A cheap check of whether a conversation with this beginning has had stale reasoning, so that the rest is worth
+    /// scanning. `earlier` is the JSON of messages that precede those in the body.
     pub(crate) fn concerns(&self, wire: Wire, body: &Value, earlier: Option<&[u8]>) -> bool {
         if self.refusals() == 0 {
             return false;

@@ -1,5 +1,6 @@
-//! The wire formats. Each is three pure functions: `body` makes a request, `read` adds an event or a whole
-//! response to a draft, and `parts` makes the answer of the draft.
+//! The providers' request and response formats, called *wires*. Each is three pure functions: `body` builds a request,
+//! `read` adds an event or a whole response to a `Draft` (the answer so far), and `parts` turns the draft into the
+//! answer.
 
 mod anthropic;
 pub(crate) mod draft;

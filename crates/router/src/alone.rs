@@ -1,4 +1,4 @@
-//! The cluster of a node that is alone.
+//! The `ClusterView` of a single node without a cluster, which owns every shard.
 
 use crane_cluster::Owner;
 use crane_cluster::gateway::CallError;

@@ -1,4 +1,5 @@
-//! The attempts to get one request answered: decides without clocks what to do after each.
+//! The retry policy for routing one request to the owner of its run. It decides what to do after each failed try, and
+//! reads no clock.
 //!
 //! ```text
 //!   a try ──> Redirected ── up to three in a row ──> at once
@@ -14,7 +15,7 @@ use crane_core::{RunId, limits};
 
 /// Shortest pause, in milliseconds.
 const SHORTEST: u64 = 10;
-/// Longest of the first pauses; it doubles.
+/// The upper bound of the first pause, in milliseconds. It doubles with each pause.
 const FIRST: u64 = 25;
 /// Longest pause.
 const LONGEST: u64 = 200;
@@ -22,15 +23,16 @@ const LONGEST: u64 = 200;
 /// How long and how often a request is tried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RetryBudget {
-    /// All its pauses together.
+    /// The total time of all pauses.
     pub(crate) pauses: Duration,
-    /// Everything together; no try begins later.
+    /// The total time of the request; no try begins later.
     pub(crate) all: Duration,
-    /// One call, beyond the time that it waits on purpose.
+    /// The timeout of one call, in addition to any time that the request waits on purpose.
     pub(crate) call: Duration,
-    /// Whether it counts among the requests that wait at a time.
+    /// Whether the request counts against the limit on requests that wait at the same time.
     pub(crate) counted: bool,
-    /// Whether it is given up at once where nothing can have been done: there is another way.
+    /// Whether to give up without a pause if the request certainly had no effect, because the caller has an
+    /// alternative.
     pub(crate) fickle: bool,
 }
 
@@ -96,9 +98,9 @@ pub(crate) enum Undelivered {
 pub(crate) enum Next {
     /// Try again at once.
     Again,
-    /// Try again after a pause, or when the place of the run has changed.
+    /// Try again after a pause, or as soon as the run's owner changes.
     Pause(Duration),
-    /// That is all.
+    /// Stop trying, for this reason.
     GiveUp(Undelivered),
 }
 
@@ -115,7 +117,7 @@ pub(crate) struct Attempts {
 }
 
 impl Attempts {
-    /// `salt` keeps requests for the same run apart.
+    /// Starts counting tries. `salt` gives requests for the same run different jitter.
     pub(crate) fn new(run: RunId, salt: u64, budget: RetryBudget, may_be_repeated: bool) -> Self {
         let mut hasher = DefaultHasher::new();
         (run.to_bytes(), salt).hash(&mut hasher);
@@ -130,7 +132,7 @@ impl Attempts {
         }
     }
 
-    /// How often in a row it was sent on.
+    /// How many redirects in a row the request has followed.
     pub(crate) fn hops(&self) -> u8 {
         self.redirects
     }
@@ -150,7 +152,7 @@ impl Attempts {
             .max(Duration::from_millis(SHORTEST))
     }
 
-    /// How long it has been in pauses.
+    /// Adds to the time spent in pauses.
     pub(crate) fn paused(&mut self, time: Duration) {
         self.paused += time;
     }
@@ -184,8 +186,7 @@ impl Attempts {
         Next::GiveUp(self.end(why))
     }
 
-    /// Why there is no response, after the last attempt ended with `why`: an earlier one may have been
-    /// carried out.
+    /// The final reason for giving up: `why`, or `Unknown` if an earlier try may have been carried out.
     fn end(&self, why: Undelivered) -> Undelivered {
         match self.unknown {
             true => Undelivered::Unknown,
@@ -193,7 +194,7 @@ impl Attempts {
         }
     }
 
-    /// From 10 ms to 25, 50, 100 and then always 200.
+    /// A pseudorandom pause of at least 10 ms. Its upper bound grows from 25 to 50, 100 and then 200 ms.
     fn jitter(&self) -> Duration {
         let most = (FIRST << self.pauses.min(3)).min(LONGEST);
         let mut hasher = DefaultHasher::new();

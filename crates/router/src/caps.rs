@@ -1,4 +1,5 @@
-//! Carries the messages of the caps between nodes. What they mean is decided in [`crane_core::cap`].
+//! Carries the messages about *caps* between nodes. Caps are cluster-wide limits on the rate, tokens and concurrency of
+//! calls, and one node, their owner, grants the capacity. What the messages mean is decided in [`crane_core::cap`].
 //!
 //! ```text
 //!   any node ── Report ──> the owner of the caps' shard     the reply has the grants
@@ -32,20 +33,21 @@ use losses::Losses;
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Message {
-    /// With the revision of the sender's caps.
+    /// A node's report, with the revision of the caps that it knows.
     Report(u64, Report),
     Nudge,
     Usage,
-    /// The caps have changed. It also shows whether a node knows of caps at all.
+    /// The caps have changed. The reply also shows whether a node's version supports caps at all.
     Refresh,
-    /// Asks any node for its callers that wait for places.
+    /// Asks any node for its callers that wait for a slot under a cap.
     Stalled,
 }
 
 /// The use of each cap that is in use, and the node that owns the caps.
 pub type CapUsage = (NodeName, BTreeMap<Arc<str>, Usage>);
 
-/// This node's way to the owner of the caps, and the owner's way to the others. Cheap to clone.
+/// The connection from this node to the owner of the caps and, if this node is the owner, to the others. Cheap to
+/// clone.
 #[derive(Clone, Debug)]
 pub struct CapLink {
     runtime: Runtime,
@@ -57,7 +59,8 @@ impl CapLink {
         Self { runtime, cluster }
     }
 
-    /// Does the work of a node of a cluster whose leases last for `lease`. Runs until it is dropped.
+    /// Sends reports and nudges, and watches for failed nodes, in a cluster whose leases last for `lease`. Runs until
+    /// it is dropped.
     pub async fn keep(&self, lease: Duration) {
         // An earlier call may have been dropped with a report under way.
         self.runtime.caps().disconnect();
@@ -83,7 +86,7 @@ impl CapLink {
         }
     }
 
-    /// A node that does not respond delays no other.
+    /// Sends nudges concurrently, so that a node that does not respond delays no other.
     async fn keep_nudging(&self) {
         let caps = self.runtime.caps();
         let mut calls = FuturesUnordered::new();
@@ -177,7 +180,7 @@ impl CapLink {
             Ok(message) => message,
             Err(error) => return Reply::NotUnderstood(error.to_string()),
         };
-        // The owner would take a cap that it has not heard of for a deleted one.
+        // Refresh first, or the owner would mistake a cap that it has not heard of for a deleted one.
         let is_behind = match &message {
             Message::Report(revision, _) => *revision != caps.revision(),
             Message::Refresh => true,
@@ -212,7 +215,7 @@ fn done(response: &impl Serialize) -> Reply {
     bytes.map_or_else(|error| Reply::Failed(error.to_string()), Reply::Done)
 }
 
-/// The callers that wait for places on the other nodes. One that does not respond has none.
+/// The callers on other nodes that wait for a slot under a cap. A node that does not respond is skipped.
 pub(crate) async fn stalled_elsewhere(cluster: &dyn ClusterView) -> Vec<Stalled> {
     let calls = cluster.peers().into_iter().map(|peer| async move {
         match call(cluster, &peer.node, Epoch::default(), &Message::Stalled).await {

@@ -17,12 +17,12 @@ pub enum Place {
     Local(Epoch),
     /// Another node owns it, as far as is known.
     Remote {
-        /// Which.
+        /// The owner.
         node: NodeName,
-        /// In which epoch.
+        /// The ownership epoch.
         epoch: Epoch,
     },
-    /// No node that could be asked, as far as is known: it is moving, or its owner has died.
+    /// No known node can be asked: the shard is moving, or its owner has died.
     Unowned,
 }
 
@@ -37,14 +37,14 @@ pub struct Peer {
     pub has_store: bool,
 }
 
-/// One life of another node, which has not failed.
+/// One incarnation of another node, from one of its starts on, that has not failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeLife {
     /// Its name.
     pub node: NodeName,
     /// Higher at each start.
     pub generation: Generation,
-    /// Whether it has left the cluster in order.
+    /// Whether it left the cluster gracefully.
     pub has_left: bool,
 }
 
@@ -62,10 +62,10 @@ pub trait ClusterView: fmt::Debug + Send + Sync + 'static {
     /// Updates the owner of a shard as another node has reported it; only a higher epoch counts.
     fn learn(&self, shard: ShardId, owner: Option<Owner>, epoch: Epoch);
 
-    /// Changes whenever a place or the members change.
+    /// A value that changes whenever a shard's owner or the cluster's members change.
     fn changed(&self) -> watch::Receiver<u64>;
 
-    /// Asks for a new reading of the places, soon; asking more often changes nothing.
+    /// Asks to reread the shard owners soon. Asking more often changes nothing.
     fn refresh(&self);
 
     /// Whether `node` can be called now.
@@ -74,7 +74,7 @@ pub trait ClusterView: fmt::Debug + Send + Sync + 'static {
     /// The others that are not down.
     fn peers(&self) -> Vec<Peer>;
 
-    /// The others that are alive or have left in order. One that has failed is missing.
+    /// The other nodes that are alive or left gracefully. Failed nodes are omitted.
     fn lives(&self) -> Vec<NodeLife> {
         let life = |peer: Peer| NodeLife {
             node: peer.node,

@@ -1,5 +1,5 @@
-//! What holds up the work of one node: waiting calls, stuck tools, a store that refuses runs. The node's own health
-//! checks use it, and other nodes ask for it as a report.
+//! Reports what is blocking a node's work: waiting calls, stuck tools, or a store that refuses runs. The node's own
+//! health checks use this, and other nodes can request it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,15 +12,16 @@ use crane_core::breaker;
 use crane_core::event::WaitKind;
 use serde::{Deserialize, Serialize};
 
-/// How long calls of a tool wait before that is trouble, when none gets its turn.
+/// How long a tool's calls may wait without any of them starting before the tool counts as stuck.
 const STANDSTILL: Duration = Duration::from_secs(30);
-/// Hosts of tools that are named at most.
+/// The most stuck tools or hosts that a health check names.
 const SHOWN_TROUBLE: usize = 10;
 
 /// The report of a node on what holds up its work.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct NodeCondition {
-    /// The tool, the reason and the number of its waiting calls. Without a reason they wait for a place or the rate.
+    /// The tool, the reason and the number of its waiting calls. Without a reason, they wait for a slot or the rate
+    /// limit.
     pub waiting: Vec<(String, Option<WaitKind>, usize)>,
     /// The health checks `tools` and `storage` if they are degraded, each with its detail.
     pub degraded: BTreeMap<String, String>,

@@ -25,7 +25,7 @@ pub(crate) struct Forwarder {
     cluster: Arc<dyn ClusterView>,
     /// A permit for each request that may wait.
     waiting: Semaphore,
-    /// Keeps the pauses of requests apart, and spreads them over the relays.
+    /// A counter that gives requests different jitter, and spreads them over the relay nodes.
     salt: AtomicU64,
 }
 
@@ -124,7 +124,7 @@ impl Forwarder {
         })
     }
 
-    /// Waits until the run's place is another one, or `length` is over; returns how long that was.
+    /// Waits until the run's owner changes or `length` has passed, and returns how long it waited.
     async fn pause(&self, run: RunId, place: &Place, length: Duration) -> Duration {
         let start = Instant::now();
         let mut changed = self.cluster.changed();

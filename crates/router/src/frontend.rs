@@ -1,5 +1,8 @@
-//! The node that a worker polls. The owners of runs have the tasks, and every node knows every session, at most a second
-//! late. So a worker may change its frontend at any time, and a task costs the same however many nodes there are.
+//! Serves the requests of workers on the node that they poll, their *frontend*. Tasks are queued at the nodes that own
+//! their runs, and every node learns of every worker session at most a second late. So a worker may change its frontend
+//! at any time, and a task costs the same however many nodes there are.
+//!
+//! A node that has tasks for a session sends the frontend a *hint*, and the frontend then *claims* them for the poll.
 //!
 //! ```text
 //!   request ──> update ──> the nodes that it concerns   all, if the session is new here
@@ -8,8 +11,8 @@
 //!   each second: batch ──> all nodes                    renews leases, and stays open for hints
 //! ```
 //!
-//! A node of an earlier version gets every request, and each poll watches it. So does every node for a poll without a
-//! session.
+//! A node of an earlier version sends no hints, so it gets every request, and each poll watches it for tasks. A poll
+//! without a session treats every node that way.
 
 mod batches;
 pub(crate) mod calls;
@@ -159,7 +162,7 @@ impl WorkerFrontend {
             task.takes_overdue &= replies.iter().all(|(_, reply)| reply.takes_overdue);
         }
         let heartbeat = heartbeat(&replies);
-        // The news of this node is read anew, since entries may have fetched some during the poll.
+        // Read this node's news again, since the worker may have fetched some of it with entries during the poll.
         news.extend(self.service.news(&update.session));
         for (node, reply) in replies {
             stop.extend(reply.stop);
@@ -192,7 +195,7 @@ fn heartbeat(replies: &Replies) -> Duration {
     heartbeats.min().unwrap_or_default()
 }
 
-/// When a poll whose results are durable now is answered without tasks.
+/// The time at which a poll returns without tasks, given that its results have just become durable.
 fn answer_at(update: &WorkerUpdate, begun: Instant, heartbeat: Duration) -> Instant {
     let until = begun + update.wait.unwrap_or_default();
     let holds = !update.is_anonymous

@@ -1,4 +1,5 @@
-//! The views of a run beside the whole of it. The node that reads the run renders them, so only the view travels.
+//! The partial views of a run that can be requested in place of the whole run. The node that reads the run renders
+//! them, so only the view crosses the network.
 
 use crane_core::run::view::{DrawingOptions, EventWindow, Search};
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,5 @@
-//! This node's own answers: from its runtime, rendered for users at once.
+//! Carries out requests about runs on this node: calls the local runtime, and renders the result as the JSON that users
+//! get.
 
 mod family;
 mod inspect;
@@ -40,7 +41,7 @@ pub(crate) struct Local {
     cache: ReaderCache,
 }
 
-/// An answer, or why this node has none.
+/// A response, or the reason why this node cannot give one.
 type Answered = Result<Response, Unanswered>;
 
 impl Local {
@@ -52,7 +53,7 @@ impl Local {
     async fn submit(&self, run: RunId, new: &NewRun, node: &NodeName) -> Answered {
         let open = self.is_open(run);
         let submitted = self.runtime.submit(&new.submission, new.wait.is_some());
-        // A run is large, and the future of every request is copied with all that it may hold.
+        // The run is boxed because it is large, and would otherwise enlarge the future of every request.
         let (mut run, created, end) = match submitted.await {
             Ok(Submitted { run, created, end }) => (Box::new(run), created, end),
             Err(error) => return of_submit(error, open),
@@ -66,8 +67,8 @@ impl Local {
             {
                 return Some(Box::new(run));
             }
-            // Its actor sleeps or starts over, or another request has submitted it. An error while
-            // waiting changes nothing: the run is accepted.
+            // The run's actor is asleep or restarting, or another request submitted the run. An error during the wait
+            // is ignored, since the run is already accepted.
             Box::pin(self.runtime.ended(run.id))
                 .await
                 .ok()?
@@ -88,7 +89,7 @@ impl Local {
         self.runtime.epoch_of(run.shard()).is_some()
     }
 
-    /// The response that `show` makes of the stored run.
+    /// Loads the stored run, and lets `show` turn it into a response.
     async fn read<F>(&self, run: RunId, show: impl FnOnce(Run) -> F) -> Answered
     where
         F: Future<Output = Result<Response, ReadError>>,
@@ -105,7 +106,8 @@ impl Local {
         Box::pin(shown).await.or_else(|error| self.of_read(error))
     }
 
-    /// Names the turn behind which a message waits in its thread. The run is shown without it if it cannot be read.
+    /// If the run is queued in a thread, adds the turn that is ahead of it (the *holder*) to its view. If that turn
+    /// cannot be read, the run is shown without it.
     async fn show_holder(&self, run: &mut Run) {
         if let Some(thread) = run.queued_for_thread()
             && let Ok(Some(holder)) = Box::pin(self.runtime.thread_holder(thread)).await
@@ -159,7 +161,7 @@ impl Local {
         tail.show_values(after.budget);
         tail.resume_text(after.text.clone().filter(|_| live));
         let mut written = Written::new(run, after.form);
-        // The events before one that does not exist yet were not asked for.
+        // If the reader's position is beyond the run's last event, the events up to that position must not be sent.
         let is_there = tail.seen() >= after.seq;
         let read = match live {
             true if is_there => written.news(&mut tail, after.wait).await,
@@ -183,11 +185,12 @@ impl Local {
         Ok(Response::Events(events))
     }
 
-    /// The response with a run that was accepted or changed. It waits for no other client, since the change is made.
+    /// Renders a run that was just accepted or changed. The change is already made, so this does not wait for other
+    /// clients to free memory.
     async fn changed(&self, run: &mut Run, view: View, node: &NodeName, created: bool) -> Answered {
         let rendered =
             crane_actors::memory::clients::apart(self.rendered_as(run, view, node, created));
-        // No error may state that nothing was done.
+        // The change was made, so the error must not claim that nothing was done.
         rendered.await.map_err(|_| Unanswered::Unknown)
     }
 
@@ -213,7 +216,7 @@ impl Local {
         }
     }
 
-    /// Responds with the run without its payloads.
+    /// Delivers a message to a run, and responds with the run's summary.
     async fn deliver(&self, run: RunId, message: &RunMessage, node: &NodeName) -> Answered {
         let (runtime, node) = (self.runtime.clone(), node.clone());
         let show = move |run: &Run| summarized(&runtime, run, &node);
@@ -225,14 +228,14 @@ impl Local {
         response(&self.runtime, run, created, text)
     }
 
-    /// Why a run was not changed.
+    /// Converts the error of a change into a response, or into the reason why there is none.
     fn of_change(&self, error: ChangeError) -> Answered {
         match error {
             ChangeError::NotFound(_) => Ok(Response::NotFound),
             ChangeError::Elsewhere(_) => Err(Unanswered::NotOwner),
-            // It was gone before the answer.
+            // This node lost the run before the change was confirmed.
             ChangeError::NotOwner(_) | ChangeError::Lost(_) => Err(Unanswered::Unknown),
-            // An earlier try may have done it.
+            // An earlier attempt may have made the change.
             ChangeError::Read(error) if self.was_closed(&error) => Err(Unanswered::Unknown),
             ChangeError::Read(error) => self.of_read(error),
             ChangeError::Rejected(_)
@@ -250,14 +253,14 @@ impl Local {
         }
     }
 
-    /// Whether it is because the store was closed in order: this node has no runs any more, and nothing
-    /// is wrong with it.
+    /// Whether the error only means that the store was closed during a normal shutdown. The node then has no runs any
+    /// more, and nothing is wrong with it.
     fn was_closed(&self, error: &ReadError) -> bool {
         let has_stopped = matches!(error, ReadError::Store(crane_store::Error::Fatal(_)));
         has_stopped && self.runtime.is_stopping()
     }
 
-    /// Why nothing was read.
+    /// Converts the error of a read into a response, or into the reason why there is none.
     fn of_read(&self, error: ReadError) -> Answered {
         match error {
             ReadError::NotOwner(_) => Err(Unanswered::NotOwner),
@@ -335,14 +338,14 @@ impl Responder for Local {
     }
 }
 
-/// Events as they are being rendered.
+/// Collects the rendered events for one response.
 #[derive(Debug)]
 struct Written {
     run: RunId,
     form: Form,
     pieces: Vec<Bytes>,
     size: usize,
-    /// Whether more is stored than was taken.
+    /// Whether the store has more events than fit into this response.
     more: bool,
 }
 
@@ -381,7 +384,7 @@ impl Written {
         self.size >= limits::STREAM_PIECE_BYTES
     }
 
-    /// What is stored, up to a bound.
+    /// Adds stored events until there are no more, or the response is full.
     async fn stored(&mut self, tail: &mut Tail) -> Result<(), Unreadable> {
         while !self.is_full() {
             match tail.next_stored().await.map_err(Unreadable::Read)? {
@@ -393,7 +396,7 @@ impl Written {
         Ok(())
     }
 
-    /// The first that comes within `wait`, and what has come with it, up to a bound.
+    /// Waits up to `wait` for new events or text. Then adds whatever else is ready, until the response is full.
     async fn news(&mut self, tail: &mut Tail, wait: Duration) -> Result<(), Unreadable> {
         let until = Instant::now() + wait;
         while self.pieces.is_empty() {
@@ -401,7 +404,7 @@ impl Written {
                 Ok(item) => match item.map_err(Unreadable::Read)? {
                     TailItem::Events(piece) => self.add(&piece)?,
                     TailItem::Text(text) => self.push(render::deltas(&text)),
-                    // The next look finds the gap and reads the store.
+                    // The next call of `next` notices the gap, and fills it from the store.
                     TailItem::Lagged => {}
                     TailItem::Ended => return Ok(()),
                 },
@@ -409,13 +412,13 @@ impl Written {
             }
         }
         while !self.is_full() {
-            // Dropping it loses nothing.
+            // Dropping this future loses no event.
             let item = { pin!(tail.next()).now_or_never() };
             match item {
                 Some(Ok(TailItem::Events(piece))) => self.add(&piece)?,
                 Some(Ok(TailItem::Text(text))) => self.push(render::deltas(&text)),
                 Some(Ok(TailItem::Lagged)) => {}
-                // An error comes again with the next question.
+                // If there was an error, the next poll gets it again.
                 Some(Ok(TailItem::Ended) | Err(_)) | None => return Ok(()),
             }
         }
@@ -437,7 +440,7 @@ impl Written {
     }
 }
 
-/// The response with a run without payloads.
+/// Builds a response with the run's summary, which has no payloads.
 fn summarized(runtime: &Runtime, run: &Run, node: &NodeName) -> Response {
     response(runtime, run, false, render::summary(run, node.as_str()))
 }
@@ -459,14 +462,14 @@ fn response(
     }
 }
 
-/// Why a run was not accepted; `open` is whether its shard was open here before.
+/// Converts the error of a submission into a response, or into the reason why there is none. `open` is whether the
+/// run's shard was open on this node before the submission.
 fn of_submit(error: SubmitError, open: bool) -> Answered {
     match error {
         SubmitError::Stopping => Err(Unanswered::NotOwner),
         SubmitError::NotOwner(_) if !open => Err(Unanswered::NotOwner),
-        // It was closed before the answer, so that the run may exist. The request is repeated: its id
-        // finds the run wherever it is now. If that fails, the error must not state that nothing was
-        // done.
+        // The shard was closed before it answered, so the run may exist. The request is repeated, and finds the run by
+        // its id wherever that is now. If the repeat fails, the error must not claim that nothing was done.
         SubmitError::NotOwner(_) => Err(Unanswered::Unknown),
         SubmitError::Lost => Err(Unanswered::Unknown),
         SubmitError::Invalid(_)

@@ -1,4 +1,5 @@
-//! Requests about runs and their responses: the same types for this node and for others.
+//! The requests that the router makes about a run, and their responses. The same types are used whether the run is on
+//! this node or on another one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,36 +30,36 @@ pub(crate) enum Request {
     Submit(Box<NewRun>),
     /// Return the run as it is stored, with the values that this budget admits.
     Load(ValueBudget),
-    /// Return it without payloads.
+    /// Return the run's summary, which has no payloads.
     Summarize,
     /// Return its summary with its result or failure.
     Outcome,
-    /// Apply a command to it.
+    /// Apply a command to the run.
     Command(RunCommand, By),
     /// Apply a command to it if the precondition holds. An owner of an earlier version applies the command in any case.
     CommandIf(Precondition, RunCommand, By),
-    /// Hand it a message of its parent or of a child.
+    /// Deliver a message from a related run, such as the parent or a child.
     Family(FamilyMessage),
-    /// Hand it what was sent to it, or to one of its steps.
+    /// Deliver a message, such as a signal, that was sent to the run or to one of its steps.
     Message(RunMessage),
-    /// Return steps of it.
+    /// Return a page of the run's steps.
     Steps(Box<StepQuery>),
     /// Return one of its views.
     Inspect(Box<Inspection>),
     /// Return a piece of an input, an output or the result.
     Payload(PayloadQuery),
-    /// Return its open waits that somebody can end.
+    /// Return the run's open waits that can be answered from outside.
     Waits(Box<RunWaits>),
     /// Return the run when it has ended, or as it is after a while.
     End {
-        /// How long at most, from now.
+        /// The longest time to wait, from now.
         wait: Duration,
-        /// How much of it.
+        /// How much of the run to return.
         view: View,
     },
     /// Return the events after a certain one.
     Events(After),
-    /// Return what a link to the run leads to, after what was sent through it.
+    /// Return what a link to the run shows, after applying the answer that was sent through the link, if any.
     Link(Box<LinkRequest>),
 }
 
@@ -84,37 +85,38 @@ impl View {
     }
 }
 
-/// A message between a parent run and its child, or from a turn to a run that it takes.
+/// A message between a parent run and its child, or from a thread's turn to a queued run whose message the turn takes
+/// over.
 #[derive(Clone, Debug)]
 pub(crate) enum FamilyMessage {
-    /// From its parent.
+    /// An order from the run's parent.
     ToChild(Box<ChildOrder>),
-    /// From the child of this step.
+    /// A notification from the child run of this step.
     ToParent(Address),
-    /// From this turn of its thread.
+    /// A request to join this turn of the run's thread.
     Join(RunId),
 }
 
-/// A link that was opened, or an answer through it.
+/// A request that opens a link, or sends an answer through it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct LinkRequest {
     /// The token of the link.
     pub(crate) token: String,
-    /// The answer; `None` only looks.
+    /// The answer; `None` if the link is only viewed.
     pub(crate) answer: Option<LinkAnswer>,
 }
 
-/// Which steps of a run.
+/// Selects a page of a run's steps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StepQuery {
-    /// Only those inside of this step, item or turn, at any depth, by its address; without it all but the
-    /// plan's own.
+    /// Selects only the steps inside the step, loop item or agent turn with this address, at any depth. `None` selects
+    /// all but the plan's top-level steps.
     pub under: Option<String>,
-    /// Only those with one of these statuses; without any, all that have started.
+    /// Selects only steps with one of these statuses. If it is empty, all steps that have started are selected.
     pub statuses: Vec<StepStatus>,
-    /// How many at most.
+    /// The largest number of steps to return.
     pub limit: usize,
-    /// Only those that came into the run before this one, by its address.
+    /// Selects only steps that were added to the run before the step with this address.
     pub before: Option<String>,
 }
 
@@ -132,14 +134,15 @@ pub enum RunValue {
     StepOutput(String),
     /// The [`Conversation`](crane_core::model::Conversation) of a step, in one piece.
     Conversation {
-        /// Its address.
+        /// The address of the step.
         step: String,
-        /// Whether it has what a summary has replaced.
+        /// Whether to include the messages that a summary replaced.
         is_whole: bool,
     },
 }
 
-/// Which piece of which value. Each piece but the last has [`crane_core::limits::DOWNLOAD_PIECE_BYTES`].
+/// Selects one byte range (a *piece*) of a value. Each piece but the last has
+/// [`crane_core::limits::DOWNLOAD_PIECE_BYTES`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PayloadQuery {
     pub(crate) value: RunValue,
@@ -147,16 +150,17 @@ pub(crate) struct PayloadQuery {
     pub(crate) offset: usize,
 }
 
-/// Which open waits of a run.
+/// Selects some of a run's open waits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RunWaits {
-    /// Only those of these kinds.
+    /// Selects only waits of these kinds.
     pub(crate) kinds: Vec<WaitKind>,
-    /// Only those of later steps than this one.
+    /// Selects only the waits of steps after this one.
     pub(crate) after: Option<Address>,
-    /// How many at most.
+    /// The largest number of waits to return.
     pub(crate) limit: usize,
-    /// Also those of held workflows. Earlier versions would refuse that kind in `kinds`.
+    /// Whether to include the waits of held workflows. This is a flag because earlier versions would refuse that kind
+    /// in `kinds`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) diverged: bool,
 }
@@ -168,7 +172,7 @@ pub(crate) struct NewRun {
     pub(crate) submission: submit::Request,
     /// How long its end may be waited for before the response.
     pub(crate) wait: Option<Wait>,
-    /// How much of it the response has.
+    /// How much of the run the response contains.
     pub(crate) view: View,
 }
 
@@ -203,18 +207,19 @@ impl Wait {
     }
 }
 
-/// Which events, and how.
+/// Selects the events after a given one, and says how to render them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct After {
-    /// Only events behind this one.
+    /// Only events after this one are returned.
     pub(crate) seq: Seq,
-    /// How long to wait for one; zero asks for what is stored and needs no owner.
+    /// How long to wait for a new event. Zero asks only for stored events, which needs no owner.
     pub(crate) wait: Duration,
-    /// As what.
+    /// The format of the rendered events.
     pub(crate) form: Form,
-    /// For the values in them.
+    /// Limits the bytes of the values shown in the events.
     pub(crate) budget: ValueBudget,
-    /// How much text of running steps the reader has, if it wants more. Only for frames, and with a wait.
+    /// The reader's position in the streamed text of running steps, if it wants that text. It is used only with
+    /// `Form::Frames` and a wait.
     pub(crate) text: Option<TextCursor>,
 }
 
@@ -232,7 +237,7 @@ pub(crate) enum Form {
 pub(crate) enum Response {
     /// The run.
     Run(RenderedRun),
-    /// Events of it.
+    /// Some of the run's events.
     Events(Events),
     /// There is no such run.
     NotFound,
@@ -249,22 +254,23 @@ pub(crate) struct RenderedRun {
     pub(crate) status: RunStatus,
     /// Whether this very request created it.
     pub(crate) created: bool,
-    /// Whether a read has found calls of which its owner may know more. It is not sent to other nodes.
+    /// Whether the run has waiting calls about which its owner may know more than the store does. It is not sent to
+    /// other nodes.
     pub(crate) needs_owner: bool,
 }
 
-/// Some events that follow on each other.
+/// A batch of consecutive events.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Events {
-    /// The last event of the run up to which the reader has them all now.
+    /// The reader now has all events up to and including this one.
     pub(crate) seen: Seq,
-    /// Whether that one ended the run's current round.
+    /// Whether the event `seen` ended the run's current round. A retry starts a new round.
     pub(crate) ended: bool,
     /// Whether more are stored.
     pub(crate) more: bool,
     /// The events, rendered; empty when there are no new ones.
     pub(crate) bytes: Bytes,
-    /// How much text of running steps the reader has now, if it has asked the owner for text.
+    /// The reader's new position in the streamed text of running steps, if it asked the owner for that text.
     pub(crate) text: Option<TextCursor>,
 }
 
@@ -320,14 +326,14 @@ pub struct ListedRun {
 /// Why a node has no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unanswered {
-    /// It does not own the run's shard (any more); nothing was done.
+    /// The node does not own the run's shard, or no longer does. Nothing was done.
     NotOwner,
-    /// It may have been done or not.
+    /// The request may or may not have been carried out.
     Unknown,
 }
 
 impl Request {
-    /// The request for a run that is a whole response.
+    /// A request to load the run, with the value budget of one whole response.
     pub(crate) fn load() -> Self {
         Self::Load(ValueBudget::default())
     }
@@ -346,7 +352,7 @@ impl Request {
         }
     }
 
-    /// Whether the request may be repeated without doing more than once.
+    /// Whether the request is idempotent, so that it can safely be sent again.
     pub(crate) fn may_be_repeated(&self) -> bool {
         match self {
             // A run that exists already is found by its id.
@@ -371,7 +377,7 @@ impl Request {
                 | RunMessage::ClearRewind { .. }
                 | RunMessage::StopTurn { .. },
             ) => true,
-            // The answer to one step counts once, and so does a request with a key.
+            // An answer to a particular step is applied only once, and so is a request with an idempotency key.
             Self::Message(RunMessage::Signal(signal)) => {
                 signal.key.is_some()
                     || matches!(signal.to, SignalTo::Step(_) | SignalTo::Question(..))

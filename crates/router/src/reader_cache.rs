@@ -1,5 +1,5 @@
-//! A cache of readers that other nodes follow runs with: their next poll continues where the last one
-//! ended, with the events since then, and without reading the store.
+//! Caches the event readers with which other nodes follow this node's runs. The next poll then continues where the last
+//! one ended, with the events that the reader has buffered since, and does not read the store.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,8 +9,8 @@ use crane_actors::supervised::supervised;
 use crane_core::{RunId, Seq, limits};
 use tokio::time::Instant;
 
-/// A run, the last event that was returned, whether the reader follows new events, and a number: several readers may
-/// be at the same place.
+/// The run, the last event that was returned, whether the reader follows new events, and a serial number, since several
+/// readers may be at the same position.
 type Key = (RunId, Seq, bool, u64);
 
 /// Readers by run and position. Clones share them.
@@ -57,7 +57,7 @@ impl ReaderCache {
         }
     }
 
-    /// Drops unused readers, until the cache is empty: each holds the events of its run since the last
+    /// Drops unused readers until the cache is empty. Each of them holds in memory the events of its run since the last
     /// poll.
     fn sweep(&self) {
         let cache = self.clone();

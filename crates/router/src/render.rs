@@ -1,5 +1,5 @@
-//! Runs and events as the bytes that users get: made once, straight from the domain. The API answers
-//! with them, and nodes answer each other with them, so that every node gives the same.
+//! Renders runs and events as the JSON and event-stream bytes that users get, once and directly from the domain types.
+//! The API and the responses between nodes use the same bytes, so every node gives the same answer.
 
 use bytes::Bytes;
 use crane_actors::follow::Piece;
@@ -19,7 +19,7 @@ use crate::Outline;
 use crate::error::{ErrorKind, RouteError};
 use crate::protocol::{RunWaits, StepQuery};
 
-/// Bytes that an event takes beside its payload, about.
+/// The approximate size of a rendered event without its payload, in bytes.
 const EVENT: usize = 256;
 
 /// The error of a run whose events cannot be read.
@@ -28,7 +28,7 @@ const DAMAGED: &str =
 
 /// A run as JSON text; `node` is the name of the node that owns it.
 pub fn run(run: &Run, node: &str) -> Result<Vec<u8>, serde_json::Error> {
-    // Most of a run is payload, which is counted.
+    // Most of a rendered run is payload, whose size is known.
     let mut bytes = Vec::with_capacity(512 + run.bytes() + 256 * run.steps.len());
     serde_json::to_writer(&mut bytes, &run_view(run, node).compact())?;
     Ok(bytes)
@@ -50,7 +50,7 @@ pub(crate) fn find_steps(run: &Run, query: &StepQuery) -> Result<Vec<StepIndex>,
         None => run.steps.len(),
     };
     let (step, part) = match query.under.as_deref() {
-        // The run itself, without the steps of its plan: those are in the run as JSON.
+        // No parent step was named. The plan's top-level steps are left out, since the run's JSON has them.
         None => (None, None),
         Some(under) => match (run.find(under), run.find_part(under)) {
             (None, None) => return Err(missing(under)),
@@ -75,18 +75,18 @@ pub(crate) fn find_steps(run: &Run, query: &StepQuery) -> Result<Vec<StepIndex>,
     Ok(steps.filter(is_wanted).take(query.limit).collect())
 }
 
-/// These steps as an array.
+/// Renders the given steps as a JSON array.
 pub(crate) fn steps(run: &Run, steps: &[StepIndex]) -> Result<Vec<u8>, serde_json::Error> {
     let views = steps.iter().filter_map(|step| any_step_view(run, *step));
     serde_json::to_vec(&views.collect::<Vec<_>>())
 }
 
-/// Open waits of a run that somebody can end, as elements of an array, in the order of their steps.
+/// Renders the open waits that can be answered from outside as elements of a JSON array, in the order of their steps.
 pub(crate) fn waits(run: &Run, query: &RunWaits) -> Result<Vec<u8>, serde_json::Error> {
     let after = query.after.as_ref().map(|step| run.find(step.as_str()));
     let is_behind = |step: StepIndex| match after {
         None => true,
-        // Nothing is behind a step that the run does not have.
+        // If the run has no such step, no wait comes after it.
         Some(after) => after.is_some_and(|after| step > after),
     };
     let is_wanted =
@@ -120,7 +120,7 @@ pub fn outline(
     }
 }
 
-/// A run whose events are damaged, so that only its outline is known.
+/// A placeholder for a run whose events are damaged, built from its outline alone.
 pub fn unread(id: RunId, outline: &Outline) -> Run {
     let mut run = Run::empty(id);
     run.seq = outline.seq;
@@ -130,8 +130,8 @@ pub fn unread(id: RunId, outline: &Outline) -> Run {
     run
 }
 
-/// The events of a piece, a frame each of an event stream. They are made once, for all who are handed
-/// the same piece.
+/// Renders a batch of events (a `Piece`) as frames of an event stream, one frame per event. The result is shared by all
+/// readers of the same piece.
 pub fn frames(run: RunId, piece: &Piece) -> Result<Bytes, serde_json::Error> {
     let mut failure = None;
     let bytes = piece.batch.rendered(|records| {
@@ -174,7 +174,8 @@ pub(crate) fn deltas(deltas: &[StepDelta]) -> Bytes {
     deltas.iter().map(frame).collect::<String>().into()
 }
 
-/// JSON allows line ends between its tokens, and a frame does not. Inside a text they are escaped.
+/// Replaces line breaks by spaces. JSON allows them between its tokens, but a frame does not. Line breaks inside
+/// strings are already escaped.
 fn one_line(json: &mut [u8]) {
     for byte in json {
         if matches!(byte, b'\n' | b'\r') {

@@ -1,5 +1,5 @@
-//! What nodes know of themselves: their actors, statistics, audit log and changed runs. An order for the breakers of
-//! all nodes takes the same way.
+//! Collects what only each node knows about itself: its actors, statistics, audit log and recently changed runs. The
+//! command that forces a circuit breaker on all nodes is sent in the same way.
 //!
 //! The node that gets a request asks the others once, all at the same time, and adds up what arrives. Nothing is sent
 //! between nodes while nobody asks.
@@ -31,7 +31,7 @@ use crate::error::RouteError;
 use crate::routing::Routing;
 use crate::wire::REPORT;
 
-/// How far a reader has got in the changes of each node.
+/// A reader's position in each node's list of changes.
 pub type ChangeCursor = BTreeMap<NodeName, i64>;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -44,11 +44,12 @@ enum Topic {
     HeldUp,
     Condition,
     ForceBreaker(String, Mode),
-    /// Asks for no report: it travels the same way, once and without a guarantee.
+    /// A hint for the node, which returns no report. It is sent once, and may be lost.
     Hint(Hint),
-    /// The figures of the one tenant in the list, or of all. An option would not tell the default tenant from none.
+    /// The statistics of the one tenant in the list, or of all tenants if it is empty. An `Option` could not
+    /// distinguish the default tenant from `None`.
     Tenants(Vec<Tenant>),
-    /// The lines of threads that have changed.
+    /// The threads whose series of runs (their *line*) changed since the cursor.
     Lines(ChangeCursor),
 }
 
@@ -76,7 +77,8 @@ pub(crate) async fn send_hint(cluster: &dyn ClusterView, shard: ShardId, hint: H
     }
 }
 
-/// The next lines that other nodes have changed, and whether all nodes that can write have told all of theirs.
+/// The thread lines that other nodes changed since `cursor`, and whether that list is complete: it is only if every
+/// node that can write reported all its changes.
 pub(crate) async fn changed_lines(
     cluster: &dyn ClusterView,
     cursor: &mut ChangeCursor,
@@ -212,7 +214,7 @@ impl Reports {
         Ok((all, gathered.missing))
     }
 
-    /// The audit entries that each node knows. Most are the same.
+    /// The audit entries that each node knows. Most entries are the same on all nodes.
     pub async fn audit(&self, query: AuditQuery) -> Gathered<Vec<AuditRecord>> {
         self.gather(self.nodes(), &Topic::Audit(query)).await
     }
@@ -220,7 +222,7 @@ impl Reports {
     /// The next runs that have changed on any node, and whether changes were lost. Advances the cursor.
     pub async fn changes(&self, cursor: &mut ChangeCursor) -> (BTreeSet<RunId>, bool) {
         let (nodes, known) = (self.nodes(), cursor.len());
-        // A node that is gone takes its last changes with it.
+        // The last changes of a node that has left are lost with it.
         cursor.retain(|node, _| nodes.contains(node));
         let (mut runs, mut has_gap) = (BTreeSet::new(), cursor.len() < known);
         let gathered: Gathered<ChangedRuns> =

@@ -1,4 +1,4 @@
-//! What answers requests about runs on this node: a small trait, so that routing is tested without
+//! The trait through which routing carries out a request on this node. It exists so that routing can be tested without
 //! actors.
 
 use std::fmt;
@@ -15,7 +15,7 @@ pub(crate) trait Responder: fmt::Debug + Send + Sync + 'static {
     /// An id for a new run without a key.
     fn new_id(&self) -> RunId;
 
-    /// Answers about a run; `node` is named as its owner in the response.
+    /// Carries out a request about a run. The response names `node` as the run's owner.
     fn respond<'a>(
         &'a self,
         run: RunId,

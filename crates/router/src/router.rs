@@ -1,4 +1,4 @@
-//! The handle for everything that concerns a run, on whichever node the run is.
+//! `Router`, the entry point through which the API submits, reads, changes and follows a run, whichever node owns it.
 
 mod bulk;
 mod commands;
@@ -44,10 +44,10 @@ pub use evaluation::CaseSelection;
 pub(crate) use observe::wait_kind;
 pub use waits::{WaitPage, WaitPosition, WaitQuery};
 
-/// How long the node that accepts a run waits for its end before the first response; shorter than a
-/// node that stops waits for its connections.
+/// How long the node that accepts a run waits for the run to end before it first responds. This is shorter than the
+/// time for which a stopping node waits for its connections.
 const FIRST_WAIT: Duration = Duration::from_secs(3);
-/// Pause of a request that waits for a run which no node has at the moment.
+/// The pause between the attempts of a request whose run has no owner at the moment.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Sends requests about runs to the node that has the run. Cheap to clone.
@@ -58,7 +58,7 @@ pub struct Router {
     frontend: WorkerFrontend,
     /// Whether all runs stay on this node, so that their events need not be polled for.
     is_alone: bool,
-    /// The runtime's actors reach runs through it as long as there is a router.
+    /// Keeps alive the port through which the runtime's actors reach other runs.
     _port: Arc<dyn Runs>,
 }
 
@@ -74,7 +74,7 @@ pub struct Accepted {
 }
 
 impl Router {
-    /// The router of a node that is alone; `me` is its name.
+    /// Creates the router of a single node without a cluster; `me` is the node's name.
     pub fn alone(runtime: Runtime, me: NodeName) -> Self {
         let local = Local::new(runtime.clone());
         // There is no other node to wait for.
@@ -83,7 +83,7 @@ impl Router {
         Self::new(runtime, routing, true)
     }
 
-    /// The router of a node that has its store in common with others; a request may take `allowed`.
+    /// Creates the router of a node that shares its store with others. A request may take up to `allowed`.
     pub fn shared(runtime: Runtime, cluster: Arc<dyn ClusterView>, allowed: Duration) -> Self {
         let local = Local::new(runtime.clone());
         let routing = Routing::new(cluster, local, allowed);
@@ -135,8 +135,8 @@ impl Router {
         !self.is_alone
     }
 
-    /// Gets a run accepted; it is durable when this returns. With `wait`, the run is returned when it
-    /// has ended, or as it is when the wait is over.
+    /// Submits a run, which is durable when this returns. With `wait`, the run is returned when it has ended, or in its
+    /// current state when the wait is over.
     ///
     /// # Errors
     /// The request is refused, or no node can accept the run at the moment.
@@ -163,7 +163,7 @@ impl Router {
             submission.id = Some(Box::pin(self.runtime.keyed_id(&submission)).await?);
         }
         if submission.fork_guard.is_some() && !self.is_alone {
-            // The owner checks it too, unless it is of a version that ignores the guard.
+            // The owner checks the guard too, but an owner of an earlier version ignores it.
             Box::pin(self.runtime.check_fork_guard(&submission)).await?;
         }
         let is_bound = crane_core::tenant::is_bound(&submission.labels);
@@ -243,7 +243,7 @@ impl Router {
         }
     }
 
-    /// Counts a submission that reached no node; the runtime of a node alone has counted it.
+    /// Counts a submission that reached no node. Without a cluster, the runtime has already counted it.
     fn count_unplaced(&self) {
         if !self.is_alone {
             self.runtime.count_unplaced();
@@ -272,8 +272,7 @@ impl Router {
         Ok(run_of(id, response)?.map(|run| run.text))
     }
 
-    /// Hands a run what was sent to it, or to one of its steps; durable when this returns. The answer is the
-    /// run without payloads.
+    /// Delivers a signal to a run or to one of its steps; it is durable when this returns. Returns the run's summary.
     ///
     /// # Errors
     /// There is no such run, nothing in it waits for that, it was answered otherwise before, the data is
@@ -313,7 +312,7 @@ impl Router {
         Box::pin(self.routing.list(filter, page)).await
     }
 
-    /// The place of a run in lists, whether or not it matches their filters.
+    /// The position of a run in the sort order of lists, whether or not it matches their filters.
     ///
     /// # Errors
     /// When there is no such run, or the node that has it is away.
@@ -322,7 +321,7 @@ impl Router {
         struct Created {
             created_at: Timestamp,
         }
-        // Needs none of its events, which may be damaged.
+        // The summary does not need the run's events, which may be damaged.
         if let Some(summary) = self.runtime.summary(id).await? {
             return Ok((summary.created_at, id));
         }
@@ -332,8 +331,8 @@ impl Router {
         Ok((run.created_at, id))
     }
 
-    /// Follows a run from the event after `after`, or from its last when there is no such event yet:
-    /// as a list of what is stored, or live. `None` when there is no such run.
+    /// Returns a reader of the events after `after`, or after the run's last event if `after` does not exist yet. With
+    /// `as_list` it reads the stored events, and otherwise follows the run live. `None` when there is no such run.
     ///
     /// # Errors
     /// When the store fails, or the node that has the run is away.
@@ -387,7 +386,7 @@ pub(crate) async fn ended(
             Ok(Response::Run(run)) if run.status.is_ended() => return Some(run),
             Ok(Response::Run(_)) => {}
             Ok(Response::NotFound) => return None,
-            // Another node will have it soon.
+            // Another node will own the run soon.
             Ok(Response::Refused(_) | Response::Events(_)) | Err(_) => {
                 tokio::time::sleep(PAUSE).await;
             }

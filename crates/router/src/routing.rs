@@ -1,5 +1,5 @@
-//! Finds the node that has a run: the owner of its shard runs it, and every node can read what is
-//! stored.
+//! Decides where a request about a run is carried out. Changes go to the node that owns the run's shard, while any node
+//! can serve reads from the store.
 
 mod owner_view;
 
@@ -28,7 +28,7 @@ pub(crate) struct Routing {
 }
 
 impl Routing {
-    /// Requests are `allowed` that long.
+    /// Creates the routing. A request may take up to `allowed`.
     pub(crate) fn new(
         cluster: Arc<dyn ClusterView>,
         local: Arc<dyn Responder>,
@@ -72,14 +72,14 @@ impl Routing {
             again,
         } = delivered.map_err(|why| RouteError::undelivered(run, &request, why))?;
         if let Response::Run(rendered) = &mut response {
-            // Most probably this request created it, if an earlier attempt got no response.
+            // If an earlier attempt got no response, that attempt most likely created the run.
             rendered.created |= again;
         }
         Ok((run, response))
     }
 
-    /// A run without a key gets another id when the shard of the first one accepts nothing: that shard
-    /// may be moving from one node to another, and wait for long steps.
+    /// Submits a run without an idempotency key. If the shard of its id accepts nothing, it tries another id: that
+    /// shard may be moving between nodes, and waiting for long steps to end.
     async fn submit_anywhere(&self, new: NewRun) -> Result<(RunId, Response), RouteError> {
         let mut run = self.new_id();
         let mut request = Request::submit(run, new);
@@ -108,7 +108,8 @@ impl Routing {
         }
     }
 
-    /// The id of a run without a key: any will do, so that a shard which moves delays no new run.
+    /// Picks the id of a run without a key. Any id will do, so it prefers one whose shard has a reachable owner, and a
+    /// moving shard delays no new run.
     pub(crate) fn new_id(&self) -> RunId {
         let cluster = self.cluster();
         let mut id = self.local.new_id();
@@ -135,7 +136,8 @@ impl Routing {
         self.local.respond(run, request, self.cluster().me()).await
     }
 
-    /// Answers about a run: what is stored is read here, its owner answers the rest.
+    /// Carries out a request about a run. Reads are served from the store on this node, and the rest is forwarded to
+    /// the run's owner.
     pub(crate) async fn send(&self, run: RunId, request: &Request) -> Result<Response, RouteError> {
         let budget = match request {
             Request::Load(_)
@@ -172,7 +174,7 @@ impl Routing {
             Request::Command(RunCommand::Cancel, _) | Request::Message(RunMessage::StopTurn { .. })
         );
         match &delivered.response {
-            // An earlier attempt of this very request may have ended it.
+            // An earlier attempt of this same request may have cancelled the run.
             Response::Refused(error)
                 if delivered.again && error.kind == ErrorKind::Conflict && cancels =>
             {
@@ -182,7 +184,8 @@ impl Routing {
         }
     }
 
-    /// A reader may need only what is stored, which is available while no node owns the run.
+    /// The fallback for a request that did not reach the owner. A reader may need only what is stored, which is
+    /// available even while no node owns the run.
     async fn without_owner(
         &self,
         run: RunId,
@@ -222,7 +225,7 @@ impl Routing {
             | Request::Payload(_)
             | Request::Message(_)
             | Request::Family(_) => {}
-            // Its owner makes sure that the link is valid.
+            // Only the run's owner can validate a link.
             Request::Link(_) => {}
         }
         Err(RouteError::undelivered(run, request, why))

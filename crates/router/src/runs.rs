@@ -1,4 +1,5 @@
-//! The port of the actors: runs of all shards and nodes, for programs and not for readers.
+//! Implements the trait `Runs`, through which the runtime's actors submit, read and message runs on any shard or node.
+//! Its results are for code, and are not rendered for users.
 
 use crane_actors::runs::{Hint, Runs, Standing, Unreached};
 use crane_actors::submit;
@@ -133,7 +134,7 @@ impl Runs for Routing {
                 self.send(id, &Request::Command(RunCommand::Cancel, None))
                     .await?,
             ) {
-                // It has ended.
+                // The run has already ended.
                 Err(error) if error.kind == ErrorKind::Conflict => Ok(()),
                 done => Ok(done?),
             }

@@ -1,4 +1,4 @@
-//! Following a run, wherever it is: its events as users get them, without gap or repeat.
+//! Follows a run on any node, and returns its rendered events without gaps or duplicates.
 //!
 //! ```text
 //!   Local    the runtime's own reader: pieces as they become durable
@@ -29,11 +29,11 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// The next item of a run's event stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StreamItem {
-    /// The events that follow on what it has, as frames of an event stream.
+    /// The next events, as frames of an event stream.
     Frames(Bytes),
-    /// It was too slow for the run; from where it is, it can read on.
+    /// The reader fell behind the run. It can continue from its current position.
     Lagged,
-    /// The current round of the run has ended, and it has every event.
+    /// The current round of the run has ended, and the reader has every event.
     Ended,
 }
 
@@ -41,7 +41,7 @@ pub enum StreamItem {
 #[derive(Debug)]
 pub struct Tail {
     source: Source,
-    /// What a list of events still has room for. Each piece of a stream has that much.
+    /// The bytes of values that a list of events still has room for. In a stream, each batch gets this whole budget.
     budget: ValueBudget,
 }
 
@@ -77,7 +77,7 @@ impl Tail {
         Self { source, budget }
     }
 
-    /// From now on, values that are stored apart are shown as `{"$payload": ..}`, and are not read.
+    /// From now on, values that are stored as separate payloads are shown as `{"$payload": ..}`, and are not read.
     pub fn omit_payloads(&mut self) {
         self.budget.spend(usize::MAX);
         if let Source::Local(_, tail) = &mut self.source {
@@ -85,7 +85,7 @@ impl Tail {
         }
     }
 
-    /// The last event that was handed on or skipped.
+    /// The last event that was returned or skipped.
     pub fn seen(&self) -> Seq {
         match &self.source {
             Source::Local(_, tail) => tail.seen(),
@@ -93,7 +93,7 @@ impl Tail {
         }
     }
 
-    /// Whether everything that was stored so far is handed on, and the run has ended.
+    /// Whether all stored events were returned, and the run has ended.
     pub fn is_at_end(&self) -> bool {
         match &self.source {
             Source::Local(_, tail) => tail.is_at_end(),
@@ -101,7 +101,7 @@ impl Tail {
         }
     }
 
-    /// What comes next. Dropping the future loses nothing.
+    /// The next item of the stream. It is cancel safe: dropping the future loses nothing.
     ///
     /// # Errors
     /// When the store fails.
@@ -120,8 +120,8 @@ impl Tail {
         }
     }
 
-    /// The next events of those that are stored, as elements of an array; `None` when all of them are
-    /// handed on. It does not wait for the run.
+    /// The next stored events, as elements of a JSON array; `None` when all were returned. It does not wait for new
+    /// events.
     ///
     /// # Errors
     /// When the store fails.
@@ -145,14 +145,15 @@ struct RemoteTail {
     run: RunId,
     form: Form,
     seen: Seq,
-    /// Whether that one ended a round.
+    /// Whether the event `seen` ended a round of the run.
     ended: bool,
     /// Whether more is stored.
     more: bool,
-    /// Written, up to `seen`, and not handed on yet.
+    /// Rendered events, up to `seen`, that were not returned yet.
     ready: Bytes,
     text: follow::TextCursor,
-    /// Whether the last poll has brought only text. A short pause then saves a poll for each word.
+    /// Whether the last poll returned only streamed text. A short pause before the next one then avoids a poll for each
+    /// word.
     is_gathering: bool,
     /// A poll in progress. It is kept when the future of [`Tail::next`] is dropped.
     flight: Option<BoxFuture<'static, Result<Response, RouteError>>>,
@@ -186,7 +187,7 @@ impl RemoteTail {
             };
             match self.send(wait, budget).await {
                 Ok(()) => {}
-                // Its shard moves, or its owner is gone; somebody will have it.
+                // The shard is moving, or its owner is gone. Another node will take it over.
                 Err(error) if error.kind == ErrorKind::Unavailable => {
                     tracing::debug!(run_id = %self.run, message = error.message, "a stream waits");
                     tokio::time::sleep(PAUSE).await;
@@ -206,7 +207,7 @@ impl RemoteTail {
         Ok(Some(std::mem::take(&mut self.ready)))
     }
 
-    /// Asks for what is behind the last event.
+    /// Polls for the events after `seen`.
     async fn send(&mut self, wait: Duration, budget: ValueBudget) -> Result<(), RouteError> {
         let flight = self.flight.get_or_insert_with(|| {
             let after = After {
@@ -245,7 +246,7 @@ impl RemoteTail {
                 self.more = events.more;
                 self.ready = events.bytes;
             }
-            // Its retention has ended.
+            // Retention removed the run.
             Response::NotFound => {
                 self.ended = true;
                 self.more = false;

@@ -135,7 +135,7 @@ impl Network {
         }
     }
 
-    /// Each node has read the table by now.
+    /// Makes every node reread the table of owners.
     pub fn settle(&self) {
         let views = self.state().views.clone();
         for view in views {
@@ -210,7 +210,7 @@ struct FakeView {
 }
 
 impl FakeView {
-    /// Each reading is remembered, so that a node believes what it has read until it learns better.
+    /// The owner and epoch of a shard. The value is cached, so a node keeps a stale one until it learns better.
     fn row(&self, shard: ShardId) -> (Option<NodeName>, Epoch) {
         let truth = || {
             let state = self.network.state();

@@ -1,5 +1,5 @@
-//! Questions and answers as bytes of the gateway's envelope: a kind and a body each, the body with a
-//! version of its own.
+//! Encodes the router's requests and responses for the gateway, which carries them between nodes in an *envelope*. Each
+//! message has a kind and a body, and the body has its own version.
 //!
 //! ```text
 //!   ask     kind (of the envelope), version(1) JSON
@@ -19,15 +19,15 @@ mod tests;
 pub(crate) use request::{decode, encode};
 pub(crate) use response::{decode_response, encode_response};
 
-/// The kind of the calls that a frontend makes for workers; they have a form of their own.
+/// The message kind of the calls that a node forwards for workers. They have their own format.
 pub(crate) const WORK: u16 = 48;
-/// The kind of the requests for what a node knows of itself; they are plain JSON.
+/// The message kind of the requests for a node's report about itself. They are plain JSON.
 pub(crate) const REPORT: u16 = 49;
-/// The kind of the messages about caps; they are plain JSON.
+/// The message kind for cluster-wide limits (*caps*). These messages are plain JSON.
 pub(crate) const CAPS: u16 = 57;
-/// The kind of the requests that a node is to send to another one.
+/// The message kind of the requests that a node is to relay to another node.
 const RELAY: u16 = 50;
-/// The kind of the calls that a frontend makes for the model proxy; they have a form of their own.
+/// The message kind of the calls that a node forwards for the model proxy. They have their own format.
 pub(crate) const PROXY: u16 = crane_cluster::gateway::envelope::WAITS | 60;
 
 /// The only version so far.
@@ -44,7 +44,7 @@ impl NotUnderstood {
     }
 }
 
-/// What follows the version.
+/// Checks the version byte, and returns the bytes after it.
 fn versioned(bytes: &[u8]) -> Result<&[u8], NotUnderstood> {
     match bytes.split_first() {
         Some((&VERSION, rest)) => Ok(rest),

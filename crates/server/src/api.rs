@@ -30,7 +30,7 @@ use middleware::Middleware;
 use routes::{console, mcp};
 pub use state::{Api, Parts};
 
-/// Everything that the node answers over HTTP.
+/// Builds the router with all HTTP routes of the node.
 pub fn router(api: Api) -> Router {
     let routes = routes::documented();
     let document = OpenApiBuilder::new().paths(routes.paths()).build();
@@ -53,7 +53,7 @@ pub fn router(api: Api) -> Router {
     let router = router.merge(console::routes());
     let router = finish(router.route(mcp::ROUTE, mcp), api);
     match cors {
-        // Outside the tokens: a browser asks without one whether it may ask.
+        // CORS is layered outside of the token check, because a browser sends its preflight request without a token.
         Some(cors) => router.layer(cors),
         None => router,
     }

@@ -1,4 +1,4 @@
-//! Where a backup may be written. The API and the command line have the same rules.
+//! Checks the directory to which a backup is to be written. The API and the command line have the same rules.
 
 use std::fs::DirEntry;
 use std::io::ErrorKind;
@@ -24,7 +24,7 @@ pub fn check_target(data: &Path, target: &Path) -> Result<(), String> {
              if possible"
         ));
     }
-    // The root of a volume has this directory.
+    // An otherwise empty volume has `lost+found` in its root, so that does not count as content.
     let is_content = |entry: DirEntry| entry.file_name() != "lost+found";
     match target
         .read_dir()

@@ -1,4 +1,6 @@
-//! The node as one of several: who else is there, who owns what, and the way to them.
+//! `Cluster` makes this node a member of a cluster. It starts and connects three parts: *gossip*, which finds the other
+//! nodes; the *gateway*, which carries calls between nodes; and *ownership*, which decides which shards this node has.
+//! A *life* is one incarnation of a node, identified by its generation.
 //!
 //! ```text
 //!   store ──> generation ──> gossip ──> gateway ──> ownership ──> API
@@ -8,13 +10,12 @@
 //!                     refused, fenced, journal writes ─┘ (link.rs)
 //! ```
 //!
-//! Gossip, gateway and ownership are each a handle and a future. The futures are supervised here: one
-//! that ends unexpectedly, or panics, is started again, and the handles stay valid (`supervise`).
+//! Gossip, gateway and ownership are each a handle and a future. The futures are supervised here: one that ends
+//! unexpectedly, or panics, is started again, and the handles stay valid (`supervise`).
 //!
-//! The nodes have a store in common ([`StoreKind`]). Shards have owners and move, with either kind.
+//! The nodes share a store ([`StoreKind`]). With either kind, shards have owners and move between nodes.
 //!
-//! What never lives here: who may own what (crane-cluster decides), and how a request finds its
-//! owner.
+//! What never lives here: who may own what (crane-cluster decides), and how a request finds its owner.
 
 mod address;
 mod dispatch;
@@ -55,11 +56,11 @@ pub use orders::OrderError;
 pub use start::{Options, Port, Shared, StartError};
 pub use status::{MemberStatus, ShardStatus, Status};
 
-/// How often the shard table is read again at most because somebody asks for it.
+/// The shortest interval between rereads of the shard table that callers ask for.
 const REFRESH: Duration = Duration::from_millis(50);
-/// How much longer than the drain timeout and the lingering handing over may take.
+/// The extra time that a handover may take, beyond the drain timeout and the time for which the node lingers afterward.
 const MARGIN: Duration = Duration::from_secs(5);
-/// How long a goodbye may take.
+/// How long to wait for gossip to announce that this node leaves.
 const GOODBYE: Duration = Duration::from_secs(2);
 
 /// The store that the nodes have in common.
@@ -81,7 +82,7 @@ impl StoreKind {
     }
 }
 
-/// The node as a member of its cluster: who else is there, who owns what. Clones share it.
+/// This node's handle to its cluster, with the members and the owners of shards. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Cluster(Arc<Inner>);
 
@@ -97,9 +98,9 @@ struct Inner {
     link: Arc<Link>,
     routes: Routes,
     changes: watch::Sender<u64>,
-    /// When the table was last asked for, in milliseconds since the machine was started.
+    /// When a reread of the shard table was last requested, in milliseconds since the machine booted.
     refreshed: AtomicU64,
-    /// Whether what ends is not to be started again.
+    /// Whether the node is leaving, so that tasks which end are not restarted.
     leaving: AtomicBool,
     work: Mutex<JoinSet<()>>,
     health: TaskHealth,
@@ -133,7 +134,7 @@ impl Cluster {
         match row.owner {
             Some(owner) if owner.node == self.0.me => match self.standing() {
                 Some(standing) if standing.owner == Some(owner) => Place::Local(epoch),
-                // An earlier life of this node.
+                // The owner is an earlier incarnation of this node.
                 _ => Place::Unowned,
             },
             Some(owner) if !self.is_lost(&owner) => Place::Remote {
@@ -149,7 +150,7 @@ impl Cluster {
         self.0.routes.row(shard)
     }
 
-    /// Whether gossip has lost the node, or knows a later life of it.
+    /// Whether gossip considers the owner's node down, or knows a later incarnation of it.
     fn is_lost(&self, owner: &Owner) -> bool {
         let members = self.0.gossip.members();
         let members = members.borrow();
@@ -167,7 +168,7 @@ impl Cluster {
         }
     }
 
-    /// Changes whenever the table, the members, or the standing of this node change.
+    /// Changes whenever the shard table, the members, or this node's ownership state change.
     pub fn changed(&self) -> watch::Receiver<u64> {
         self.0.changes.subscribe()
     }
@@ -176,7 +177,7 @@ impl Cluster {
         self.0.leaving.load(Ordering::Acquire)
     }
 
-    /// Whether ownership has come to its end.
+    /// Whether ownership has reached the phase `Left`.
     fn has_left(&self) -> bool {
         self.standing().is_some_and(|s| s.phase == Phase::Left)
     }
@@ -209,7 +210,7 @@ impl Cluster {
         self.0.changes.send_modify(|changes| *changes += 1);
     }
 
-    /// Asks for a new reading of the shard table, soon; asking more often changes nothing.
+    /// Asks for the shard table to be reread soon. Calls in quick succession cause only one read.
     pub fn refresh(&self) {
         let now = u64::try_from(boot_time().0.as_millis()).unwrap_or(u64::MAX);
         let due = |last: u64| {
@@ -241,17 +242,17 @@ impl Cluster {
         &self.0.gossip
     }
 
-    /// Where this node is in its life; `None` before it has begun.
+    /// This node's state in shard ownership, such as its phase and lease; `None` before ownership has started.
     pub fn standing(&self) -> Option<Standing> {
         self.0.link.standing()
     }
 
-    /// Whether the node has joined: it may own shards, and those that want it can find it.
+    /// Whether the node has joined the cluster, so that it may own shards and others can find it.
     pub fn has_joined(&self) -> bool {
         self.standing().is_some_and(|s| s.phase == Phase::Up)
     }
 
-    /// Whether it stands by: no other node can reach it, and another one owns what is in the database.
+    /// Whether this node is a standby: no other node can reach it, and another node owns the shards in the database.
     pub fn is_standby(&self) -> bool {
         let owns = self.standing().is_some_and(|s| s.owned > 0);
         self.0.options.config.listen.is_none() && !owns
@@ -262,8 +263,8 @@ impl Cluster {
         self.0.health.is_healthy()
     }
 
-    /// Waits until one of them has failed for good; returns which one, and why. The node should leave
-    /// then: others cannot reach its runs.
+    /// Waits until gossip, the gateway or ownership has failed permanently, and returns which one and why. The node
+    /// should then leave, since others cannot reach its runs.
     pub async fn failed(&self) -> String {
         self.0.health.failed().await
     }
@@ -276,8 +277,8 @@ impl Cluster {
         self.note_change();
     }
 
-    /// Drains, and returns when this node owns nothing any more and others have had time to hear of it,
-    /// or when that takes too long. It can still be asked, and ask.
+    /// Drains, and returns when this node owns no shards and the others have had time to learn that, or after a
+    /// timeout. The node can still make and receive calls afterward.
     pub async fn hand_over(&self) {
         self.drain();
         self.until_left().await;
@@ -288,7 +289,7 @@ impl Cluster {
         self.0.leaving.store(true, Ordering::Release);
         self.0.gossip.leave();
         let mut gossiping = self.0.gossiping.clone();
-        // It is an error when the other end is gone, which is what is waited for.
+        // `changed` fails when the sender is dropped, which is what this waits for.
         let gone = async { while gossiping.changed().await.is_ok() {} };
         let _ = tokio::time::timeout(GOODBYE, gone).await;
         let mut work = self.0.work.lock().unwrap_or_else(PoisonError::into_inner);

@@ -4,7 +4,7 @@ use std::sync::OnceLock;
 
 static COMMIT: OnceLock<&str> = OnceLock::new();
 
-/// Names the commit. Only the first call counts.
+/// Sets the commit. Only the first call has an effect.
 pub fn set(commit: &'static str) {
     COMMIT.get_or_init(|| commit);
 }

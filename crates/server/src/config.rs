@@ -93,7 +93,7 @@ pub struct Config {
     pub models: ModelsConfig,
     /// `[secrets]`
     pub secrets: BTreeMap<String, Secret>,
-    /// The hooks that may use each of them.
+    /// For each secret, the hooks that may use it.
     pub secret_hooks: SecretHooks,
     /// The environment variables from which secrets are read.
     pub secret_variables: Vec<String>,

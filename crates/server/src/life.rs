@@ -1,4 +1,5 @@
-//! The phases of a serving node, for every part that has to stop in time.
+//! The lifecycle phases of a serving node. Every part that has to stop in time during a shutdown watches them through
+//! `Life`.
 //!
 //! ```text
 //!   Serving ── SIGTERM, POST /admin/drain ──> Draining ── running steps have ended ──> Closing
@@ -17,11 +18,11 @@ pub enum Phase {
     /// It admits runs.
     #[default]
     Serving,
-    /// In a cluster: others take over, and what comes is forwarded to them.
+    /// In a cluster: other nodes take over, and incoming requests are forwarded to them.
     Leaving,
     /// It admits nothing and lets running steps end.
     Draining,
-    /// No event will come any more.
+    /// No more events will come, so streams end and connections close.
     Closing,
 }
 
@@ -37,7 +38,7 @@ impl Default for Life {
 }
 
 impl Life {
-    /// Where it is.
+    /// The current phase.
     pub fn phase(&self) -> Phase {
         *self.0.borrow()
     }

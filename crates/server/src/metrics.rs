@@ -29,7 +29,7 @@ pub const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// Why metrics are not recorded.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// Somebody else records them, or this was asked for twice.
+    /// Another recorder is already installed, or `install` was called twice.
     #[error("metrics are recorded already: {0}")]
     Recorder(#[from] BuildError),
     /// The system refused a thread.
@@ -65,7 +65,7 @@ pub fn install() -> Result<(), Error> {
         ("commit", crate::commit::get()),
     ];
     gauge!("crane_build_info", &labels).set(1.0);
-    // The recorder above can be installed once, and so this is the first time.
+    // The recorder above can be installed only once, so this cannot be set yet.
     let _ = EXPORTER.set(Exporter { recorder, process });
     Ok(())
 }

@@ -45,7 +45,7 @@ const CHECKS: [(Check, &str); 7] = [
     (Check::ShortenedHistory, "shortened_history"),
     (Check::Usage, "usage"),
 ];
-/// The check of tools takes two requests, and that of the usage none.
+/// How many requests the checks make. The check of tools takes two, and the check of usage none.
 const REQUESTS: u64 = 7;
 /// The tokens of all requests, with some reasoning and with the text that providers add for tools.
 const EXPECTED: TokenUsage = TokenUsage {
@@ -58,10 +58,10 @@ const EXPECTED: TokenUsage = TokenUsage {
 const INSTRUCTIONS: &str = "You are the clerk of a shop. Answer briefly.";
 const GREETING: &str = "Reply with a short greeting.";
 const TOOL: &str = "get_order";
-/// The riddle gives a reason to think to those models that think only when they need to.
+/// The prompt for the check of tools. Its riddle makes even those models reason that do so only when they need to.
 const TOOL_TASK: &str = "I have two orders. Their numbers are the smallest two primes above 13 * 7. \
     Call get_order for both of them at once, in the same turn, and then tell me where they are.";
-/// Long enough for an agent to replace it when it needs room.
+/// The tool's result. It is long enough for an agent to replace it when it needs room.
 const ORDER: &str = "The order is on its way. It left the warehouse on Monday in one parcel of two kilograms, passed \
     the depot on Tuesday, and should arrive on Thursday before noon. Nobody has to sign for it, and it can be returned \
     within thirty days.";
@@ -215,7 +215,7 @@ fn add_turn(conversation: &mut ModelRequest, reply: Reply) {
     conversation.messages.extend(results);
 }
 
-/// The conversation as a model gets it after a failover from one that has called the tool.
+/// Extends the conversation with another model's tool call, as a model would see it after a failover.
 fn with_foreign_call(mut conversation: ModelRequest) -> ModelRequest {
     let call = ToolCall {
         name: TOOL.to_owned(),
@@ -270,7 +270,7 @@ async fn shortened(session: &mut Session<'_>, mut request: ModelRequest) -> Verd
     Ok(format!("accepted{}", caveat(&request)))
 }
 
-/// Says so if a changed conversation has nothing that a provider could find stale.
+/// A note for the verdict if the conversation has no reasoning, so that the provider had nothing to reject as stale.
 fn caveat(request: &ModelRequest) -> &'static str {
     let is_signed =
         |message: &Message| matches!(message, Message::Assistant(reply) if reply.opaque.is_some());

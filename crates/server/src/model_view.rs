@@ -1,4 +1,4 @@
-//! How users see, try and reset a model: the same on the command line and in the API. An error is the
+//! Shows, tries and resets models in the same way for the command line and the API. The error of each function is the
 //! message about an unknown model.
 
 use crane_actors::Runtime;

@@ -64,7 +64,7 @@ pub struct Node {
     data: Option<PathBuf>,
     clock: Clock,
     cluster: Option<Cluster>,
-    /// What ownership works with.
+    /// The parts of the node that shard ownership works with.
     shared: Option<cluster::Shared>,
     mcp: Arc<McpServers>,
     exporter: Option<Arc<crane_traces::Exporter>>,
@@ -73,7 +73,7 @@ pub struct Node {
 /// A store of several nodes, in which this one has a lease.
 struct Joined {
     store: Arc<dyn Leases>,
-    /// Of this life of the node.
+    /// The generation of this incarnation of the node.
     generation: Generation,
     /// The id of the store, which no other store has.
     identity: String,
@@ -108,7 +108,7 @@ impl Node {
             let store = tokio::task::spawn_blocking(move || EmbeddedStore::open(store_options))
                 .await
                 .map_err(|error| OpenError::Thread(error.to_string()))??;
-            // Before any run is restored, so that agents find these tools.
+            // The tools start before any run is restored, so that agents find them.
             let equipment = Equipment::start(config).await;
             let mut node = Self::start(
                 Arc::new(store),
@@ -143,7 +143,7 @@ impl Node {
             if !config.is_replicated() {
                 return Self::open(config, Restore::All).await;
             }
-            // The store comes first here: other nodes may need this one for their majority.
+            // Here the store opens before the tools start, since other nodes may need this one for their majority.
             let port = Port::bind(&config.cluster).await?;
             let store = replicated::open(config, &port, &clock, store_clock).await?;
             let equipment = Equipment::start(config).await;
@@ -227,7 +227,7 @@ impl Node {
         node.or_close(form).await
     }
 
-    /// Joins the cluster, if the node is part of one: others can ask it for its runs, and shards come.
+    /// Joins the cluster, if the node is part of one. Other nodes can then call it, and it begins to get shards.
     ///
     /// # Errors
     /// An address that cannot be listened on; the node is closed then.
@@ -352,7 +352,7 @@ impl Node {
         &self.runtime
     }
 
-    /// The way to all runs, those of other nodes as well.
+    /// The router, which reaches all runs, including those of other nodes.
     pub fn router(&self) -> &Router {
         &self.router
     }
@@ -413,7 +413,7 @@ pub fn catalog(tools: ToolsConfig) -> Result<ToolSet, OpenError> {
     Ok(registry)
 }
 
-/// `listener` is that of a replicated store.
+/// Builds the options for joining the cluster. `listener` is the one that a replicated store already uses.
 fn cluster_options(
     config: &Config,
     joined: &Joined,

@@ -142,12 +142,12 @@ pub fn note(text: &str) {
     let _ = write_stderr(line.as_bytes());
 }
 
-/// Makes notes lines of the JSON log that this process writes to standard error.
+/// From now on, notes are written as lines of the JSON log on standard error.
 pub fn log_notes() {
     IS_JSON_LOG.store(true, Ordering::Relaxed);
 }
 
-/// The text as the log has its events.
+/// Formats a text like an event of the JSON log.
 fn log_line(text: &str) -> String {
     let levels = [("error: ", "ERROR"), ("warning: ", "WARN")];
     let known = levels

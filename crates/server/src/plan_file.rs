@@ -1,4 +1,4 @@
-//! Plan files and input files: from a path to a JSON value, or to one clear message.
+//! Reads plan files and input files into a JSON value, or fails with one clear message.
 //!
 //! A file is YAML or JSON, at most as large as a request may be. What YAML allows and JSON does not
 //! (keys that are not text, several documents, aliases that expand without end) is refused with
@@ -110,7 +110,7 @@ pub enum Error {
     Unreadable {
         /// The path as given.
         file: String,
-        /// The system's word.
+        /// The error of the operating system.
         source: io::Error,
     },
     /// The file is longer than a request may be.
@@ -253,7 +253,7 @@ fn text_of(bytes: Vec<u8>, file: &str) -> Result<String, Error> {
     Ok(text)
 }
 
-/// The line, from 1, of what follows on these bytes.
+/// The line number, from 1, at the end of these bytes.
 fn line_after(before: &[u8]) -> usize {
     before.iter().filter(|byte| **byte == b'\n').count() + 1
 }

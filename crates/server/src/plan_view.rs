@@ -1,4 +1,4 @@
-//! How users see a plan outside of a run: the same JSON on the command line and in the API.
+//! Renders stored plans and their schedules as JSON, the same for the command line and the API.
 
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ pub async fn summary(head: PlanHead, runtime: &Runtime) -> Result<StoredPlanSumm
     })
 }
 
-/// Several of them.
+/// The summaries of several stored plans.
 ///
 /// # Errors
 /// As [`summary`].

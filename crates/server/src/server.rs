@@ -1,4 +1,5 @@
-//! The listener: from a socket to the API.
+//! The HTTP listener, which accepts connections and passes their requests to the API. A *place* is a slot for one
+//! connection, of which there are `api.max_connections`.
 //!
 //! ```text
 //!   Bound ── the store is open ──> Listener ──> accept ──> connection: TLS, HTTP/1.1, HTTP/2 ──> Router
@@ -8,14 +9,14 @@
 //!                                                    └── now and then: cuts clients that are too slow
 //! ```
 //!
-//! The address is bound before the store is opened, so that an address that is taken is reported at
-//! once; it listens only afterwards, so that nobody waits in a queue for an answer that recovery
-//! holds up: until then connections are refused, which clients and balancers understand.
+//! The address is bound before the store is opened, so that an address in use is reported at once. It listens only
+//! afterward, so that no client waits in a queue during recovery. Until then connections are refused, which clients and
+//! load balancers understand.
 //!
-//! **Slow clients.** Every wait for a client has its time (see `activity`). When all places are taken
-//! and another client waits for one, that time is short for everybody, so that clients that send
-//! nothing take places from each other. Connections that wait for the node keep theirs; while all do,
-//! new ones queue in the kernel. Callers from outside of the installation cannot bring that about (see `places`).
+//! **Slow clients.** Every wait for a client has a timeout (see `activity`). When all places are taken and another
+//! client waits for one, all these timeouts become short, so that clients that send nothing only displace each other.
+//! Connections that wait for the node keep their places; while all of them do, new ones queue in the kernel. Callers
+//! from outside of the installation cannot cause that (see `places`).
 //!
 //! What never lives here: routes, tokens, what a request means.
 
@@ -58,7 +59,7 @@ const CLOSING: Duration = Duration::from_secs(5);
 const LAST_REQUEST: Duration = Duration::from_secs(1);
 /// How long a client may keep a connection waiting while others wait for a place.
 const GRACE: Duration = Duration::from_millis(100);
-/// Pause after the first failure to accept for want of something; it doubles up to a second.
+/// The pause after the first failure to accept for lack of resources. It doubles up to a second.
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// An address that belongs to this process and does not listen yet.
@@ -102,7 +103,7 @@ impl Bound {
     }
 }
 
-/// What answers on a listener, and within which bounds.
+/// An HTTP server: the router that answers requests, with its limits and timeouts.
 #[derive(Debug)]
 pub struct Server {
     shared: Arc<Shared>,
@@ -157,9 +158,9 @@ impl Server {
 struct Connections {
     server: Server,
     tasks: JoinSet<()>,
-    /// Some of them may have ended since the last look.
+    /// The open connections. Some may have ended since the last check.
     open: Vec<Open>,
-    /// Accepted when every place was taken.
+    /// A connection that was accepted while every place was taken, and that waits for one.
     waiting: Option<(TcpStream, SocketAddr)>,
     looked: Instant,
 }
@@ -182,7 +183,7 @@ impl Connections {
         }
     }
 
-    /// Does not return.
+    /// Accepts connections forever.
     async fn accept(&mut self, listener: &TcpListener) {
         let mut pause = PAUSE;
         loop {
@@ -207,7 +208,7 @@ impl Connections {
                         self.seat(stream, peer);
                     }
                 }
-                // Without connections nothing ticks.
+                // The timer runs only while there are connections.
                 () = sleep_until(look_again), if !self.tasks.is_empty() => {
                     match self.waiting {
                         Some(_) => self.make_room(),
@@ -231,7 +232,7 @@ impl Connections {
         self.open.push(Open { activity, task });
     }
 
-    /// Often enough for the shortest of the times.
+    /// The interval between checks for slow clients, which is a fraction of the shortest timeout.
     fn look_every(&self) -> Duration {
         let ClientTimeouts { head, write, idle } = self.server.timeouts;
         let shortest = match self.waiting {
@@ -244,7 +245,8 @@ impl Connections {
     /// Frees places for a client that waits for one.
     fn make_room(&mut self) {
         self.cut_slow(GRACE);
-        // A client that is never idle for long would keep its place with requests that are refused.
+        // Also close the connections of outside callers. A client that is never idle for long could otherwise keep its
+        // place with requests that are refused.
         for Open { activity, .. } in &self.open {
             if activity.is_foreign() {
                 activity.close();
@@ -265,8 +267,8 @@ impl Connections {
         });
     }
 
-    /// Accepts all connections that wait by now, and closes the listener: the system resets the
-    /// connections that it still holds then, although their clients may have sent a request.
+    /// Accepts all connections in the backlog, and closes the listener. The system would otherwise reset them, although
+    /// their clients may already have sent a request.
     fn take_rest(&mut self, listener: Listener) {
         let Ok(listener) = listener.0.into_std() else {
             return;
@@ -288,8 +290,8 @@ impl Connections {
         }
     }
 
-    /// Waits for answers in progress, within bounds. A client that has just connected may have its
-    /// request on the way; no other connection begins another one.
+    /// Waits a limited time for the responses in progress. A client that has just connected may still send its first
+    /// request; no other connection starts a new one.
     async fn close(mut self) {
         for new_ones in [false, true] {
             for Open { activity, .. } in &self.open {

@@ -102,7 +102,7 @@ type Handle = reload::Handle<EnvFilter, Registry>;
 /// Puts another filter in place of the present one.
 type Reload = Box<dyn Fn(EnvFilter) -> Result<(), Error> + Send + Sync>;
 
-/// Of the logging of this process; there is one, as there is one standard error.
+/// Replaces the filter of this process's logging. It is global, as standard error is.
 static RELOAD: OnceLock<Reload> = OnceLock::new();
 
 /// Starts logging by a filter (such as `info,crane_actors=debug`).
@@ -115,7 +115,7 @@ pub fn start(text: &str, format: Format) -> Result<(), Error> {
         .try_init()
         .map_err(|error| Error::Start(error.to_string()))?;
     let reload = move |filter| handle.reload(filter).map_err(|_| Error::NotStarted);
-    // The global subscriber above can be set once, and so this is the first time.
+    // The global subscriber above can be set only once, so this cannot be set yet.
     let _ = RELOAD.set(Box::new(reload));
     log_panics();
     Ok(())
@@ -183,7 +183,7 @@ fn filter(text: &str) -> Result<EnvFilter, Error> {
         .map_err(refused)?;
     // Users know the modules of this crate as those of `crane`, which exports them.
     let mut here = text.replace("crane::", "crane_server::");
-    // They know those of the actors without their folders.
+    // Users name the modules of `crane_actors` without their folders, so add a variant of the filter for each folder.
     for folder in [
         "admission",
         "jobs",
@@ -205,9 +205,8 @@ fn filter(text: &str) -> Result<EnvFilter, Error> {
     parsed.map_err(|error| refused(error.to_string()))
 }
 
-/// What a directive may be. The library that filters takes more (and any single word for a part of
-/// the program, so that a level with a slip in it would silence everything else); this is what the
-/// schema of the API describes.
+/// Validates one directive of a filter against the grammar in the API's schema. The filtering library accepts more. It
+/// takes any single word for a module name, so a misspelled level would silence everything else.
 fn check_directive(directive: &str) -> Result<(), String> {
     let (target, level) = match directive.split_once('=') {
         Some((target, level)) => (Some(target), level),
@@ -227,8 +226,8 @@ fn check_directive(directive: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// A panic in a tool or an actor is contained by its supervisor; it is news, not the end, so it is
-/// a log line like any other.
+/// Logs panics as ordinary log lines. A panic in a tool or an actor is contained by its supervisor, and does not end
+/// the process.
 fn log_panics() {
     std::panic::set_hook(Box::new(|panic| {
         let payload = panic.payload();
@@ -270,7 +269,7 @@ impl Write for LineWriter {
 
 impl Drop for LineWriter {
     fn drop(&mut self) {
-        // A log line that nobody can read is lost, like any other message to nobody.
+        // A log line that cannot be written is dropped.
         let Stderr(write) = self.1;
         let _ = write(&self.0);
     }

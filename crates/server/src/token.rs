@@ -23,11 +23,11 @@ use principal::Principal;
 const SCHEME: &str = "blake3:";
 /// What a token that was made here starts with, so that scanners for leaked secrets know it.
 const MARK: &str = "crane_";
-/// A token of fewer bytes is advised against: it can be found by trying.
+/// A token with fewer bytes than this is advised against, since it could be guessed.
 pub const GUESSED: usize = 16;
 /// Longest token, in bytes.
 const LONGEST: usize = 1_024;
-/// Why a token is refused that neither the configuration has nor an issuer has signed.
+/// The error for a token that is neither in the configuration nor signed by an issuer.
 pub(crate) const UNKNOWN: &str = "the token is not known to this node";
 
 /// The hash of a token. It never shows itself in a log.
@@ -55,7 +55,7 @@ impl fmt::Debug for TokenHash {
 /// An entry of `api.tokens`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// The hash that was given, or that of the token that was.
+    /// The hash that was configured, or the hash of the configured token.
     pub hash: TokenHash,
     /// Whether the token itself was given.
     pub is_plain: bool,
@@ -64,7 +64,7 @@ pub struct Entry {
 impl FromStr for Entry {
     type Err = String;
 
-    /// Never repeats what was given: it may be secret.
+    /// Parses an entry. An error never repeats the text, which may be secret.
     fn from_str(text: &str) -> Result<Self, String> {
         if let Some(digits) = text.strip_prefix(SCHEME) {
             let hash = blake3::Hash::from_hex(digits).map_err(|_| {
@@ -125,7 +125,7 @@ pub(crate) fn tenant(name: &str) -> Result<Arc<str>, String> {
 pub struct Tokens {
     known: Vec<StaticToken>,
     issuers: Vec<Issuer>,
-    /// The token of the testing kit that has started the node. It makes no token necessary.
+    /// The token of the testing kit that started the node. By itself it does not make the node require tokens.
     pub(crate) kit: Option<TokenHash>,
 }
 
@@ -146,7 +146,7 @@ pub(crate) struct Known {
     pub(crate) bound: Option<Bound>,
 }
 
-/// What limits a caller who acts for one tenant.
+/// The restrictions of a caller that is *bound* to one tenant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Bound {
     /// The value of the tenants' label in all runs that it can see.

@@ -1,4 +1,4 @@
-//! How users see a tool: the same JSON on the command line and in the API.
+//! Converts the runtime's state of a tool into the JSON that the API and the command line both show.
 
 use std::sync::Arc;
 
@@ -127,7 +127,7 @@ pub fn tried(tried: Tried) -> ToolTrial {
     }
 }
 
-/// To the microsecond, so that no digits show that nobody measured.
+/// The duration in milliseconds, with microsecond precision, since further digits would only be noise.
 pub(crate) fn milliseconds(duration: std::time::Duration) -> f64 {
     duration.as_micros() as f64 / 1_000.0
 }

@@ -1,4 +1,4 @@
-//! The invariants that hold for every workload, and the means to wait for something with a bound.
+//! The invariants that the simulation checks for every workload, and helpers that wait with a deadline.
 
 pub(crate) mod bank;
 pub(crate) mod excuses;

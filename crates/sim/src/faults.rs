@@ -1,4 +1,5 @@
-//! What goes wrong. A fault that can lose work says so with an excuse, and all others must cost only time.
+//! The faults that the simulation injects. A fault that may legitimately lose work records an *excuse*, which the
+//! checks look up. All other faults may only cause delays.
 
 pub(crate) mod acts;
 pub(crate) mod retention;
@@ -22,9 +23,9 @@ use crate::world::{
 #[strum(serialize_all = "snake_case")]
 pub(crate) enum Fault {
     Kill,
-    /// A kill right after a worker has taken one of the node's tasks.
+    /// Kills a node right after a worker took one of its tasks.
     KillOwner,
-    /// A machine goes silent, and refuses no connection.
+    /// A node's machine goes silent, so that connections to it hang instead of being refused.
     Vanish,
     Pause,
     /// Many pauses, each far shorter than a lease.
@@ -32,7 +33,7 @@ pub(crate) enum Fault {
     Drain,
     /// A drain while all other nodes are up.
     RollingRestart,
-    /// A kill, a pause or a cut while a write is on its way.
+    /// Kills or pauses a node, or cuts it off from the database, while one of its writes is in flight.
     Ambush,
     /// A run actor or a shard actor panics while a write is on its way.
     ActorPanic,
@@ -59,12 +60,12 @@ pub(crate) enum Fault {
     /// Workers are replaced, one by one, with another code version.
     Rollout,
     Retention,
-    /// The database goes back by some seconds, and is marked.
+    /// The database loses its last few seconds, and the rewind is marked as an operator would mark it.
     Rewind,
 }
 
 impl Fault {
-    /// Lets it happen to a random node, for a random time.
+    /// Injects this fault at a random node, for a random duration.
     pub(crate) fn inject(self) {
         let (node, time) = (setup().any_node(), 1 + below(pick(&[1_000, 5_000, 12_000])));
         match self {
@@ -137,7 +138,7 @@ fn kill_owner() {
                 ledger::select(|call| call.from >= since && call.is_in_worker()).first()
             {
                 let owner = journal::look(call.run, |journal| journal.owner());
-                // While it is down, its heirs keep the task.
+                // While the owner is down, the nodes that take over its shards must keep the task.
                 Condition::Down(owner).hold(pick(&[0, 18_000]));
                 return acts::kill(owner);
             }

@@ -1,4 +1,5 @@
-//! The test program. Its variables ask for one seed or for a batch. Without them it runs the usual tests.
+//! The entry point of the simulation's test program. The `CRANE_SIM_*` environment variables select one seed or a batch
+//! of seeds. Without them, the program runs the usual tests.
 
 mod batch;
 mod harness;

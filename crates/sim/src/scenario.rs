@@ -1,4 +1,5 @@
-//! The course of a seed: the cluster forms, load and faults come, and then everything must come to rest.
+//! Runs the scenario of one seed: the cluster forms, workloads and faults run for a while, and then all runs must end
+//! and the cluster must heal.
 
 pub(crate) mod profiles;
 
@@ -14,7 +15,7 @@ use crate::world::scheduler::Process;
 use crate::world::setup::{FOR_EVER, START, Setup};
 use crate::world::{below, ensure, now, pick, setup, sleep, sleep_until};
 
-/// What a seed has drawn.
+/// The setup, faults and workloads that a seed chose at random.
 pub(crate) struct Scenario {
     pub(crate) setup: Setup,
     pub(crate) faults: Vec<Fault>,
@@ -84,7 +85,8 @@ impl Ending {
             Self::DeadNode => {
                 Condition::Down(node).hold(FOR_EVER);
                 acts::kill(node);
-                // A refused connection proves a death, so the shards move long before a long lease ends.
+                // A refused connection proves that the node is dead, so its shards must move well before a long lease
+                // expires.
                 if setup().lease >= 20_000 {
                     sleep(setup().lease / 2).await;
                     let (name, rows) = (format!("n{node}"), STORE.table().shards);

@@ -1,4 +1,5 @@
-//! Scripted tests. A seed means something else after each commit, so what one has found is kept here, step by step.
+//! Scripted simulation tests. The same seed behaves differently after each commit, so a bug that a seed found is kept
+//! here as a fixed sequence of steps.
 
 mod commands;
 mod controls;
@@ -9,11 +10,11 @@ mod undos;
 
 use futures_util::future::BoxFuture;
 
-/// A test that sets up its own cluster. All invariants hold in it, too.
+/// A test that sets up its own cluster. All the usual invariants are checked too.
 pub(crate) struct Script {
     pub(crate) name: &'static str,
     pub(crate) play: fn() -> BoxFuture<'static, ()>,
-    /// For a negative control, a part of the violation with which it must fail.
+    /// For a negative control, text that must appear in the violation with which the script fails.
     pub(crate) violation: Option<&'static str>,
 }
 

@@ -1,4 +1,5 @@
-//! Workers, which follow docs/worker-protocol.md and sdks/workflow-protocol.md. Each is a process of its own.
+//! Simulated workers, which follow docs/worker-protocol.md and sdks/workflow-protocol.md. Each is a separate simulated
+//! process.
 
 mod attempt;
 mod payer;
@@ -25,10 +26,10 @@ pub(crate) type Function = for<'a> fn(&'a mut Attempt) -> BoxFuture<'a, Option<(
 static WORKERS: Global<Vec<Arc<Worker>>> = Global::new();
 static VERSION: Global<u64> = Global::new();
 
-/// What some equal workers serve.
+/// The tools or workflows that a group of identical workers serves.
 #[derive(Clone, Copy)]
 pub(crate) enum Program {
-    /// A call takes `input.time`.
+    /// A tool whose calls each take `input.time` milliseconds.
     Tool {
         service: Service,
         slots: usize,
@@ -36,7 +37,7 @@ pub(crate) enum Program {
     },
     Workflow {
         name: &'static str,
-        /// The key of its thread.
+        /// The expression for the key of the workflow's thread, if it has one.
         thread: Option<&'static str>,
         function: Function,
     },
@@ -85,7 +86,7 @@ impl Program {
         declaration
     }
 
-    /// Declares the program and its cap, and keeps so many workers running.
+    /// Declares the program and its concurrency cap, and keeps the given number of workers running.
     pub(crate) async fn deploy(self, workers: usize) {
         for name in self.names() {
             Request::put(format!("tools/{name}"), self.declaration(name))
@@ -146,7 +147,7 @@ pub(crate) fn release(version: u64) {
     VERSION.with(|current| *current = version);
 }
 
-/// Whether a living worker holds a task of this run, or has named one in its latest poll.
+/// Whether a living worker holds a task of this run, or listed one in its latest poll.
 pub(crate) fn hold(run: RunId) -> bool {
     living().iter().any(|worker| worker.holds(run))
 }

@@ -1,4 +1,5 @@
-//! Clients that use only the HTTP API. Each checks its own results, beside the invariants that hold for all.
+//! Workloads: simulated clients that use only the HTTP API. Each checks its own results, in addition to the invariants
+//! that hold for all.
 
 mod chats;
 mod claims;
@@ -55,12 +56,12 @@ pub(crate) enum Workload {
     Agents,
     Budgets,
     Erasure,
-    /// The only one that expects rewinds.
+    /// The only workload that tolerates rewinds of the database.
     Restores,
 }
 
 impl Workload {
-    /// Prepares, makes load until the seed's end, and returns when it has checked all results.
+    /// Sets up the workload, generates load until the seed's load phase ends, and returns after checking all results.
     pub(crate) fn run(self) -> BoxFuture<'static, ()> {
         match self {
             Self::Effects => steps::every(1_000, runs::effects).boxed(),

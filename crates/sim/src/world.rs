@@ -1,4 +1,4 @@
-//! The world of a seed: processes, time, chance and the network. It knows nothing of runs.
+//! The simulated environment of a seed: processes, time, randomness and the network. It knows nothing about runs.
 
 mod chance;
 pub(crate) mod conditions;
@@ -26,7 +26,7 @@ pub(crate) type Machine = u16;
 pub(crate) const OUTSIDE: Machine = 0;
 pub(crate) const DATABASE: Machine = 100;
 
-/// A value of which a seed has one. A process runs only one seed, on one thread.
+/// A global variable of the simulation. Globals are safe because a process runs only one seed, on one thread.
 pub(crate) struct Global<T>(LazyLock<Mutex<T>>);
 
 impl<T: Default> Global<T> {

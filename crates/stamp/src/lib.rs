@@ -1,4 +1,4 @@
-//! The commit from which a program is built.
+//! A macro that embeds the Git commit from which a program is built.
 //!
 //! A build script could find it too, but Cargo would then compile the library and the tests of that package again at
 //! each commit. With a macro, it compiles only the target that calls it.
@@ -33,12 +33,12 @@ fn given() -> Option<String> {
     (!commit.is_empty() && commit.chars().all(is_word)).then_some(commit)
 }
 
-/// The commit of the calling package's checkout, and the files that change when that moves to another one.
+/// The commit of the calling package's checkout, and the files that change when another commit is checked out.
 fn checked_out() -> Option<(String, Vec<String>)> {
     let package = env::var_os("CARGO_MANIFEST_DIR")?;
     let package = Path::new(&package).canonicalize().ok()?;
     let ask = |question: &[&str]| rev_parse(&package, question);
-    // An archive that is unpacked inside another repository is not that repository.
+    // If the sources were unpacked inside an unrelated repository, that repository's commit must not be used.
     let is_workspace = |folder: &&Path| folder.join("Cargo.lock").is_file();
     let workspace = package.ancestors().find(is_workspace)?;
     if Path::new(&ask(&["--show-toplevel"])?).canonicalize().ok()? != workspace {

@@ -1,5 +1,5 @@
-//! A million idle threads of five small rows in the embedded store: what they cost a start, memory, a checkpoint and a
-//! turn, beside an empty store.
+//! Measures what a million idle threads, of five small rows each, cost in the embedded store: startup time, memory, a
+//! checkpoint and a thread's turn. An empty store is measured for comparison.
 //!
 //! `cargo bench -p crane-store --bench large_table`; it needs Linux. Each start is measured in a process of its own. The
 //! store is in the temporary directory, which should be on a real disk.
@@ -24,7 +24,7 @@ use futures_util::future::join_all;
 
 const IDLE_THREADS: u32 = 1_000_000;
 const ROWS: [&str; 5] = ["head", "state", "turn/1", "turn/2", "expiry"];
-/// Threads of one write while the store is filled, and threads that have a turn at once.
+/// How many threads go into one write while the store is filled, and how many take a turn concurrently.
 const TOGETHER: u32 = 100;
 const TURNS: u32 = 50_000;
 
@@ -49,7 +49,7 @@ fn open(dir: &Path) -> EmbeddedStore {
     EmbeddedStore::open(Options::new(dir, Arc::new(|| Timestamp(0)))).expect("the store opens")
 }
 
-/// As the id of a thread, which has no order.
+/// A thread's id, scrambled because real ids have no order.
 fn id(thread: u32) -> String {
     format!(
         "{:016x}",

@@ -1,8 +1,7 @@
-//! Snapshot-style rows in sled by the size of its leaves: what `LEAF_FANOUT` was chosen by, and
-//! would have to be chosen by again for another version of sled.
+//! Measures sled with snapshot-sized rows for several leaf sizes. `LEAF_FANOUT` was chosen from these results, so run
+//! this again for a new version of sled.
 //!
-//! `cargo bench -p crane-store`; figures per second, printed. It lives here because only this crate
-//! names sled.
+//! `cargo bench -p crane-store` prints the rates per second. The benchmark is here because only this crate uses sled.
 
 #![allow(clippy::print_stdout, reason = "printing is what it is for")]
 
@@ -13,15 +12,15 @@ use std::time::Instant;
 
 use crane_core::RunId;
 
-/// Rows by their size in bytes: a run of ten steps, and one with large payloads.
+/// The size in bytes and the number of the rows: for runs of ten steps, and for runs with large payloads.
 const ROWS: [(usize, u32); 2] = [(1_200, 50_000), (60_000, 2_000)];
 /// Rows of a batch, as a checkpoint writes them.
 const BATCH: u64 = 512;
-/// Batches after which is flushed.
+/// The number of batches between two flushes.
 const FLUSH_AFTER: u64 = 8;
 
 fn main() {
-    // Twice, in turn: on a busy machine the second round shows how much of it is noise.
+    // Measure everything twice. On a busy machine, the second round shows how much is noise.
     for _ in 0..2 {
         measure::<16>();
         measure::<32>();
@@ -42,7 +41,7 @@ fn measure<const FANOUT: usize>() {
             .zstd_compression_level(1);
         let db = config.open::<FANOUT>().expect("sled opens");
         let fill = write(&db, bytes, rows, rows, 1);
-        // A fifth of them again, all over the place.
+        // Overwrite a fifth of the rows, in scattered order.
         let over = write(&db, bytes, rows, rows / 5, 7_919);
         let begun = now();
         let read = db.iter().count();
@@ -55,7 +54,7 @@ fn measure<const FANOUT: usize>() {
     }
 }
 
-/// Writes `count` of `rows` rows, every one `stride` behind the one before; rows a second.
+/// Writes `count` of the `rows` rows, advancing by `stride` each time. Returns the rows written per second.
 fn write<const FANOUT: usize>(
     db: &sled::Db<FANOUT>,
     bytes: usize,
@@ -67,7 +66,7 @@ fn write<const FANOUT: usize>(
     for first in (0..count).step_by(BATCH as usize) {
         let mut batch = sled::Batch::default();
         for number in first..(first + BATCH).min(count) {
-            // Keys by time, as run ids are.
+            // Keys are ordered by time, as run ids are.
             let key = RunId::from_time(number * stride % rows, [7; 10]);
             batch.insert(&key.to_bytes()[..], value(number, bytes));
         }
@@ -80,7 +79,7 @@ fn write<const FANOUT: usize>(
     count as f64 / begun.elapsed().as_secs_f64()
 }
 
-/// Half of it compresses, as text does.
+/// A value of which half is compressible, like text.
 fn value(number: u64, bytes: usize) -> Vec<u8> {
     let byte = |at: u64| match at % 2 {
         0 => b'x',

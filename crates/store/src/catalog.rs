@@ -1,5 +1,6 @@
-//! The catalog: every run of a store, live or ended, in memory, with its summary and the place of
-//! its record in history.
+//! The catalog: an in-memory index of every run in a store, live or ended, which answers lists and counts. It holds
+//! each run's summary and the location (`Place`) of its record in *history*, the files of ended runs. Each run has a
+//! numbered *slot*, and an *order* is a list of slots sorted by creation time.
 //!
 //! ```text
 //!   ids:    hash table of slot numbers             RunId -> slot
@@ -12,12 +13,12 @@
 //!   sorted: a tree of ids, made by the first list by an id prefix
 //! ```
 //!
-//! A list skips whole chunks by their counts, so that totals are exact and a page deep inside a
-//! million runs costs a few thousand additions. A change of status changes two counters and moves
-//! nothing. Only a filter with a plan, a version, several labels, or labels and waits looks at single runs: at those
-//! of its rarest criterion. One with an id prefix or with scores looks at the runs that have these.
+//! A list skips whole chunks by their counts, so that totals are exact and a page deep inside a million runs costs a
+//! few thousand additions. A change of status changes two counters and moves nothing. Runs are examined one by one only
+//! if a filter has a plan, a version, several labels, or both labels and waits, and then only the runs that meet its
+//! rarest criterion. A filter with an id prefix or with scores examines the runs that have that prefix or those scores.
 //!
-//! What never lives here: locks (the store has one around it), files, events.
+//! The catalog has no locks (the store puts one around it), files or events.
 
 mod counted;
 mod labeled;
@@ -70,7 +71,7 @@ pub struct Catalog {
     waits: WaitIndex,
     in_doubt: Order,
     usages: Usages,
-    /// Most nodes are never asked for an id prefix, and their runs do not pay for this index.
+    /// Built on first use, since most nodes are never asked for an id prefix.
     sorted_ids: OnceLock<BTreeMap<RunId, SlotId>>,
 }
 
@@ -114,7 +115,7 @@ impl Catalog {
         self.all.count(Mask::UNFINISHED)
     }
 
-    /// Makes room for about so many more runs.
+    /// Reserves memory for about this many more runs.
     pub fn reserve(&mut self, runs: usize) {
         for ids in &mut self.ids {
             ids.reserve(runs / PARTS, |slot| {
@@ -146,7 +147,8 @@ impl Catalog {
         self.put(run, summary, labels, Some(place));
     }
 
-    /// Ends the doubt about those of these runs whose last event is still the given one.
+    /// Records that these runs have no call with an unknown outcome. A run is skipped if it has events after the given
+    /// `Seq`.
     pub fn mark_certain(&mut self, runs: &[(RunId, Seq)]) {
         for (run, seq) in runs {
             if let Some(slot) = self.find(*run)
@@ -220,7 +222,7 @@ impl Catalog {
         self.unfinished_after(None, usize::MAX)
     }
 
-    /// At most `limit` of them, which follow this place in the order.
+    /// At most `limit` unfinished runs that come after the position `last`, oldest first.
     pub(crate) fn unfinished_after(&self, last: Option<Position>, limit: usize) -> Vec<Unfinished> {
         let slots = self.all.ascending(&self.slots, Mask::UNFINISHED, last);
         let runs = slots.take(limit).map(|slot| Unfinished {
@@ -270,7 +272,7 @@ impl Catalog {
         let row = self.slots.row_mut(slot);
         row.place = place;
         let before = row.status;
-        // Never seen from a correct writer; the order must hold all the same.
+        // A correct writer never changes the creation time, but the orders must stay sorted even if one does.
         let moves = row.created_at != summary.created_at;
         if moves {
             self.unlink(slot);
@@ -324,7 +326,7 @@ impl Catalog {
         }
     }
 
-    /// Takes a slot out of these indexes, before its row changes.
+    /// Removes a slot from the indexes that depend on its summary. Call this before its row changes.
     fn unindex(&mut self, slot: SlotId) {
         self.waits.remove(&self.slots, slot);
         if !self.slots.row(slot).is_certain {
@@ -340,7 +342,7 @@ impl Catalog {
             .each_order(set, |order| order.insert(&self.slots, slot));
     }
 
-    /// Takes a slot out of these orders.
+    /// Removes a slot from the order of all runs and from the orders of its labels.
     fn unlink(&mut self, slot: SlotId) {
         self.all.remove(&self.slots, slot);
         let set = self.slots.row(slot).labels;
@@ -356,7 +358,7 @@ impl Catalog {
     }
 }
 
-/// Which part of the hash table a hash belongs to: bits that the table itself uses last.
+/// The part of the hash table for a hash. It is chosen by the bits that the table itself is least likely to use.
 fn part(hash: u64) -> usize {
     (hash >> 48) as usize % PARTS
 }

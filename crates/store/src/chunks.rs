@@ -1,4 +1,5 @@
-//! Which parts of a large value are stored as chunks, which similar values share. Nothing here reads or writes a store.
+//! Plans the deduplication of large values, such as a conversation that grows with each turn. A value is stored as a
+//! *recipe*: a list of literal bytes and of *chunks*, which similar values share. Nothing here reads or writes a store.
 //!
 //! ```text
 //!   level 2   |-----------------------------|-----------------|     groups of groups
@@ -7,9 +8,9 @@
 //!   recipe    |            chunk            |  chunk  |ch|new |
 //! ```
 //!
-//! All borders depend on the content around them, so an edit changes only the spans in which it lies. A recipe takes the
-//! largest spans that were seen before as chunks, and has the rest as literal bytes. A value that keeps changing
-//! therefore has few parts, and each of its bytes is stored once for each level.
+//! A *span* is a leaf or a group. All borders depend on the content around them, so an edit changes only the spans in
+//! which it lies. A recipe takes the largest spans that were seen before as chunks, and has the rest as literal bytes.
+//! A value that keeps changing therefore has few parts, and each of its bytes is stored once for each level.
 //!
 //! Architecture Invariant: what was seen is only a hint. The parts of a plan always make up the value.
 
@@ -25,34 +26,37 @@ use fastcdc::v2020::FastCDC;
 
 /// A value with fewer bytes is always stored whole.
 pub const SMALLEST_VALUE: usize = 8 << 10;
-/// The least, the usual and the most bytes of a leaf. Other sizes would share less with stored values, and break nothing.
+/// The minimum, average and maximum size of a leaf. Changing these breaks nothing, but new values would share less with
+/// stored ones.
 const LEAF_BYTES: [usize; 3] = [512, 1024, 4096];
-/// The least and the most spans in a group.
+/// The minimum and maximum number of spans in a group.
 const GROUP_SPANS: [usize; 2] = [6, 32];
-/// Between these, one span in so many ends its group.
+/// Between the minimum and the maximum, each span ends its group with a chance of one in this many.
 const GROUP_ODDS: u64 = 10;
 /// The levels above the leaves.
 const LEVELS: usize = 3;
-/// A span that has been in so many values is likely to stay.
+/// A span that appeared in this many values is *settled*: it is likely to appear in later ones too.
 const SETTLED: usize = 7;
-/// A larger span needs one value for so many of its bytes. If it does not stay, no value has wasted more on it.
+/// A large span is settled only after it appeared in one value for every this many of its bytes. If it then disappears,
+/// storing it wasted no more than this for each value.
 const SETTLING_BYTES: usize = 4 << 10;
-/// The highest count, and its bits in a slot.
+/// The highest possible count, which is also the mask for the count's bits in a slot of `Seen`.
 const MOST_COUNTED: u32 = 0x3ff;
-/// A recipe is worth its cost if at least one byte in so many is in a chunk.
+/// A recipe is worth its cost if at least one in this many bytes of the value is in a chunk.
 const SHARED_PART: usize = 4;
 
 /// A part of a value. It begins and ends between two characters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Part {
-    /// Its place in the value.
+    /// The part's byte range in the value.
     pub range: Range<usize>,
     /// The [name](name_of) of the chunk that has these bytes; `None` if the recipe itself has them.
     pub chunk: Option<PayloadHash>,
 }
 
-/// The name of the chunk with these bytes. No payload has the same, since no text begins with the byte 0xff.
+/// The hash that identifies the chunk with these bytes. It cannot equal a payload's hash, since no text begins with the
+/// byte 0xff.
 pub fn name_of(bytes: &[u8]) -> PayloadHash {
     let mut marked = [0xff; 33];
     marked[1..].copy_from_slice(&PayloadHash::of(bytes).0);
@@ -66,8 +70,9 @@ pub fn plan_after(earlier: &[u8], value: &[u8]) -> Option<Vec<Part>> {
     tree.plan(value).filter(|parts| parts.len() > 1)
 }
 
-/// In how many recent values each span has been. A slot has bits of a fingerprint above its count, and belongs to the
-/// last span that wanted it. The table takes no memory before the first large value.
+/// A lossy hash table that counts in how many recent values each span appeared. A slot holds some bits of the span's
+/// fingerprint above its count. On a collision, the newer span takes the slot. No memory is allocated before the first
+/// large value.
 #[derive(Default)]
 pub struct Seen(Mutex<Vec<u32>>);
 
@@ -88,7 +93,7 @@ impl Seen {
         self.counted(value);
     }
 
-    /// The spans of a value with their counts from before it.
+    /// Counts the spans of a value, and returns them with the counts that they had before. `None` for a small value.
     fn counted(&self, value: &[u8]) -> Option<Tree> {
         let mut tree = (value.len() >= SMALLEST_VALUE).then(|| Tree::of(value))?;
         let fingerprints = tree.fingerprints();
@@ -123,7 +128,7 @@ struct Span {
     /// Its spans on the level below.
     children: Range<usize>,
     fingerprint: u64,
-    /// In how many values it has been.
+    /// The number of earlier values in which this span appeared.
     count: u32,
     /// The highest count of this span and of those in it.
     highest: u32,
@@ -199,7 +204,8 @@ impl Tree {
         parts: &mut Vec<(Range<usize>, bool)>,
     ) {
         for span in spans {
-            // A young span around older ones may last only for the values of one turn. The older ones are stored.
+            // An unsettled span that contains older spans may last for only one turn, so use the older spans as chunks
+            // instead.
             let is_young = (span.count as usize) < SETTLED.max(span.bytes.len() / SETTLING_BYTES);
             if is_young && span.count < span.highest && level > lowest {
                 let children = &self.0[level - 1][span.children.clone()];

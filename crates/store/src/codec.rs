@@ -32,8 +32,8 @@ use growing::Growing;
 
 pub use events::{Records, decode, decode_from, encode, records, slice};
 
-/// The version of every stored form. It changes when a form does otherwise than by growing; the codec
-/// then reads both. Version 1 is migrated: see `format1`.
+/// The version of every stored form. It changes only when a form changes in another way than by gaining fields or
+/// kinds, and the codec then reads both versions. Version 1 is migrated: see `format1`.
 const VERSION: u16 = 2;
 
 /// Largest stored value in bytes; settable limits of what one event contains must stay below it.
@@ -82,7 +82,7 @@ pub fn encode_labels(labels: &Labels, out: &mut Vec<u8>) {
     put(labels, out);
 }
 
-/// The labels that `bytes`, all of them, hold.
+/// Decodes labels, which must take up all of `bytes`.
 ///
 /// # Errors
 /// As [`decode`].
@@ -112,7 +112,7 @@ pub fn decode_row_write(bytes: &[u8]) -> Result<RowWrite, Error> {
     get("write of rows", bytes)
 }
 
-/// Everything of a finished run but its events.
+/// Everything that is stored about a finished run except its events.
 pub(crate) struct FinishedHead {
     pub(crate) run: RunId,
     pub(crate) summary: Summary,
@@ -150,8 +150,8 @@ pub(crate) fn decode_finished(bytes: &[u8]) -> Result<FinishedHead, Error> {
 pub(crate) fn put(value: &impl Serialize, out: &mut Vec<u8>) {
     let start = out.len();
     out.extend_from_slice(&VERSION.to_le_bytes());
-    // Memory is the only sink and the types hold plain data, so this cannot fail; were it to, the
-    // value is left without a body, which no reader accepts.
+    // This cannot fail, since it writes plain data to memory. If it did, the value would have no body, which no reader
+    // accepts.
     if let Err(error) = bincode::serde::encode_into_writer(value, Sink(out), CONFIG) {
         out.truncate(start);
         tracing::error!(%error, "a value could not be encoded");
@@ -194,7 +194,7 @@ pub(crate) fn damaged(what: &str, offset: usize, detail: String) -> Error {
     }
 }
 
-/// A size or count as it is stored. Saturates; what is larger than `u32::MAX` was refused before.
+/// Converts a size or count to its stored type. It saturates, but values above `u32::MAX` were already refused.
 pub(crate) fn u32_of(number: usize) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)
 }

@@ -1,4 +1,4 @@
-//! What every store must do, as one suite that runs against each of them.
+//! The conformance suite: the tests that every implementation of a store must pass.
 //!
 //! Each property is a function that panics when the store breaks it. It gets an [`Open`], a
 //! closure that opens a store which is empty at first and holds the same data whenever it is
@@ -46,18 +46,17 @@ pub use scores::*;
 use crate::{Append, Error, Fence, RunImage, RunStore, Write, commit};
 use sample::SampleRun;
 
-/// Opens the store under test; called again only after the store opened before was closed and
-/// dropped.
+/// Opens the store under test. It is called again only after the previous store was closed and dropped.
 pub type Open = Box<dyn Fn() -> BoxFuture<'static, Arc<dyn RunStore>> + Send + Sync>;
 
 /// Makes retention remove every ended run now.
 pub type Retire = Box<dyn Fn(Arc<dyn RunStore>) -> BoxFuture<'static, ()> + Send + Sync>;
 
-/// Makes a `#[tokio::test]` of each property. The argument is an expression that gives an `Open` on
-/// a fresh store each time it is evaluated; a directory it makes must live as long as the closure.
+/// Generates a `#[tokio::test]` for each property. The argument is an expression that gives an `Open` on a fresh store
+/// each time it is evaluated. Any directory that it creates must live as long as the closure.
 ///
-/// With `retire: EXPRESSION` also of those properties that need retention to remove runs; that
-/// expression gives an `Open` and the `Retire` that belongs to it.
+/// With `retire: EXPRESSION`, it also generates the tests that need retention to remove runs. That expression gives an
+/// `Open` and the `Retire` that belongs to it.
 ///
 /// An attribute in front, such as `#[ignore = "slow"]`, goes on every test.
 #[macro_export]
@@ -167,7 +166,7 @@ macro_rules! conformance_suite {
     };
 }
 
-/// An open store together with the right to write to all of its shards.
+/// An open store, with the epochs that allow writing to all of its shards.
 struct Session {
     store: Arc<dyn RunStore>,
     epochs: BTreeMap<ShardId, Epoch>,
@@ -208,7 +207,7 @@ impl Session {
         commit(&*self.store, Write::Append(append)).await
     }
 
-    /// Writes everything a run has not written yet, and waits.
+    /// Appends all events of a sample run that are not stored yet, and waits until they are durable.
     async fn tell(&self, sample: &mut SampleRun) {
         let append = sample.next_batch(self.epoch(sample.run));
         self.write(append).await.expect("the batch is durable");
@@ -218,7 +217,7 @@ impl Session {
         self.store.load(run).await.expect("the run is read")
     }
 
-    /// The store holds the run exactly as it was written so far.
+    /// Asserts that the store holds exactly what was written of the run so far.
     async fn expect(&self, sample: &SampleRun) {
         let image = self.load(sample.run).await;
         let image = image.unwrap_or_else(|| panic!("run {} is missing", sample.run));

@@ -1,4 +1,4 @@
-//! Doubles of a store, for tests: they change some of what another store does.
+//! Test doubles for a store. A double wraps another store and overrides some of its methods.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -23,7 +23,7 @@ use crate::{
     RowQuery, RunImage, RunStore, Summary, Table, Unfinished, Write,
 };
 
-/// A [`RunStore`] that hands everything on to another one, but for the methods that it defines itself.
+/// A [`RunStore`] that delegates to another one, except for the methods that it overrides.
 #[allow(missing_docs, reason = "each is the method of RunStore with its name")]
 pub trait Double: fmt::Debug + Send + Sync + 'static {
     /// The store that does the work.

@@ -1,4 +1,6 @@
-//! The embedded store: a journal first, snapshots in sled second, history third.
+//! The embedded store, which keeps runs in a local directory. Every write goes first to the *journal*, a write-ahead
+//! log. A checkpointer later moves unfinished runs into *snapshots* in sled, and ended runs into *history*, a series of
+//! append-only files.
 //!
 //! ```text
 //!   submit ──> queue ──> journal thread ── fdatasync ──> live table + catalog ──> acks
@@ -7,14 +9,15 @@
 //!                        checkpointer thread ── sled, history ─┘   reader threads ──> load
 //! ```
 //!
-//! One thread appends, one moves runs out of the journal, two read from disk, a few cut and write payloads
-//! before their appends are queued; nobody else touches a file, except that an upload writes its own chunks.
-//! The rows of the large table go from the journal to files of their own (`large`).
-//! A node has one of these; its directory is locked. As the copy of a replicated store it has no journal thread:
+//! One thread appends, one moves runs out of the journal, two read from disk, and a few split and write payloads before
+//! their appends are queued. No other thread touches a file, except that an upload writes its own chunks. The rows of
+//! the large table go from the journal to files of their own (`large`).
+//!
+//! A node has one such store, and locks its directory. As a replica of a replicated store, it has no journal thread:
 //! `applier` makes writes visible that the replicated log has made durable, and `behind` journals them later.
 //!
-//! Architecture Invariant: an acknowledgement waits for the journal's fdatasync, and for the
-//! payloads of its own run. What the live table and the catalog show is durable.
+//! Architecture Invariant: an acknowledgement waits for the journal's fdatasync, and for the payloads of its own run.
+//! What the live table and the catalog show is durable.
 
 pub(crate) mod applier;
 mod backup;
@@ -82,7 +85,7 @@ pub struct Options {
     pub segment_bytes: u64,
     /// Journal segments that are prepared ahead once there is traffic.
     pub spare_segments: usize,
-    /// Full journal segments that may wait before a checkpoint; what a start has to replay.
+    /// How many full journal segments may accumulate before a checkpoint. This bounds what startup has to replay.
     pub checkpoint_segments: u32,
     /// Bytes of journal after which the snapshots are exported again and the journal is recycled.
     pub export_bytes: u64,
@@ -92,10 +95,10 @@ pub struct Options {
     pub retention: Retention,
     /// Free bytes of the disk below which new runs are refused; at least two segments.
     pub disk_reserve: u64,
-    /// Continue past a damaged place of the journal, dropping what is behind it. For an operator who
-    /// has decided that. A loss marks the store as [rewound](crate::rewinds).
+    /// Opens the store despite damage in the journal, and drops everything after the damage. Only an operator should
+    /// decide this. If data is lost, the store is marked as [rewound](crate::rewinds).
     pub accept_corruption: bool,
-    /// Where the tests make it fail.
+    /// The failures that tests inject.
     #[cfg(any(test, feature = "testing"))]
     pub faults: Faults,
     #[cfg(not(any(test, feature = "testing")))]
@@ -146,8 +149,8 @@ impl fmt::Debug for Options {
     }
 }
 
-/// Locks, also after a panic: a thread that panics stops the store, and every later write gets an
-/// error.
+/// Locks a mutex even if it is poisoned. That is safe because a thread that panics stops the store, and every later
+/// write gets an error.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -14,7 +14,7 @@ pub(crate) struct Engine {
 }
 
 impl Engine {
-    /// Starts so many threads with this name.
+    /// Starts a runtime with `threads` threads of this name.
     pub(crate) fn start(name: &str, threads: usize) -> Result<Self, Error> {
         let runtime = Builder::new_multi_thread()
             .worker_threads(threads)
@@ -36,7 +36,7 @@ impl Engine {
     }
 }
 
-/// Waits on a thread of its own, since that of the caller may belong to a runtime.
+/// Blocks until the future is done. It waits on a separate thread, since the caller's may belong to a runtime.
 pub(crate) fn block_on<T: Send>(
     work: impl Future<Output = Result<T, Error>> + Send,
 ) -> Result<T, Error> {

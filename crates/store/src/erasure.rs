@@ -1,4 +1,5 @@
-//! Erasing runs before retention would remove them, and the marks that they leave.
+//! Erases runs before retention would remove them. Each erased run leaves a tombstone (*mark*), so that it cannot be
+//! created again.
 //!
 //! ```text
 //!   ended run ── erase ──> mark ── retention ──> nothing
@@ -26,7 +27,7 @@ use crate::{Error, RowQuery, RowWrite, Table};
 /// The table of the marks.
 pub(crate) static MARKS: LazyLock<Table> = LazyLock::new(|| Table::shared(ERASED));
 
-/// Which runs to find by their stored labels, in no order. Unlike a list, it hides no kind of run.
+/// A query for runs by their stored labels, in no particular order. Unlike a list, it hides no kind of run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LabelQuery {
     /// Runs with at least one of these labels. One that has several may be found several times.
@@ -54,13 +55,13 @@ impl LabelQuery {
 pub struct LabeledRun {
     /// The run.
     pub run: RunId,
-    /// Where it stands.
+    /// Its status.
     pub status: RunStatus,
     /// The run whose child it is.
     pub parent: Option<RunId>,
 }
 
-/// The error of a store that implements none of this.
+/// The error of a store that does not support erasing.
 pub(crate) fn unsupported() -> Error {
     let problem = "this store cannot erase runs; implement RunStore::erase and RunStore::labeled";
     Error::Unsuitable(problem.into())
@@ -70,7 +71,7 @@ pub(crate) fn unsupported() -> Error {
 #[derive(Debug)]
 pub(crate) struct Erasure {
     pub(crate) runs: Vec<RunId>,
-    /// No earlier than the end of any of them, whatever the clocks of their owners were.
+    /// The time of the marks. It is never before the end of any of the runs, whatever their owners' clocks said.
     at: Timestamp,
 }
 

@@ -15,7 +15,7 @@ pub enum Error {
         /// Its epoch, if known.
         current: Option<Epoch>,
     },
-    /// The run is not where the writer thinks; the writer must reload it.
+    /// The run's last event is not the one that the writer expected. The writer must reload the run.
     #[error("run {run} is at event {stored}, the write expected {expected}")]
     Conflict {
         /// The run.
@@ -93,7 +93,7 @@ pub enum Error {
     Database {
         /// What was being done.
         context: String,
-        /// The database's words.
+        /// The database's error message.
         detail: Arc<str>,
     },
     /// The directory or database must not be used as it is: its format, its settings, its permissions.
@@ -105,7 +105,7 @@ pub enum Error {
     LeaseLost {
         /// The node.
         node: Arc<str>,
-        /// How.
+        /// How the lease was lost.
         reason: Arc<str>,
     },
     /// The store has stopped; outcomes of writes in flight are unknown. The process must end.

@@ -1,4 +1,5 @@
-//! Named points between the steps of the embedded store, where a test may make it die.
+//! Fault injection for the embedded store: named points between its steps, at which a test can simulate a crash or a
+//! disk error.
 //!
 //! Between any two steps whose order matters, the store calls `Faults::hit` with the name of the
 //! point. Without an installed closure that is one branch. What a closure orders is carried out by
@@ -179,11 +180,12 @@ impl Installed {
     }
 }
 
-/// Drops `handles`, and takes back what they write to `dir` meanwhile: a dead process closes its files, and flushes
-/// nothing.
+/// Drops `handles`, and reverts whatever they write to `dir` while dropping, since a dead process closes its files
+/// without flushing.
 pub(crate) fn drop_without_writes<T>(handles: T, dir: &Path) {
     let image = dir.with_extension("crashed");
-    // sled's compaction may remove a file under the copy. If the test has removed all, nobody looks at them.
+    // Retry, since sled's compaction may remove a file during the copy. If the test removed the directory, no copy is
+    // needed.
     let is_copied = (0..10).any(|_| {
         let _ = fs::remove_dir_all(&image);
         copy_directory(dir, &image).is_ok()

@@ -1,4 +1,5 @@
-//! Figures: counts, durations, tokens, costs and scores of a selection of runs, in total, by group and over time.
+//! Run statistics (*figures*): the counts, durations, tokens, costs and scores of a selection of runs, in total, by
+//! group and over time.
 //!
 //! They are computed for each request from what a store keeps of each run. No sums are stored, so none can drift from
 //! the runs, and retention and erasing need no second step. PostgreSQL computes them in SQL; the other stores
@@ -27,7 +28,7 @@ pub(crate) const UNCOUNTED: [&str; 2] = [
 pub struct Query {
     /// The runs that count.
     pub filter: Filter,
-    /// Of those only these.
+    /// If set, only these of the matching runs count.
     pub among: Option<Vec<RunId>>,
     /// How they are grouped.
     pub by: Option<Grouping>,
@@ -64,19 +65,19 @@ pub struct Series {
 /// The figures of a selection.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Figures {
-    /// Of all its runs.
+    /// The figures of all selected runs.
     pub total: Tally,
     /// At most [`limits::FIGURE_GROUPS`], by cost, then by the number of runs, descending, and then by key. The runs
     /// without a key are a group, too.
     pub groups: Vec<(Option<String>, Tally)>,
     /// The number of groups that are left out.
     pub more_groups: u64,
-    /// For each period, of the runs that were accepted in it.
+    /// The figures of each period, for the runs that were accepted in it.
     pub points: Vec<Point>,
 }
 
 impl Figures {
-    /// Of no runs.
+    /// The figures of an empty selection.
     pub(crate) fn empty(series: Series) -> Self {
         Self {
             points: vec![Point::default(); series.points as usize],
@@ -92,7 +93,7 @@ pub struct Tally {
     pub runs: u64,
     /// The number of runs that failed.
     pub failed: u64,
-    /// From acceptance to end, of those that have ended.
+    /// The times from acceptance to end, of the runs that have ended.
     pub durations: Durations,
     /// What they have spent.
     pub spent: Consumption,
@@ -101,7 +102,7 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// Adds runs with this status and, if they have ended, this cell of [`Durations`].
+    /// Adds `runs` runs with this status. If they have ended, `cell` is their bucket of [`Durations`].
     pub(crate) fn count(&mut self, status: RunStatus, cell: Option<usize>, runs: u64) {
         self.runs += runs;
         self.failed += runs * u64::from(status == RunStatus::Failed);

@@ -1,4 +1,5 @@
-//! Files: contents that runs only name, and that are written and read a chunk at a time.
+//! Uploaded files. A run only refers to (*names*) a file by its id, and the content is written and read one chunk at a
+//! time. A periodic *sweep* removes the files that nothing names.
 //!
 //! ```text
 //!   row       file/ID     name, type and size; without a size while the upload lasts
@@ -50,7 +51,7 @@ pub const CHUNK_BYTES: usize = 3 * BLOCK_BYTES;
 pub struct Chunk {
     /// The file.
     pub file: FileId,
-    /// Its place in the file, from 0.
+    /// The chunk's index in the file, from 0.
     pub number: u32,
     /// At least one byte, and at most [`CHUNK_BYTES`].
     pub bytes: Bytes,
@@ -82,7 +83,7 @@ pub trait FileStore: Send + Sync {
     fn release_chunks(&self, file: Option<FileId>) -> BoxFuture<'_, Result<(), Error>>;
 }
 
-/// The chunks of a store that cannot keep any.
+/// The `FileStore` of a store that cannot keep chunks.
 pub(crate) struct NoChunks;
 
 impl FileStore for NoChunks {
@@ -95,7 +96,7 @@ impl FileStore for NoChunks {
         Box::pin(ready(Ok(None)))
     }
 
-    /// Only empty files can exist, and it cannot tell which of them may go.
+    /// Reports all files as named. Only empty files can exist here, and this store cannot tell which may be removed.
     fn named(&self, files: Vec<FileId>) -> BoxFuture<'_, Result<Vec<FileId>, Error>> {
         Box::pin(ready(Ok(files)))
     }
@@ -105,7 +106,8 @@ impl FileStore for NoChunks {
     }
 }
 
-/// What the checksums of a chunk cover beside its bytes: a valid chunk in a wrong place is damage.
+/// A hash of the chunk's file and index, which its checksums also cover, so that a valid chunk in the wrong place
+/// counts as damage.
 pub(crate) fn place_of(file: FileId, number: u32) -> PayloadHash {
     let mut place = [0; 32];
     place[..16].copy_from_slice(&file.0.to_be_bytes());

@@ -1,5 +1,5 @@
-//! The values of format 1, which the first release has stored, and what they are in the current format. Only
-//! migrations read them.
+//! Decodes format 1, in which the first release stored its values, and converts them to the current format. Only
+//! migrations use this.
 //!
 //! ```text
 //!   events of a run:  length u32 | version u16 | body, repeated
@@ -21,9 +21,9 @@ use crate::codec::{self, damaged};
 use crate::{Error, Receipt, RowWrite, Summary, Table};
 
 const VERSION: u16 = 1;
-/// The table of breakers. Its rows have no counterpart, so breakers start closed.
+/// The table of circuit breakers. Its rows are not migrated, so all breakers start closed.
 pub(crate) const BREAKERS: &str = "crane.breakers";
-/// Plans that are remembered to be valid, at most.
+/// The maximum number of plans that are cached as valid.
 const VALID_PLANS: usize = 10_000;
 
 /// Converts events.
@@ -123,7 +123,7 @@ pub(crate) fn summary(bytes: &[u8]) -> Result<Summary, Error> {
 
 /// The run and its summary, from what precedes its events in history.
 pub(crate) fn finished(head: &[u8]) -> Result<(RunId, Summary), Error> {
-    // Its labels and the number of its events are in the events as well.
+    // The labels and the number of events are not needed, since the events contain them too.
     type Head<'a> = ([u8; 16], StoredSummary, Vec<(&'a str, &'a str)>, u32);
     let (run, summary, ..) = get::<Head<'_>>("finished run", head)?;
     Ok((RunId::from_bytes(run), summary.into()))

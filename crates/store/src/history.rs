@@ -53,8 +53,8 @@ pub struct Place {
     pub offset: u32,
 }
 
-/// Called with a point's name between any two steps; an error stops the operation there, as if the
-/// process had died.
+/// A hook for tests, which is called with a point's name between any two steps. An error stops the operation there, as
+/// if the process had died.
 pub type FaultHook = Arc<dyn Fn(&'static str) -> std::io::Result<()> + Send + Sync>;
 
 /// Every point at which a [`FaultHook`] is called.
@@ -148,7 +148,7 @@ pub struct HistoryEntry {
 /// What a record means to the store when retention comes to its segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// It is the run: with it the run is gone.
+    /// The record is the run's current copy, so removing it removes the run.
     Current,
     /// A newer record, or the live table, holds the run.
     Superseded,
@@ -171,7 +171,7 @@ fn sync_directory(dir: &Path) -> Result<(), Error> {
         .map_err(io_error("syncing the directory", dir))
 }
 
-/// What an I/O error becomes while `doing` something with `path`.
+/// Returns a function that wraps an I/O error that occurred while `doing` something with `path`.
 fn io_error(doing: &str, path: &Path) -> impl Fn(std::io::Error) -> Error {
     move |error| Error::Io {
         context: format!("{doing} {}", path.display()),

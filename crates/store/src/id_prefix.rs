@@ -1,4 +1,4 @@
-//! The ids that begin with a prefix are a range, which an index of ids can look up.
+//! Converts a prefix of a run id into a range of ids, which an index can look up.
 
 use std::ops::RangeInclusive;
 

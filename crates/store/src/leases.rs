@@ -1,18 +1,19 @@
-//! Who owns which shard, as a shared store knows it.
+//! Leases and the ownership of shards in a store that several nodes share. Each start of a node is a new *life* (also
+//! called an incarnation or `Generation`), with its own lease. A node that receives shards is their *heir*.
 //!
 //! ```text
-//!   node row (incarnation, lease)        one a start of a node; renewed as a whole
+//!   node row (incarnation, lease)        one for each start of a node; renewed as a whole
 //!      ^
 //!   shard row (incarnation, epoch)       who owns it; the epoch grows with every change
 //!      ^
 //!   every append names (shard, epoch)    refused unless both still hold
 //! ```
 //!
-//! Until its lease ends, a holder counts as alive, by the clock of the store alone; an epoch decides
-//! who may write. Losing a lease by mistake costs time, never data: the journal checks epochs only. The holder stops starting steps at nine tenths of its lease by its own clock, which
-//! leaves the rest for differences in the rate of clocks.
+//! A node counts as alive until its lease ends by the store's clock, but only the epoch decides who may write. So
+//! losing a lease by mistake costs time, never data. The holder stops starting steps at nine tenths of its lease by its
+//! own clock, which leaves the rest for differences in the rate of clocks.
 //!
-//! What never lives here: placement (who should own what is the cluster's business).
+//! Deciding which node should own which shard is the cluster's job, and is not done here.
 
 mod clock;
 mod lease;
@@ -47,18 +48,18 @@ pub trait Leases: RunStore {
     /// The table of shards and leases.
     fn table(&self) -> BoxFuture<'_, Result<ShardTable, Error>>;
 
-    /// Hands shards over to a living node, so that they are never without an owner. The fences are
-    /// the heir's, in new epochs; what is missing in the answer was not this node's any more, or
-    /// the heir is not alive. Stop what runs in these shards first: from now on it cannot write.
+    /// Hands shards directly to a living node, so that they are never without an owner. Returns the heir's fences, in
+    /// new epochs. A shard is missing from the result if this node no longer owned it, or the heir is not alive. Stop
+    /// the work in these shards first, since it can no longer write.
     fn transfer(
         &self,
         held: Vec<Fence>,
         heir: Generation,
     ) -> BoxFuture<'_, Result<Vec<Fence>, Error>>;
 
-    /// Declares a life of a node dead on this ground, so that it cannot renew any more; returns whether
-    /// it is dead now. Its journal is safe in any case, but one that lives would carry out steps beside
-    /// its heirs.
+    /// Declares one life of a node dead for this reason, so that it cannot renew its lease. Returns whether it is dead
+    /// now. The journal is safe in any case, but a node that is in fact alive would run steps at the same time as its
+    /// heirs.
     fn declare_dead(&self, which: Generation, ground: Death) -> BoxFuture<'_, Result<bool, Error>>;
 }
 
@@ -104,11 +105,11 @@ pub struct ShardTable {
     pub leases: Vec<NodeLease>,
 }
 
-/// On what ground a node is declared dead.
+/// The reason for which a node is declared dead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Death {
-    /// Its lease is over by the store's clock. The store decides that, under the lock that a renewal
-    /// takes: one that comes first counts.
+    /// Its lease has expired by the store's clock. The store checks that under the lock that a renewal takes, so a
+    /// renewal that comes first wins.
     Expired,
     /// It is known to be gone, even if its lease has time left: gossip has lost it and its address
     /// refuses connections, it has left the cluster, or it was an earlier life of this very process.

@@ -102,9 +102,9 @@ pub struct Fence {
 pub struct Summary {
     /// Its last durable event.
     pub seq: Seq,
-    /// Where it stands.
+    /// Its status.
     pub status: RunStatus,
-    /// How often it was opened.
+    /// How often it was opened: once at its start, and again for each retry.
     pub round: Round,
     /// When it was accepted.
     pub created_at: Timestamp,
@@ -115,8 +115,8 @@ pub struct Summary {
     /// Its open waits that somebody can end, as [`Run::count_waits`] gives them.
     #[serde(default)]
     pub waits: Box<[OpenWaits]>,
-    /// Whether it is certain that the run has no unknown outcome and no undos left. Otherwise the run is *in doubt*, as are
-    /// all that an older version has written last.
+    /// Whether it is certain that the run has no unknown outcome and no undos left. Otherwise the run is *in doubt*, as
+    /// is every run that an older version wrote last.
     #[serde(default)]
     pub is_certain: bool,
     /// What [figures](RunStore::figures) count, as [`Run::usage`] gives it. It is empty if an older version has written
@@ -275,7 +275,7 @@ pub struct RunImage {
     pub events: Encoded,
 }
 
-/// An unfinished run, as met on restore.
+/// An unfinished run, as `RunStore::restore` returns it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unfinished {
     /// The run.
@@ -324,7 +324,8 @@ pub type Position = (Timestamp, RunId);
 /// Which part of a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Page {
-    /// Only runs behind this place. Unlike an offset, it stays right while runs come and go.
+    /// Only runs that come after this position in the list, and so are older. Unlike an offset, it stays correct while
+    /// runs come and go.
     pub before: Option<Position>,
     /// Runs to skip from there.
     pub offset: usize,
@@ -372,8 +373,8 @@ pub trait RunStore: fmt::Debug + Send + Sync + 'static {
     /// more).
     fn load(&self, run: RunId) -> BoxFuture<'_, Result<Option<RunImage>, Error>>;
 
-    /// These bytes of a payload, checked against damage, and fewer where it ends before; `None` if there is no such
-    /// payload (any more).
+    /// A byte range of a payload, checked for damage. It is shorter if the payload ends earlier, and `None` if there is
+    /// no such payload (any more).
     fn payload(
         &self,
         hash: PayloadHash,
@@ -393,8 +394,8 @@ pub trait RunStore: fmt::Debug + Send + Sync + 'static {
         Box::pin(rows::digests::read(self, run))
     }
 
-    /// A hint: this is the digest of a run whose events are durable. A store may lose it at any time, and removes it
-    /// with the run. By default it is a receipt.
+    /// Caches the digest of a run whose events are durable. A store may lose it at any time, and removes it with the
+    /// run. By default it is stored as a receipt.
     fn put_digest(&self, digest: Digest) {
         if let Some(write) = rows::digests::write(&digest).filter(|_| self.refusing().is_none()) {
             self.submit(Write::Rows(write), Box::new(drop));
@@ -423,8 +424,8 @@ pub trait RunStore: fmt::Debug + Send + Sync + 'static {
         }))
     }
 
-    /// The sums over a selection of runs, without reading any run's events. Runs that change meanwhile count as they
-    /// are before or after.
+    /// Computes statistics over a selection of runs, without reading any run's events. A run that changes meanwhile
+    /// counts in either its old or its new state.
     fn figures(&self, _query: figures::Query) -> BoxFuture<'_, Result<figures::Figures, Error>> {
         let problem = "this store has no figures; implement RunStore::figures";
         Box::pin(std::future::ready(Err(Error::Unsuitable(problem.into()))))
@@ -533,8 +534,9 @@ pub trait RunStore: fmt::Debug + Send + Sync + 'static {
         Box::pin(std::future::ready(Ok(false)))
     }
 
-    /// Whether all nodes of the cluster follow the additions to the released events. An earlier node would take a run
-    /// over without its reconciling or the terms of its approvals. Cheap while it is true.
+    /// Whether all nodes of the cluster understand the events that were added after the released ones. An older node
+    /// would take over a run without knowing about its reconciling or the terms of its approvals. Cheap while it is
+    /// true.
     fn keeps_additions(&self) -> BoxFuture<'_, Result<bool, Error>> {
         Box::pin(std::future::ready(Ok(false)))
     }
@@ -566,9 +568,8 @@ pub trait RunStore: fmt::Debug + Send + Sync + 'static {
         None
     }
 
-    /// Sends a question the way of a write, up to its sync and back, and leaves no trace: `Ok` means
-    /// that a write would have become durable. It is sent when this returns, whether or not the future is
-    /// polled.
+    /// Tests the write path, including its sync, without storing anything. `Ok` means that a write would have become
+    /// durable. The probe is already sent when this returns, whether or not the future is polled.
     fn probe(&self) -> BoxFuture<'static, Result<(), Error>>;
 
     /// Makes everything durable and stops; later writes get [`Error::Fatal`].

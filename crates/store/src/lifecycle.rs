@@ -1,4 +1,4 @@
-//! Whether a store is open, closed or has failed. A store ends once: the first end stays.
+//! Tracks whether a store is open, closed or has failed. Once it is closed or has failed, that state never changes.
 
 use std::sync::Arc;
 

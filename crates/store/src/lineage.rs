@@ -1,4 +1,5 @@
-//! Stores find child runs, forks and priorities by labels of their own. No label of a user has a `=` in its key.
+//! The internal labels by which stores index a run's parent, the source of a fork, and a run's priority. Their keys
+//! begin with `=`, which no key of a user's label contains.
 
 use std::sync::Arc;
 
@@ -13,12 +14,12 @@ use crate::{Filter, Unfinished};
 pub(crate) const CHILD: &str = "=child";
 pub(crate) const PARENT: &str = "=parent";
 const SOURCE: &str = "=source";
-/// A delivery has the run that it reports under this label, and the run of a scorer the one that it scores.
+/// Names the run that this run is about: the run that a notification's delivery reports on, or that a scorer scores.
 pub(crate) const REPORTED: &str = "=reported";
-/// Only of runs whose priority is not the normal one.
+/// The run's priority. Only runs whose priority is not the normal one have this label.
 const PRIORITY: &str = "=priority";
 
-/// The keys of the labels by which a run names another one whose data it holds. It is erased with that one.
+/// The keys of the labels that name another run whose data this run holds. Erasing that run erases this one too.
 pub(crate) const DERIVED_FROM: [&str; 3] = [PARENT, SOURCE, REPORTED];
 
 /// The labels of a child of this run.
@@ -48,7 +49,8 @@ pub(crate) fn labels_of(run: &Run) -> Option<Arc<Labels>> {
     labels.extend(origin.map(|id| (REPORTED.to_owned(), id)));
     if let Some(unlisted) = traits.unlisted {
         let is_child = run.parent().is_some();
-        // Lists leave it out as they do a child. The label that finds it must not find its children.
+        // An unlisted run is hidden from lists like a child run. The label that finds such runs must not be put on
+        // their children.
         let is_stored = !is_child || unlisted.index != Some(unlisted.stored);
         let keys = [
             Some(CHILD),

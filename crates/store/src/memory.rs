@@ -1,4 +1,4 @@
-//! The store in memory: the twin of the durable ones, for tests of everything above a store.
+//! An in-memory store that behaves like the durable ones, for testing the code above a store.
 //!
 //! ```text
 //!   submit ──> queue ──> one thread: fence, expected seq, apply ──> ack
@@ -86,12 +86,12 @@ impl MemoryStore {
         self.loads.load(Ordering::Relaxed)
     }
 
-    /// The next write fails and the store with it: as when a disk breaks.
+    /// Makes the next write fail, and the store with it, as when a disk breaks.
     pub fn fail_next_write(&self, reason: &str) {
         self.lock().fail_next = Some(reason.into());
     }
 
-    /// No write is carried out before what this returns is dropped: as when a disk hangs.
+    /// Blocks all writes until the returned value is dropped, as when a disk hangs.
     pub fn hold_writes(&self) -> Sender<()> {
         let (hold, held) = channel();
         self.send(Job::Hold(held));
@@ -127,7 +127,8 @@ impl MemoryStore {
             report,
             stopped: None,
         };
-        // Ends when the handle is dropped. Not joined: an ack may own the handle.
+        // The thread ends when the handle is dropped. It is not joined, since an ack that runs on it may own the
+        // handle.
         thread::spawn(move || worker.work(&jobs));
         Self {
             data,
@@ -145,8 +146,8 @@ impl MemoryStore {
         if let Err(unsent) = self.queue.send(job)
             && let Job::Write(_, ack) | Job::Probe(ack) = unsent.0
         {
-            // An ack panicked and took the store's thread with it. Callers may hold locks here,
-            // so this ack, too, comes from elsewhere.
+            // An ack panicked and killed the store's thread. The caller may hold locks, so call this ack from another
+            // thread too.
             thread::spawn(move || ack(Err(Error::Fatal("its thread has died".into()))));
         }
     }
@@ -283,7 +284,7 @@ impl RunStore for MemoryStore {
     }
 
     fn passivate(&self, _run: RunId) {
-        // There is nowhere else to put it.
+        // Events are always in memory here, so there is nothing to do.
     }
 
     fn receipt(&self, table: &Table, key: &str) -> BoxFuture<'_, Result<Option<Json>, Error>> {
@@ -319,7 +320,7 @@ impl RunStore for MemoryStore {
             let reason = reason.ok().and_then(|reason| reason.clone());
             match reason {
                 Some(reason) => reason,
-                // The store was dropped in good health.
+                // The store was dropped without having failed.
                 None => future::pending().await,
             }
         }
@@ -333,7 +334,7 @@ impl RunStore for MemoryStore {
 
     fn probe(&self) -> BoxFuture<'static, Result<(), Error>> {
         let (answer, outcome) = oneshot::channel();
-        // The caller may have lost retries.
+        // The caller may have gone away.
         self.send(Job::Probe(Box::new(move |result| {
             drop(answer.send(result));
         })));

@@ -170,7 +170,7 @@ impl Default for ReplicationMetrics {
     }
 }
 
-/// The gauge of the entries that a member lacks.
+/// The gauge of how many log entries a member is behind.
 pub(crate) fn lag(member: &str) -> Gauge {
     gauge!(LAG_ENTRIES, "member" => member.to_owned())
 }

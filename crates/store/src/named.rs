@@ -1,4 +1,5 @@
-//! What the checks of all stores share about payloads: which runs name them, and what counts as a finding.
+//! Helpers that the integrity checks of all stores share. They collect the payloads that events refer to (*name*), and
+//! report those that are missing or damaged.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -30,7 +31,7 @@ impl NamedPayloads {
         }
     }
 
-    /// Each payload of these places once.
+    /// Merges these collections, and returns each payload once.
     pub(crate) fn distinct<const N: usize>(places: [Self; N]) -> Vec<NamedPayload> {
         let mut all: BTreeMap<_, BTreeSet<RunId>> = BTreeMap::new();
         for (run, payloads) in places.into_iter().flat_map(|place| place.0) {

@@ -113,11 +113,11 @@ pub struct Options {
     pub ttl: Duration,
     /// Certificates (PEM) to trust in place of the system's.
     pub ca: Option<PathBuf>,
-    /// Take a server that may lose what it has committed, with a warning.
+    /// Accepts a server that may lose commits, with a warning.
     pub allow_unsafe: bool,
     /// The server's storage keeps commits without `fsync` and `full_page_writes`, as Neon's does.
     pub durable_without_fsync: bool,
-    /// False for a command that inspects or marks a store, and so takes a server that may lose commits.
+    /// False for a command that only inspects or marks a store, and so can accept a server that may lose commits.
     #[doc(hidden)]
     pub acknowledges_runs: bool,
     /// How long finished runs are kept. Only the age counts here.
@@ -130,9 +130,9 @@ pub struct Options {
     pub readers: usize,
     /// The clock that retention goes by.
     pub now: Clock,
-    /// Is told the database's time. A node derives `now` from it.
+    /// A clock that the store updates with the database's time. A node derives `now` from it.
     pub store_clock: Option<Arc<StoreClock>>,
-    /// The negative control of tests, which no build for use has: writes are not fenced.
+    /// Turns fencing off, as a negative control for tests. Only test and debug builds have it.
     #[cfg(any(test, debug_assertions))]
     #[doc(hidden)]
     pub unfenced: bool,
@@ -171,7 +171,7 @@ impl Options {
     }
 }
 
-/// Where a URL leads, for messages: database, hosts and user, never the password.
+/// Describes a URL for messages: its database, hosts and user, but never the password.
 ///
 /// # Errors
 /// [`Error::Unsuitable`] with what is wrong, without repeating the URL.
@@ -180,7 +180,7 @@ pub fn place(url: &str) -> Result<String, Error> {
 }
 
 impl fmt::Debug for Options {
-    /// Without the URL, which may hold a password.
+    /// Leaves out the URL, which may hold a password.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Options")
             .field("schema", &self.schema)

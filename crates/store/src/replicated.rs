@@ -51,21 +51,21 @@ pub const LOG_BYTES: u64 = 256 << 20;
 /// Default of [`Options::copy_rate`].
 pub const COPY_RATE: u64 = 100 << 20;
 
-/// The reason with which the store of a member stops that was removed.
+/// The message with which a member's store stops after the member was removed from its cluster.
 pub const REMOVED: &str = "this node was removed from its cluster; to add it again, start it with an empty data directory";
 
 /// How a node takes part in a replicated store.
 #[derive(Clone)]
 pub struct Options {
-    /// Its own copy.
+    /// The options of this node's local copy of the store.
     pub local: embedded::Options,
-    /// Its name, which no other running member has.
+    /// The node's name, which no other running member has.
     pub node: NodeName,
     /// Where the others reach it: `host:port`.
     pub address: String,
     /// Addresses of other nodes; its own may be among them.
     pub seeds: Vec<String>,
-    /// How long its lease lives.
+    /// How long the node's lease lasts.
     pub ttl: Duration,
     /// The connections to the others.
     pub network: Arc<dyn Network>,
@@ -75,7 +75,7 @@ pub struct Options {
     pub copy_rate: u64,
     /// Gets a line for the operator whenever the node has to wait for something new.
     pub notify: Arc<dyn Fn(&str) + Send + Sync>,
-    /// The negative control of tests, which no build for use has: writes are not fenced.
+    /// Switches off the fencing of writes, as a negative control for tests. Production builds do not have it.
     #[cfg(any(test, debug_assertions))]
     #[doc(hidden)]
     pub unfenced: bool,

@@ -29,7 +29,7 @@ pub(crate) use data::{check_expected, check_size};
 pub(crate) use large::needs_upgrade;
 pub use stored::StoredItem;
 
-/// A table: its name, and the shard whose table of this name it is.
+/// Identifies a table by its name and, unless it is shared, its shard.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Table {
     /// The name of the tool, or of the part of Crane, whose rows these are.
@@ -64,10 +64,11 @@ pub struct RowWrite {
     pub table: Table,
     /// Rows to put (`Some`) or to delete (`None`).
     pub rows: BTreeMap<String, Option<Json>>,
-    /// What is remembered, so that a repeat changes nothing and returns the same.
+    /// An idempotency key and result to remember, so that a repeat changes nothing and returns the same result.
     pub receipt: Option<Receipt>,
-    /// The right under which it is made. The table of a shard can only be written by the shard's owner;
-    /// a shared one by everybody, and with a fence only as long as that is valid.
+    /// The proof of shard ownership (shard and epoch) under which the write is made. Only a shard's owner can write the
+    /// shard's table. Any node can write a shared table, but a write with a fence succeeds only while that fence is
+    /// valid.
     #[serde(skip)]
     pub fence: Option<Fence>,
     /// What rows must hold (`None`: they must not exist), else the write fails with
@@ -77,7 +78,7 @@ pub struct RowWrite {
     pub expected: BTreeMap<String, Option<Json>>,
 }
 
-/// The memory of a write under an idempotency key.
+/// The saved result of a write, under its idempotency key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Receipt {
     /// A second write to the table with the same key changes nothing.
@@ -140,11 +141,11 @@ impl RowWrite {
 pub struct RowQuery {
     /// The name of the table.
     pub table: Arc<str>,
-    /// Of the tables of these shards; `None` for the shared one.
+    /// The shards whose tables are read; `None` for the shared table.
     pub shards: Option<Vec<ShardId>>,
     /// Only keys that begin like this.
     pub prefix: String,
-    /// Only rows behind this one: the last of the page before.
+    /// Only rows after this one, which is the last row of the previous page.
     pub after: Option<(Option<ShardId>, String)>,
     /// Rows to return at most.
     pub limit: usize,

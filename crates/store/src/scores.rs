@@ -1,6 +1,8 @@
-//! The scores of runs. They are no events, so any node can set one, also for a run in history.
+//! Sets the *scores* of runs: named numbers, such as a grade, with an optional comment. Scores are not events, so any
+//! node can set one, even for a run that has ended.
 //!
-//! PostgreSQL has a table for them. The other stores keep each change as a receipt of its run.
+//! PostgreSQL has a table for them. The other stores keep each change as a receipt (the saved result of an idempotent
+//! write) of its run.
 
 pub(crate) mod receipts;
 
@@ -17,9 +19,9 @@ pub type ByRun = BTreeMap<RunId, Scored>;
 /// What a store has of the scores of one run.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Scored {
-    /// The latest of each name.
+    /// The latest score of each name.
     pub scores: Scores,
-    /// How often one was set.
+    /// How many times any score of the run was set.
     pub changes: u32,
 }
 
@@ -56,7 +58,7 @@ pub async fn set(
     name: &str,
     score: Score,
 ) -> Result<Score, ScoreError> {
-    // Each further turn follows a change by another request.
+    // Each retry follows a change by another request, so the limit on changes also bounds this loop.
     for _ in 0..=limits::SCORE_CHANGES {
         if store.summary(run).await?.is_none() {
             return Err(ScoreError::NotFound(run));

@@ -8,13 +8,13 @@
 pub const AUDIT: &str = "crane.audit";
 /// The daily budgets of labels. A day may also be spread over tables with this name, a dot and two digits.
 pub const BUDGETS: &str = "crane.budgets.1";
-/// The caps.
+/// The cluster-wide limits (*caps*).
 pub const CAPS: &str = "crane.caps.1";
-/// The marks of runs whose unknown outcomes a person has checked.
+/// Records that a person has checked a run's unknown outcomes.
 pub const CHECKS: &str = "crane.checks";
-/// The erasures.
+/// The requests to erase data.
 pub const ERASURES: &str = "crane.erasures.1";
-/// What the names of the tables with the lines of concurrency keys begin with. A number follows.
+/// The name prefix of the tables that hold the queues (*lines*) of concurrency keys. A number follows.
 pub const LINES: &str = "crane.lines.";
 /// The key that signs links.
 pub const LINKS: &str = "crane.links";
@@ -42,25 +42,25 @@ pub const TOOLS: &str = "crane.tools";
 
 /// While the row with this prefix and the id of a run exists, retention does not remove that run.
 pub const SPARE_PREFIX: &str = "spare/";
-/// While a row with this prefix, the id of a file and a slash exists, that file counts as named.
+/// While a row with this prefix, the id of a file and a slash exists, that file counts as in use.
 pub const FILE_PREFIX: &str = "file/";
 
 // Tables of which each shard has its own.
 
-/// The breakers of tools, with their last errors.
+/// The circuit breakers of tools, with their last errors.
 pub const BREAKERS: &str = "crane.breakers";
-/// The marks of runs whose notifications may still have to be delivered.
+/// The outbox: rows for the runs whose notifications may still have to be delivered.
 pub const OUTBOX: &str = "crane.outbox.1";
-/// The runs that are on trial after crashes.
+/// The runs that are suspected of having crashed their node (*on trial*).
 pub const TRIALS: &str = "crane.trials";
 
 // Shared tables of the store itself. No tool can have such a name.
 
-/// The marks of erased runs, and as receipts the scores, digests and late results of runs. PostgreSQL has SQL tables for
-/// all but late results.
+/// The tombstones (*marks*) of erased runs. Its receipts hold the scores, digests and late results of runs. PostgreSQL
+/// has SQL tables for all of these except late results.
 ///
 /// A write can only expect rows of its own table. Scores are here so that their write can expect that the run has no
-/// mark, and no comment arrives after its run was erased.
+/// tombstone, and so no comment arrives after its run was erased.
 pub(crate) const ERASED: &str = "crane:erased";
 /// What the names of the tables with files begin with. Two hexadecimal digits follow.
 pub(crate) const FILES: &str = "crane:files:";

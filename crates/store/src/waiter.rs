@@ -1,4 +1,4 @@
-//! The one who waits for a write, whichever store makes it.
+//! `Waiter` wraps the acknowledgment callback of a write, in any store, and ensures that it is called exactly once.
 
 pub(crate) mod wakes;
 

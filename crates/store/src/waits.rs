@@ -1,4 +1,5 @@
-//! Sets of the kinds of waits that somebody can end: what stores find runs by.
+//! A bit set of the kinds of waits that a person or another program can end, such as approvals and signals. Stores use
+//! it to find runs by what they wait for.
 
 use crane_core::event::WaitKind;
 use crane_core::run::OpenWaits;

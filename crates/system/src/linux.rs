@@ -1,4 +1,5 @@
-//! Linux.
+//! The Linux implementations of the platform-specific functions: the boot clock, process metrics, a seccomp filter and
+//! TCP timeouts.
 
 use std::collections::BTreeMap;
 use std::error::Error;

@@ -1,4 +1,5 @@
-//! macOS. The figures of a process are missing, since reading them needs Apple's headers or unsafe code.
+//! The macOS implementations of the platform-specific functions. Process statistics are missing, since reading them
+//! needs Apple's headers or unsafe code.
 
 use std::error::Error;
 use std::io;
@@ -8,7 +9,7 @@ use std::time::Duration;
 use rustix::net::sockopt;
 use rustix::time::ClockId;
 
-/// Unlike that of Linux, it counts the time in which the machine sleeps.
+/// Unlike Linux's monotonic clock, this one also counts the time in which the machine sleeps.
 pub(crate) const BOOT_CLOCK: ClockId = ClockId::Monotonic;
 
 /// The metrics `process_*`, which this system lacks.

@@ -1,4 +1,4 @@
-//! The limit of open files. A shell on macOS starts programs with 256, and one on Linux with 1,024.
+//! Raises the process's limit on open files. A shell on macOS starts programs with 256, and one on Linux with 1,024.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 

@@ -1,4 +1,5 @@
-//! A stand-in for the machine, for the simulation. Its clocks are here because rustix reads them past the C library.
+//! Lets the simulation replace the real machine. The clocks must be replaced here, because rustix reads them without
+//! going through the C library.
 
 use std::sync::OnceLock;
 use std::time::Duration;

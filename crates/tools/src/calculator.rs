@@ -309,7 +309,8 @@ impl Parser<'_> {
         Ok(self.keep(finite(value)))
     }
 
-    /// The value; after an arithmetic error, which is kept, a stand-in for it.
+    /// Returns the value. After an arithmetic error, it records the error and returns a placeholder, so that parsing
+    /// continues.
     fn keep(&mut self, result: Result<f64, CalculatorError>) -> f64 {
         result.unwrap_or_else(|fault| {
             self.fault.get_or_insert(fault);

@@ -123,7 +123,7 @@ struct Shared {
     tls_client: LazyClient,
 }
 
-/// A client that its first request makes, or the reason why it cannot be made. Most commands never need one.
+/// A client that is built at its first request, or the reason why it cannot be built. Most commands never need one.
 type LazyClient = OnceLock<Result<Client, Arc<str>>>;
 
 impl HttpTool {
@@ -200,7 +200,8 @@ impl Downloader for HttpTool {
         async move {
             let request = Request::read(input, &context)?;
             let room = Room::behind(hold);
-            // A server may hang up while its response waits for memory. The room is there when it is asked again.
+            // A server may hang up while its response waits for memory. A safe request is then sent again, now that the
+            // memory is reserved.
             loop {
                 let waited = room.waited();
                 let result = shared.call(&request, &context, &room).await;

@@ -1,5 +1,5 @@
-//! `llm` and `agent` in the list of tools. Runs carry their steps out themselves, since only a run has a budget and
-//! can grow.
+//! Placeholders that list `llm` and `agent` among the tools. Calling one directly fails: a run executes these steps
+//! itself, since only a run has a budget and can add steps.
 
 use std::sync::Arc;
 

@@ -390,7 +390,7 @@ async fn commit(
     receiver.await.unwrap_or_else(dropped)
 }
 
-/// A repeat after a failure of the store is safe, since the write contains its key.
+/// Converts an error of the store. Retrying the call is safe, since the write contains its idempotency key.
 // By value, as map_err requires.
 #[allow(clippy::needless_pass_by_value)]
 fn failed(error: crane_store::Error) -> ToolError {

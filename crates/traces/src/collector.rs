@@ -1,4 +1,4 @@
-//! The address of a collector, and one request to it.
+//! The settings of an OpenTelemetry collector, and the HTTP request that sends it one batch of spans.
 
 use std::error::Error;
 use std::net::IpAddr;

@@ -164,7 +164,7 @@ impl SpanSource {
                     attributes.provider(location);
                 }
                 let model = match location.map(|location| location.model.as_str()) {
-                    // Such an entry takes any model of its provider.
+                    // A model that is configured as `*` stands for any model of its provider.
                     Some("*") => receipt.model.as_deref(),
                     configured => configured,
                 };
@@ -255,7 +255,7 @@ fn function_of(span: &Span) -> Option<&str> {
     step.as_str().ends_with(":code").then(|| workflow.as_str())
 }
 
-/// The provider by its host if that is known, and otherwise by the wire.
+/// The provider's name: from its host if that is a known one, and otherwise from its API format (`wire`).
 fn provider_name(location: &ModelLocation) -> &str {
     let url = Url::parse(&location.url).ok();
     let host = format!(

@@ -1,7 +1,9 @@
-//! Finds or starts the node of a data directory for a script, and restarts it at the same address.
+//! Keeps an embedded node running for a script: finds or starts the node of the data directory, and restarts it at the
+//! same address if it ends.
 //!
-//! A script also uses the node of another command that has the directory open. When `crane run` ends, the scripts'
-//! own node takes its place. When `crane serve` ends it does not, since that server could then not start again.
+//! If another command has the directory open, the script uses that command's node. When `crane run` ends, a node for
+//! the scripts is started in its place. When `crane serve` ends, none is started, since that server could then not
+//! start again.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
@@ -20,14 +22,14 @@ use crate::{output, process};
 
 /// How long a script waits for a command that has the directory open and does not listen.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// After this time it prints what it waits for.
+/// After waiting this long, the script prints what it is waiting for.
 const SILENCE: Duration = Duration::from_secs(2);
 /// A node that starts this soon after the last script has left keeps the token, so that an open console still works.
 const RELOAD: Duration = Duration::from_secs(3_600);
 /// A longer log is emptied when a node starts.
 const LOG_BYTES: u64 = 1 << 20;
 
-/// A script's hold on the node.
+/// Keeps the node alive for one script, and restarts it when necessary.
 pub(super) struct Keeper {
     starter: Starter,
     contact: Contact,
@@ -69,7 +71,8 @@ impl Keeper {
         embedded::holder(self.starter.folder.data()) == Some(self.contact.process)
     }
 
-    /// Returns whether another node has taken the place of the last one. Fails if the script cannot reach that.
+    /// Restarts the node if it has ended, and returns whether a new node replaced it. Fails if the script cannot reach
+    /// the new node.
     pub(super) async fn restart_if_ended(&mut self) -> Result<bool, Failure> {
         // Reaps a node that has ended.
         self.starter.ended();
@@ -123,7 +126,7 @@ impl Keeper {
         }
     }
 
-    /// Lets go of the node. If that makes it end, this returns when the directory is free.
+    /// Releases the node. If this was its last user, waits until the node has ended and the directory is free.
     pub(super) async fn leave(self) {
         let until = Instant::now() + CLOSING;
         let _ = self.users.unlock();
@@ -166,7 +169,7 @@ impl Starter {
             }
             let (ended, holder) = (self.ended(), embedded::holder(folder.data()));
             match (holder, ended.zip(logged)) {
-                // Recovery takes as long as it takes.
+                // Our own node is still starting. Its recovery has no time limit.
                 _ if self.child.is_some() => {}
                 (None, Some((status, from))) => return Err(self.failure(status, from)),
                 (None, None) => logged = Some(self.spawn().map_err(unusable)?),
@@ -186,7 +189,8 @@ impl Starter {
     /// Starts the node, and returns where its lines begin in the log.
     fn spawn(&mut self) -> io::Result<u64> {
         let folder = &self.folder;
-        // Living scripts know the token, and so does the console in which somebody has watched a killed one.
+        // Keep the old token while living scripts know it, or while an open console may still show a killed script's
+        // runs.
         let has_notes = fs::read_dir(folder.notes())?.next().is_some();
         let last_left = fs::metadata(folder.notes())?.modified()?;
         let is_reload = last_left.elapsed().is_ok_and(|since| since < RELOAD);

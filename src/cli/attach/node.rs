@@ -1,7 +1,8 @@
-//! `crane attach --node`: the node that the scripts of a data directory share, and that ends after the last of them.
+//! `crane attach --node`: the embedded node that all scripts of a data directory share. It exits after the last of
+//! them.
 //!
-//! It resumes all runs and keeps schedules as `crane serve` does, but it listens only on a port of its own, with the
-//! token that its starter has chosen.
+//! It resumes all runs and fires schedules as `crane serve` does, but it listens only on a free loopback port, with the
+//! token that the process which started it chose.
 
 use std::fs::File;
 use std::io;
@@ -28,7 +29,7 @@ pub(super) async fn serve(data: &Data) -> Result<u8, Failure> {
     let folder = Folder::of(&config.node.data);
     let token = folder.token().map_err(|error| folder.unusable(&error))?;
     let users = folder.users().map_err(|error| folder.unusable(&error))?;
-    // Before the node, which looks up its handles when it is opened.
+    // Install the metrics before the node opens, since the node looks up its metric handles then.
     metrics::install().map_err(|error| Failure::failed(error.to_string()))?;
     let work = async |local: &LocalNode| {
         let (runtime, life) = (local.node.runtime(), Life::default());
@@ -60,7 +61,8 @@ async fn until_unused(users: File, has_calls: impl Fn() -> bool) -> io::Result<(
             std::mem::forget(users);
             return Ok(());
         }
-        // The node is its own user meanwhile, so that scripts can come, and the last one does not wait for its end.
+        // Meanwhile the node holds the lock shared, like a user. New scripts can then attach, and the last script need
+        // not wait for the node to end.
         users.unlock()?;
         users.lock_shared()?;
         while has_calls() {

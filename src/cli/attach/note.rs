@@ -1,7 +1,9 @@
-//! The note of a script's process: a file named `GROUP.KEY`, locked while the process lives.
+//! Lets a script that was killed rejoin its runs when it is started again.
 //!
-//! A note that nobody has locked belongs to a process that was killed. The next process of the same script takes it
-//! over, and so joins the runs that were started with its key.
+//! Each process of a script has a *note*: a file named `GROUP.KEY`, which is locked while the process lives. `GROUP` is
+//! the script's worker group, and `KEY` is the prefix of its runs' idempotency keys. An unlocked note belongs to a
+//! process that was killed. The next process of the same script takes the note over, and so joins the runs that were
+//! started with that key.
 
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions};
@@ -25,7 +27,7 @@ const RELEASE: Duration = Duration::from_secs(2);
 /// A script, and the arguments of one of its processes.
 pub(super) struct Script {
     group: String,
-    /// A hash, since arguments may be secret.
+    /// A hash of the arguments, since they may be secret.
     arguments: String,
 }
 
@@ -48,7 +50,7 @@ struct Content {
     /// The script's process.
     process: i32,
     arguments: String,
-    /// The sessions of the processes that have had the note, the latest last.
+    /// The worker sessions of the processes that have held the note, oldest first.
     sessions: Vec<String>,
 }
 
@@ -96,7 +98,7 @@ impl Note {
         })?;
         lock.write_all(&content)?;
         lock.set_len(content.len() as u64)?;
-        // The runs that are started with the key survive a power loss, so the key has to.
+        // The runs that are started with this key survive a power loss, so the key must survive it too.
         File::open(notes)?.sync_all()?;
         let key = path.extension().unwrap_or_default();
         Ok(Self {
@@ -179,7 +181,8 @@ async fn left_behind(
     Ok(None)
 }
 
-/// A new note. It gets its name when it is locked, so that nobody takes it for that of a killed process.
+/// Creates a note. It gets its name only after it is locked, so that nobody mistakes it for the note of a killed
+/// process.
 fn create(notes: &Path, script: &Script) -> io::Result<(PathBuf, File)> {
     let file = tempfile::NamedTempFile::new_in(notes)?;
     file.as_file().lock()?;

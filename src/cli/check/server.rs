@@ -62,7 +62,7 @@ struct Look {
 impl Check<'_> {
     async fn walk(&mut self) -> Result<(), Failure> {
         let mut offset = 0;
-        // The oldest so far.
+        // The oldest run seen so far.
         let mut last: Option<(Timestamp, RunId)> = None;
         loop {
             let listing = self.client.runs(&page_at(self.parent, offset)).await?;
@@ -93,7 +93,7 @@ impl Check<'_> {
         }
     }
 
-    /// Checks a run that a page from `offset` on lists.
+    /// Checks a run that was listed on the page starting at `offset`.
     async fn run(&self, listed: &Run, offset: usize) -> Result<Look, Failure> {
         let mut looks = 1;
         let finding = loop {

@@ -142,7 +142,8 @@ pub(super) async fn remove(Remove { name, server }: Remove) -> Result<u8, Failur
         output::print(&format!(
             "node {name} is removed; to add it again, start it with an empty data directory"
         ))?;
-        // A removed node exits, and a removed leader leaves an election behind.
+        // Skip this if the asked node was removed, since it exits, or if an election is under way because the leader
+        // was removed.
         if asked != name
             && let Ok(cluster) = server.client.cluster().await
             && let Some(replication) = cluster.replication.filter(|now| now.leader.is_some())

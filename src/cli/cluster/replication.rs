@@ -1,4 +1,5 @@
-//! The part of `crane cluster status` about the replicated store, with the way out of a lost majority.
+//! Formats the part of `crane cluster status` about the replicated store, including the instructions for recovering
+//! from a lost majority.
 
 use crane_api_types::{Cluster, Replica, Replication};
 
@@ -42,7 +43,7 @@ fn remark(member: &Replica) -> String {
 }
 
 fn way_out(cluster: &Cluster, option: &str) -> String {
-    // The node that is asked passes the orders on, so it stops last.
+    // The node that this command talks to forwards the drain requests, so it must stop last.
     let others = cluster.members.iter().filter(|one| !is_down(one));
     let others = others
         .map(|one| &one.node)

@@ -1,4 +1,5 @@
-//! Files of cases: `crane eval export` writes them, and `--cases` loads them into a node that stores nothing.
+//! Writes and reads files of evaluation *cases*, which are exported runs, one per line. `crane eval export` writes
+//! them, and `--cases` loads them into a node that stores nothing.
 
 use std::collections::BTreeSet;
 use std::fs::File;

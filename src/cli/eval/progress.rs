@@ -1,4 +1,4 @@
-//! What the user sees while an evaluation runs.
+//! Shows the progress of an evaluation: a progress bar, and a hint when a rehearsal stalls.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::output;
 
-/// Asking takes at most one part in so many of the time, since the node reads the whole evaluation for it.
+/// Pause this many times as long as a poll took, since the node reads the whole evaluation for each poll.
 const IDLE_PARTS: u32 = 10;
 /// How long a rehearsal may go without a verdict before it says what it waits for.
 const QUIET: Duration = Duration::from_secs(5);
@@ -38,7 +38,7 @@ pub(super) async fn show(client: &Client, id: RunId) -> Infallible {
     output::set_bars(Some(all));
     loop {
         let asked = Instant::now();
-        // Those who follow the run report an outage.
+        // An outage is reported by the code that follows the run.
         if let Ok(evaluation) = client.evaluation(id).await {
             bar.0.set_length(evaluation.total as u64);
             bar.0.set_position(evaluation.done as u64);
@@ -55,7 +55,7 @@ pub(super) async fn explain_stall(client: &Client, id: RunId) -> Infallible {
         match client.evaluation(id).await {
             Ok(now) if now.done == done && done < now.total => break now.total - done,
             Ok(now) => done = now.done,
-            // Those who follow the run report an outage.
+            // An outage is reported by the code that follows the run.
             Err(_) => {}
         }
     };

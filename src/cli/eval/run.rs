@@ -144,7 +144,8 @@ fn on_miss(text: &str) -> Result<OnMiss, String> {
     serde_json::from_value(text.into()).map_err(|_| "use diverge or next".to_owned())
 }
 
-/// The values of an option by name. Of two for one name, neither may be ignored.
+/// Collects a repeated option's values by name. A name that is given twice is an error, since neither value may be
+/// ignored.
 fn by_name<T: Clone>(option: &str, pairs: &[(String, T)]) -> Result<BTreeMap<String, T>, Failure> {
     let mut values = BTreeMap::new();
     for (name, value) in pairs {
@@ -249,7 +250,8 @@ impl Arguments {
         })
     }
 
-    /// Tells the user if the token that the replay worker inherits may not work, which a web server would only log.
+    /// Tells the user if the token that the replay worker inherits lacks the role `work`. A worker inside a web server
+    /// would only log that.
     async fn check_work_role(&self, client: &Client) -> Result<(), Failure> {
         // This route needs the role, and changes nothing.
         if self.work.is_some()
@@ -311,7 +313,8 @@ impl Arguments {
         Ok(Prepared { request, files })
     }
 
-    /// Carries the evaluation out, and prints its report. `unfinished` has its run for as long as that would have to be cancelled.
+    /// Runs the evaluation, and prints its report. `unfinished` holds the evaluation's run id for as long as an
+    /// interruption would have to cancel it.
     async fn evaluate(
         &self,
         (target, connection): (&Target, &Connection<'_>),

@@ -1,4 +1,5 @@
-//! How the report of an evaluation is printed.
+//! Prints the report of an evaluation, as text or JSON. Each *case* compares a recorded run (the *source*) with its
+//! replay.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,11 +18,11 @@ use crate::output::{COLORS, Table, counted, one_line};
 const CELL_CHARS: usize = 70;
 const LINE_CHARS: usize = 300;
 
-/// A report, with what it leaves out of the cases that are shown.
+/// An evaluation's report, with the details of the shown cases that the report itself lacks.
 pub(super) struct Findings {
     id: RunId,
     pub(super) report: Report,
-    /// By source.
+    /// The details by the id of the source run.
     details: BTreeMap<RunId, Detail>,
 }
 
@@ -33,7 +34,7 @@ struct Detail {
     miss: Option<ReplayMiss>,
 }
 
-/// The lists of cases under the figures.
+/// The sections into which the report's cases are grouped.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Section {
     Worse,
@@ -106,7 +107,7 @@ fn score_changes(case: &Case) -> impl Iterator<Item = (&str, f64, f64)> {
     .filter(|(_, before, after)| before != after)
 }
 
-/// The first call outside of models that differs, as the source and as the replay have made it.
+/// The first call, other than a model call, that differs between the source and the replay, as each of them made it.
 fn other_call(both: &Comparison) -> Option<[String; 2]> {
     let [before, after] = [&both.source, &both.replay].map(|run| {
         let calls = run.calls.iter().filter(|call| call.kind != CallKind::Model);
@@ -166,7 +167,7 @@ impl Findings {
         report
     }
 
-    /// For people: the cases first, and last what a reader at the end of a log needs.
+    /// The report as text: the cases first and the verdict last, where a reader of a log will see it.
     pub(super) fn to_text(&self) -> String {
         let lists = Section::ALL.map(|section| self.section(section));
         let parts = lists.into_iter().flatten().chain(scores(&self.report));

@@ -1,4 +1,5 @@
-//! How the report of a rehearsal is printed.
+//! Prints the report of a *rehearsal*, which replays the open runs against new code before a deployment. Each run gets
+//! a *verdict* on whether it would continue, and a *forecast* gives the reason.
 
 use std::collections::BTreeMap;
 
@@ -14,15 +15,15 @@ use crate::output::{COLORS, Table, counted, one_line};
 
 const REASON_CHARS: usize = 1_000;
 
-/// A report, with the grounds of the verdicts that are shown.
+/// A rehearsal's report, with the reasons for the verdicts that are shown.
 pub(super) struct Verdicts {
     id: RunId,
     pub(super) report: Report,
-    /// By source.
+    /// The forecasts by the id of the open run that was replayed.
     forecasts: BTreeMap<RunId, Forecast>,
 }
 
-/// The runs that do not continue; of each verdict at `most` so many.
+/// The runs that would not continue, at most `most` for each verdict.
 fn troubled(report: &Report, most: usize) -> impl Iterator<Item = &Rehearsed> {
     let groups = report
         .cases
@@ -56,7 +57,7 @@ impl Verdicts {
         })
     }
 
-    /// The report, with the id of its run and the grounds of each verdict.
+    /// The report as JSON, with the id of its run and the reason for each verdict.
     pub(super) fn to_json(&self) -> Value {
         let mut report = json!(self.report);
         report["run_id"] = json!(self.id);
@@ -71,7 +72,7 @@ impl Verdicts {
         report
     }
 
-    /// For people: the runs first, and last what a reader at the end of a log needs.
+    /// The report as text: the runs first and the summary last, where a reader of a log will see it.
     pub(super) fn to_text(&self) -> String {
         let report = &self.report;
         if report.cases.is_empty() {
@@ -133,7 +134,7 @@ impl Verdicts {
                     .recorded
                     .iter()
                     .for_each(|old| add("recorded", call(old)));
-                // It ends with what differs, or with what may follow.
+                // The reason ends with what differs or what may follow, so it gets a generous length.
                 add("because", one_line(&forecast.reason, REASON_CHARS));
             }
             None => case

@@ -1,4 +1,5 @@
-//! The replay worker of `--work`. It is not restarted: code that ends early has not been evaluated.
+//! Runs the user's new code as the worker that serves an evaluation's replays (`crane eval run --work`). The worker is
+//! not restarted: if it exits early, the code has not been evaluated.
 
 use std::path::Path;
 use std::process::Command;
@@ -16,7 +17,7 @@ use crate::cli::target::{Connection, Target};
 use crate::config::WorkerConfig;
 use crate::process::{self, ProcessGroup, ProcessGuard};
 
-/// Its process, which is killed when this is dropped.
+/// The worker's process, which is killed when this is dropped.
 pub(super) struct ReplayWorker {
     /// The group whose tasks it asks for.
     pub(super) group: String,
@@ -73,7 +74,7 @@ impl ReplayWorker {
         })
     }
 
-    /// Shows its output until it ends, and returns the failure which that is.
+    /// Shows the worker's output until it exits, and returns that exit as a failure.
     pub(super) async fn ended(&mut self) -> Failure {
         let status = tokio::select! {
             status = self.process.wait() => {

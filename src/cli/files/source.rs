@@ -1,4 +1,4 @@
-//! A file of this machine that a command uploads.
+//! Opens and uploads a local file, for the commands that store files on a node.
 
 use std::fs::File;
 use std::io::{self, Read as _};

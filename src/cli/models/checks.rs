@@ -13,7 +13,8 @@ use crate::output::{self, COLORS, Table, counted};
 
 pub(super) async fn run(one: One) -> Result<u8, Failure> {
     let (name, target) = (&one.name, one.place.find()?);
-    // A breaker in a data directory must not hide that a changed configuration works.
+    // Use a node in memory, so that an open breaker in the data directory cannot hide that a changed configuration
+    // works.
     let checked = target.call(Access::Memory, async |client| {
         output::note(&announcement(name, &client.model_check_budget(name).await?));
         client.check_model(name).await
@@ -73,7 +74,7 @@ fn table(checks: &[ModelCheck]) -> String {
             took.unwrap_or_default(),
             check.detail.clone(),
         ]);
-        // What the first and simplest request needs, all others need as well.
+        // An adaptation that the first and simplest request needed applies to all others too, so it is shown only once.
         let is_news = |change: &&String| place == 0 || !checks[0].adapted.contains(change);
         for change in check.adapted.iter().filter(is_news) {
             let detail = format!("Crane adapted: {change}");
@@ -83,7 +84,7 @@ fn table(checks: &[ModelCheck]) -> String {
     table.render()
 }
 
-/// The provider's words and the advice, which a row of the table has no room for.
+/// The provider's message and the advice for a check, which do not fit into a row of the table.
 fn problem(model: &str, check: &ModelCheck) -> Option<String> {
     let mut lines = Vec::from_iter(check.said.iter().map(|said| format!("  said:   {said}")));
     if let Some(advice) = &check.advice {

@@ -1,4 +1,5 @@
-//! The tools of workers and MCP servers, for the check of a plan outside their node.
+//! Finds the declarations of the tools that workers and MCP servers provide, so that `crane plan` can check a plan that
+//! uses them.
 
 use std::sync::Arc;
 
@@ -48,8 +49,8 @@ impl Tool for DescribedTool {
     }
 }
 
-/// The tools of the workers of `work` and the declared tools of `place`. Neither is asked unless the plan needs more
-/// than the built-in ones.
+/// The tools that the workers of `work` declare, and those already declared in `place`. Neither is consulted if the
+/// plan uses only built-in tools.
 pub(super) fn tools(
     document: &Document,
     work: &WorkOptions,

@@ -163,13 +163,14 @@ impl<'p> Review<'p> {
         );
     }
 
-    /// The step with an undo whose output goes into an at-most-once call that has no undo.
+    /// If `step` is an at-most-once call without an undo, finds an earlier step that has an undo and whose output it
+    /// uses.
     fn repeated_behind(&self, list: &'p Body, step: &Step) -> Option<&'p Step> {
         let is_once = match step.sets_delivery {
             true => step.delivery == Delivery::AtMostOnce,
             false => self.once.contains(self.plan.tool(step)?),
         };
-        // Nothing can fail behind the last step, unless another one runs beside it.
+        // Nothing can fail after the last step, unless another step runs in parallel.
         if !is_once || step.undo.is_some() || step.dependents.is_empty() {
             return None;
         }

@@ -1,4 +1,4 @@
-//! `--file NAME=PATH`: files of this machine as values of a run's input.
+//! Implements `--file NAME=PATH`: uploads local files, and makes them values of a run's input.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -61,8 +61,9 @@ impl InputFiles {
         Ok(())
     }
 
-    /// The request with the files of the run that has its key, if that is why it was refused and they are the same.
-    /// Each upload has a new id, so without this a repeated command would count as another request.
+    /// If the request was refused because a run already has its key, and that run has identical files, returns the
+    /// request with that run's files. Each upload has a new id, so without this a repeated command would count as a
+    /// different request.
     pub(super) async fn as_before(
         &self,
         client: &Client,

@@ -1,5 +1,6 @@
-//! The input of `crane plans run` for a workflow. A node checks parameters only if a request names a `workflow`, but
-//! this command has to send `plan_name`, since that is part of what an idempotency key stands for.
+//! Checks the input of `crane plans run NAME` when the name is a workflow. A node checks a workflow's parameters only
+//! if the request has the field `workflow`. This command must send `plan_name` instead, since that field is part of the
+//! request that an idempotency key identifies. So the check is made in a separate request.
 
 use crane_api_types::{ErrorType, NewRun};
 use crane_client::{Client, Error};
@@ -15,7 +16,7 @@ pub(super) async fn check(
     let Some(name) = &request.plan_name else {
         return Ok(());
     };
-    // A stored plan goes before a workflow of the same name.
+    // A stored plan takes precedence over a workflow of the same name.
     if !client
         .plan(name)
         .await

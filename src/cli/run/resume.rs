@@ -155,7 +155,7 @@ async fn follow_all(
         local.resume(*id);
     }
     let follow = |(position, (id, seen)): (usize, (RunId, Seq))| async move {
-        // A run whose turn comes late has made progress, which the screen shows as well.
+        // A run that is followed late has already made progress, which the screen shows as well.
         let mut follower = client.follow(id);
         while follower.run().seq < seen && follower.next().await?.is_some() {}
         screen.resumes(follower.run());

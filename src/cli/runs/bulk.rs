@@ -21,7 +21,8 @@ use crate::cli::{request, watch};
 use crate::live::harmless;
 use crate::output::{self, counted};
 
-/// The member of a request that turns the guard on. An older server refuses it, even if it is false.
+/// The request field that makes a retry skip the runs whose at-most-once calls may have had an effect. An older server
+/// refuses the field, even if it is false.
 const GUARD: &str = "refuse_unknown_outcomes";
 
 #[derive(Debug, Args)]
@@ -120,7 +121,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     Ok(code)
 }
 
-/// Applies the action, and returns the run that has done that when it has ended.
+/// Starts the job that applies the action, and returns the job's run when it has ended.
 async fn apply(arguments: &Arguments, target: &Target) -> Result<Run, Failure> {
     let is_retry = arguments.action == Action::Plain(BulkAction::Retry);
     let access = if is_retry {

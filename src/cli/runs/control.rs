@@ -1,4 +1,4 @@
-//! `crane runs pause`, `resume`, `try-now`, `mark-checked`, `cancel` and `undo`.
+//! The commands that change one run: `crane runs pause`, `resume`, `try-now`, `mark-checked`, `cancel` and `undo`.
 
 use clap::Args;
 use crane_api_types::{ErrorType, NewOutcomeCheck};
@@ -163,7 +163,8 @@ impl TryNow {
     }
 }
 
-/// The only step of a run that is a held function or in doubt, or that waits for the time of its next attempt.
+/// The step to retry when none is named. It must be the run's only step that is a held function, is in doubt, or waits
+/// for its next attempt.
 fn only_step_to_try(run: &Run) -> Result<Address, Failure> {
     let sleeps =
         |state: &StepState| state.status == StepStatus::Waiting && state.retry_at().is_some();

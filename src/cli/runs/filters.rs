@@ -46,7 +46,7 @@ fn offered() -> impl Iterator<Item = &'static RunFilter> {
 }
 
 fn option(filter: &'static RunFilter) -> Arg {
-    // clap borrows its names for good, and a process builds its command once.
+    // clap needs `'static` names. Leaking is fine, since a process builds its command once.
     let long: &str = filter.name.replace('_', "-").leak();
     let option = Arg::new(filter.name).long(long).help(filter.description);
     let (value_name, action) = match filter.kind {
@@ -68,7 +68,7 @@ fn option(filter: &'static RunFilter) -> Arg {
         let mut alone = RunSelection::default();
         match alone.add(filter.name, text) {
             Err(problem) => Err(format!("it {problem}")),
-            // An empty variable of a script must not select all runs.
+            // An empty shell variable must not select all runs.
             Ok(()) if alone == RunSelection::default() => Err("it must not be empty".to_owned()),
             Ok(()) => Ok(text.to_owned()),
         }

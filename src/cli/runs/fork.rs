@@ -189,7 +189,8 @@ impl Forking {
             }
             Box::pin(self.confirm(client, source)).await?;
             let (fork, exists) = Box::pin(self.fork(client, source, key.as_deref())).await?;
-            // With a random key, the earlier request was this command's own.
+            // Without a key of ours the key is random, so an existing fork comes from this command's own earlier
+            // attempt.
             let is_existing = exists && key.is_some();
             if is_existing {
                 let (id, status) = (fork.run_id, fork.status.as_str());
@@ -227,7 +228,8 @@ impl Forking {
         let refused = |error| self.refused(error);
         let person = self.arguments.on_behalf_of.as_deref();
         match client.fork_for(source, &guarded, person, key).await {
-            // An older server refuses the whole body, since it has no guard. Its preview lists the calls.
+            // An older server refuses the whole body, since it cannot guard against unknown outcomes. Its preview lists
+            // those calls, so check them here.
             Err(error) if request::refuses_whole_body(&error) => {
                 let preview = client.preview_fork(source, &self.edits).await;
                 let unknown = preview.map_err(refused)?.unknown_outcomes;

@@ -1,4 +1,5 @@
-//! The default idempotency key of `crane runs fork --repeat`, by which later commands find that fork.
+//! Derives the default idempotency key of `crane runs fork --repeat`. With it, repeating the command starts no second
+//! fork, and later commands can find the fork.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +11,8 @@ use crate::cli::watch;
 
 /// The idempotency key of a fork that repeats these `steps` of `source`.
 pub(super) fn default_key(source: &Run, steps: &[String]) -> String {
-    // A later round has other calls, and so has a later run with the same idempotency key.
+    // The key includes the round and the creation time, since a retry has other calls, and so has a later run with the
+    // same id.
     let calls = json!([
         source.id.to_string(),
         source.created_at.0,

@@ -1,4 +1,4 @@
-//! Which run `last` means for an approval or an answer: the one that waits for it.
+//! Decides which run `last` means when the user approves or answers: the run that waits for that approval or answer.
 //!
 //! | runs that wait for it | `last` is |
 //! |---|---|
@@ -15,12 +15,12 @@ use crane_core::{RunId, RunStatus};
 use crate::cli::failure::Failure;
 use crate::output::one_line;
 
-/// Runs that are named when several wait.
+/// The most runs that an error lists when several are waiting.
 const NAMED: usize = 10;
 /// Longest question in that list, in characters.
 const QUESTION_CHARS: usize = 100;
 
-/// The statuses of runs that the user may mean before they ask.
+/// The statuses of a run that has not asked yet, but that the user may still mean.
 const MAY_ASK: [RunStatus; 3] = [RunStatus::Pending, RunStatus::Running, RunStatus::Waiting];
 
 /// The run with a wait of these kinds that `fits` the message; `None` if no run has one.
@@ -55,7 +55,7 @@ async fn fitting_waits(
     fits: impl Fn(&OpenWait) -> bool,
 ) -> Result<Vec<OpenWait>, Failure> {
     let mut query = WaitQuery {
-        // An older server refuses to be asked for held workflows.
+        // An older server rejects a filter for held workflows, so fetch all kinds and filter here.
         kinds: if kinds.contains(&WaitKind::Diverged) {
             Vec::new()
         } else {

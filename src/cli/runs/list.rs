@@ -100,7 +100,7 @@ pub(super) async fn run(arguments: List) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// What is printed in place of a table without rows. `next` is where a search continues that has not read all runs.
+/// The message for an empty page. `next` is the cursor of a search that stopped before it read all runs.
 fn why_empty(total: usize, next: Option<RunId>) -> &'static str {
     match (next, total) {
         (Some(_), _) => "the search has stopped at its limit before it found a run for this page",

@@ -63,7 +63,7 @@ fn last_conversation(run: &Run) -> Option<StepIndex> {
     agent.or(Some(call))
 }
 
-/// A file of a message, with the id or the URL under which it can be had.
+/// Describes a file in a message, with the id or URL under which it can be fetched.
 fn file(value: &Value) -> String {
     let file = value.get("$file").unwrap_or(value);
     let known = ["name", "type", "id", "url"].into_iter();

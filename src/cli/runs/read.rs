@@ -99,7 +99,7 @@ pub(super) async fn show(Show { one, step, all }: Show) -> Result<u8, Failure> {
                 hints.extend(Box::pin(show::traces::hint(&run, client, &option)).await);
                 let summary = client.summary(id).await?;
                 let is_held = run.first_held().is_some();
-                // The summary is the later of the two, and the run may have gone on.
+                // The summary was read later than the events, and the run may have progressed in between.
                 let status = match run.status() == summary.status {
                     true => Box::pin(show::status(client, &summary, is_held)).await,
                     false => output::COLORS.run(run.status()),
@@ -142,7 +142,7 @@ async fn with_step(
         if state.input.as_ref().is_some_and(is_left_out) {
             state.input = Some(client.step_input(id, address).await?);
         }
-        // That of a loop may have items that were left out.
+        // The output of a loop may have items that the events left out.
         if state.status == StepStatus::Completed {
             state.output = Some(client.step_output(id, address).await?);
         }

@@ -1,4 +1,4 @@
-//! Which run a command means: a whole id, the first characters of one, or `last`.
+//! Resolves the way a user names a run: a whole id, a prefix of one, or `last`.
 
 use std::str::FromStr;
 
@@ -14,7 +14,7 @@ use crate::cli::target::{Place, Target};
 
 /// Fewest characters of an id that name a run.
 const FEWEST: usize = 4;
-/// Runs that are named when several start with the same characters.
+/// The most runs that an error lists when several share a prefix.
 const NAMED: usize = 5;
 /// The newest runs among which a prefix is looked up on a server that cannot filter by it.
 const LOOKED_UP: usize = 1_000;

@@ -1,4 +1,7 @@
-//! Asks before a command repeats at-most-once calls that may have had an effect. Scripts are not asked.
+//! Asks for confirmation before a retry, an undo or a fork repeats at-most-once calls that may have had an effect.
+//! Without a terminal, nobody is asked.
+//!
+//! A request can carry a *guard*, an option that makes the node refuse it and list such calls.
 
 use crane_client::{Client, Error, PossibleEffect};
 use crane_core::run::view::input_for_logs;
@@ -10,12 +13,12 @@ use crate::cli::request::refuses_whole_body;
 use crate::cli::screen::terminal::Terminal;
 use crate::output::{self, one_line};
 
-/// Most calls that are named.
+/// The most calls that a warning lists.
 const NAMED: usize = 10;
-/// Longest input or error of one, in characters.
+/// The longest input or error that is shown for a call, in characters.
 const CHARS: usize = 200;
 
-/// What a command does about such calls.
+/// What a command does about calls that may have had an effect.
 pub(super) enum Guard {
     Repeats,
     Asks(Terminal),
@@ -31,7 +34,8 @@ impl Guard {
         }
     }
 
-    /// Sends a `request` with the node's guard, and without it after a yes. The inner error is any other refusal.
+    /// Sends `request` with the node's guard on, and again with it off if the user confirms. The inner error is any
+    /// other refusal.
     pub(super) async fn send<T>(
         self,
         client: &Client,
@@ -68,7 +72,7 @@ impl Guard {
     }
 }
 
-/// A preview, and the warning about the calls that it lists, if it does.
+/// Parses a preview, and builds the warning about the calls in it that may have had an effect, if there are any.
 pub(super) async fn read_preview<T: DeserializeOwned>(
     client: &Client,
     preview: &Value,

@@ -95,7 +95,8 @@ impl Retry {
         launched.await
     }
 
-    /// Sends the retry, unless its guard objects. The inner error is the node's.
+    /// Sends the retry, unless it would repeat calls with possible effects and that is refused or not confirmed. The
+    /// inner error is the node's.
     async fn send(
         &self,
         client: &Client,
@@ -103,7 +104,7 @@ impl Retry {
         options: &RetryOptions,
     ) -> Result<Result<(), Error>, Failure> {
         let mut guard = Guard::new(self.refuse_unknown_outcomes, true);
-        // A node of an earlier release would refuse a guard that is not needed.
+        // Leave the guard off when it is not needed, since a node of an earlier release would refuse it.
         if matches!(guard, Guard::Asks(_))
             && !run.has_children()
             && !run.has_undos_left()

@@ -1,4 +1,4 @@
-//! `crane runs score`: keeps a number with a run.
+//! `crane runs score`: attaches a named number, such as a rating, to a run.
 
 use clap::Args;
 use crane_api_types::NewScore;

@@ -1,4 +1,5 @@
-//! `crane runs approve`, `reject`, `answer` and `signal`: what people send to runs that wait.
+//! `crane runs approve`, `reject`, `answer` and `signal`: the commands that send a decision, an answer or a signal to a
+//! waiting run.
 
 mod receiver;
 
@@ -236,7 +237,8 @@ impl SendSignal {
     }
 }
 
-/// Notes that a workflow waits for another signal than the one that was `sent`. It accepts any name, also a mistyped one.
+/// Tells the user if the workflow waits for a different signal than the one that was `sent`. A workflow accepts any
+/// name, even a mistyped one.
 async fn note_other_signal(client: &Client, run: &RunSummary, sent: &str) {
     let wait = run
         .waiting_for

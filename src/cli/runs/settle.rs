@@ -1,4 +1,5 @@
-//! `crane runs answer` with `--assume`, `--repeat` or `--fail`: what a person has found out about a call in doubt.
+//! `crane runs answer` with `--assume`, `--repeat` or `--fail`: records what a person found out about a *call in
+//! doubt*, which is a call that may or may not have had its effect.
 
 use crane_client::{OpenWait, OutcomeAnswer};
 use crane_core::event::Settled;
@@ -19,9 +20,9 @@ use crate::live::calls;
 #[derive(Debug)]
 pub(super) struct Settling {
     pub(super) run: Reference,
-    /// `None` means the only call in doubt.
+    /// The call's step; `None` means the only call in doubt.
     pub(super) step: Option<String>,
-    /// `None` means the one that is in doubt now.
+    /// The call's attempt; `None` means the one that is in doubt now.
     pub(super) attempt: Option<u32>,
     pub(super) answer: OutcomeAnswer,
     pub(super) comment: Option<String>,

@@ -1,4 +1,4 @@
-//! Runs and events as text for people.
+//! Formats runs as text, for `crane runs list` and `crane runs show`.
 
 pub(super) mod decisions;
 mod events;
@@ -145,7 +145,8 @@ fn warnings(count: usize) -> String {
     }
 }
 
-/// A name and a value for each mark of the unknown outcomes of a run: its time, who made it, and the comment.
+/// A label and a value for each time that a person marked the run's unknown outcomes as checked, or withdrew that:
+/// when, who, and the comment.
 fn checks(run: &Run) -> impl Iterator<Item = (&'static str, String)> {
     run.outcome_checks.iter().map(|check| {
         let name = match check.withdrawn {
@@ -191,7 +192,7 @@ pub(super) fn run(
         let text = format!("{name:<10} {value}");
         match name {
             _ if value.is_empty() => {}
-            // Its end often has the cause, and what to do.
+            // Do not cut these lines, since their end often has the cause and what to do.
             "error" | "warning" | "checked" | "withdrawn" | "score" | "rewound" => lines.push(text),
             _ => lines.push(fitted(&text)),
         }
@@ -254,7 +255,7 @@ pub(super) fn run(
     lines.join("\n")
 }
 
-/// The table of the steps, what it has cut short, and the tables of models.
+/// The table of steps, the full texts that the table cut short, and the tables of model usage.
 fn steps(run: &Run, all: bool) -> Vec<String> {
     let (table, listed) = step_table(run, all);
     let cut = table.cut_rows();
@@ -409,7 +410,7 @@ fn outcome(run: &Run, index: StepIndex, step: &Step, state: &StepState) -> Strin
         (None, _) if waiting::is_suspended(run, index) => {
             "suspended until one of its calls ends".to_owned()
         }
-        // Its output is the provider's response as it came.
+        // The output of a proxied model call is the provider's raw response, so show what it spent instead.
         (Some(_), _) if run.executor(index).stores_a_request() => {
             spending::of_step(run, index).unwrap_or_default()
         }

@@ -1,4 +1,5 @@
-//! What all lists say about a run in the same way: what it carries out, how far it is, and whether it is held.
+//! Helpers that all lists of runs share, so that they agree on a run's workflow or goal, its progress, and whether it
+//! is held for a decision about changed code.
 
 use crane_api_types::{RunOverview, RunSummary};
 use crane_core::Json;

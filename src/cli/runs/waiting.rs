@@ -1,5 +1,6 @@
-//! Why a run stands still, where its events do not show it. Only the node knows that a call waits for a worker, a
-//! breaker, a permit or the rate of its tool.
+//! Explains why a run is not making progress, for `crane runs show`, and suggests what to do. The events do not show
+//! every reason: only the node knows that a call waits for a worker, a circuit breaker, a concurrency permit or its
+//! tool's rate limit.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +27,7 @@ const CANDIDATES: usize = 20;
 /// Most errors that are printed whole below the steps, and most hosts of a tool whose errors are printed.
 const WHOLE_ERRORS: usize = 3;
 
-/// Marks the calls of a folded run as waiting that its node reports as such.
+/// Asks the node which of the run's running calls are really waiting, and marks them as waiting in the folded run.
 pub(super) async fn add(run: &mut Run, client: &Client) -> Result<(), Error> {
     let calls: BTreeSet<_> = run.running_calls().map(|(step, _)| step).collect();
     let Some(last) = calls.last() else {
@@ -59,7 +60,7 @@ pub(super) async fn add(run: &mut Run, client: &Client) -> Result<(), Error> {
     Ok(())
 }
 
-/// Why the tool of a step has not taken its call, beginning with the name that the JSON has.
+/// Why a step's call has not started. The text begins with the kind of wait, spelled as in the JSON.
 pub(super) fn reason(run: &Run, step: StepIndex) -> Option<String> {
     let kind = run.step(step)?.held_up()?;
     if let Some(text) = run.cap_text(step).or(run.unserved_text(step)) {
@@ -245,7 +246,7 @@ pub(super) fn cut_errors(run: &Run, table: &str) -> Vec<String> {
     errors.take(WHOLE_ERRORS).collect()
 }
 
-/// The tools whose calls in this run wait for this reason, and for none that says more.
+/// The tools whose calls in this run wait for this reason, except for calls that have a more specific explanation.
 fn held_up_tools(run: &Run, kind: WaitKind) -> BTreeSet<&str> {
     watch::steps(run)
         .filter(|step| run.step(*step).and_then(|state| state.held_up()) == Some(kind))
@@ -398,7 +399,7 @@ pub(super) async fn hints(run: &Run, client: &Client, option: &str) -> Vec<Strin
     hints
 }
 
-/// The turn that holds the line of the run's thread, and what that waits for.
+/// A hint that names the running turn that this run is queued behind in its thread, and what that turn waits for.
 async fn turn_ahead(run: &Run, client: &Client, option: &str) -> Option<String> {
     let wait = client.summary(run.id).await.ok()?.waiting_for?;
     let (turn, why) = (wait.turn?, wait.turn_waits_for.as_deref());

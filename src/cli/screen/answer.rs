@@ -1,4 +1,4 @@
-//! What a typed line means: a yes or no with a comment, or the data that a question asks for.
+//! Parses a line that the user typed at a prompt: a yes or no with a comment, or the data that a question asks for.
 
 use crane_core::number;
 use serde_json::{Value, json};
@@ -43,7 +43,7 @@ pub(super) fn value(schema: Option<&Value>, line: &str) -> Result<Value, &'stati
     }
     Ok(match schema {
         Some(schema) if !accepts_text(schema, text) => {
-            // What is not JSON is sent as it is: the refusal names what is asked for.
+            // Text that is not JSON is sent as a string, and the node's refusal then says what is expected.
             number::read_exact(text).unwrap_or_else(|_| text.into())
         }
         _ => text.into(),

@@ -49,7 +49,7 @@ pub(super) struct Dialog<'a> {
     screen: &'a Screen,
     connection: &'a Connection<'a>,
     terminal: Option<Terminal>,
-    /// `None` before the first approval.
+    /// Whether this user may approve; `None` until the first approval comes up.
     may_approve: Option<bool>,
 }
 
@@ -74,7 +74,7 @@ impl<'a> Dialog<'a> {
         loop {
             let mut question = self.screen.questions.next().await;
             Box::pin(question.complete(&self.connection.client)).await;
-            // Somebody else may answer it.
+            // Start listening, since somebody else may answer from another command.
             self.connection.local.and_then(LocalNode::listen);
             self.ask(&question).await;
         }
@@ -101,7 +101,7 @@ impl<'a> Dialog<'a> {
     /// Whether this user may approve. If that is unknown, the node decides when it gets the answer.
     async fn may_approve(&mut self) -> bool {
         if self.may_approve.is_none() {
-            // Only the run knows whether a group counts.
+            // A user with groups may be an approver, which only the run can decide.
             let me = self.connection.client.me().await;
             let role = me.ok().filter(|me| me.groups.is_empty()).map(|me| me.role);
             self.may_approve = Some(!matches!(role, Some(Role::Read | Role::Submit)));
@@ -141,7 +141,7 @@ impl<'a> Dialog<'a> {
                 Err(problem) => Err(NotRecorded::Again(problem.to_owned())),
             };
             match sent {
-                // Its event closes the question.
+                // The answer's event will close the question, which cancels this future.
                 Ok(()) => std::future::pending().await,
                 Err(NotRecorded::Again(problem)) => output::note(&problem),
                 Err(NotRecorded::Forbidden(problem)) => return output::note(&problem),

@@ -1,4 +1,5 @@
-//! The questions of the runs that are followed: which are open, and in which order they were asked.
+//! Tracks the open questions of the runs that a command follows, in the order in which they were asked. A question is
+//! any wait that somebody can end: an approval, a request for an answer, a signal, a held workflow or a call in doubt.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -33,7 +34,7 @@ pub(super) struct Question {
     is_cut: bool,
     /// What the data has to be.
     schema: Option<Value>,
-    /// What JSON behind a yes means, where there may be any.
+    /// What a JSON object after a yes means, if the question accepts one.
     editable: Option<&'static str>,
     /// The answers that a held workflow takes, each with what it does.
     choices: Vec<(&'static str, &'static str)>,
@@ -75,7 +76,7 @@ impl Question {
         }
         let call = run.call_to_approve(index);
         let editable = match run.hold(index) {
-            // The function has the arguments, and would not learn of others.
+            // The arguments cannot be edited: the function already has them, and would not learn of others.
             Some(Hold::Approval)
                 if call
                     .as_ref()
@@ -126,7 +127,8 @@ impl Question {
         (self.run, self.index)
     }
 
-    /// Whether it is asked on a terminal. A signal is for a service, and an outcome has to be looked into first.
+    /// Whether the question is asked on a terminal. A signal is meant for a service, and a call in doubt must be
+    /// investigated first.
     pub(super) fn is_for_people(&self) -> bool {
         matches!(
             self.kind,
@@ -195,7 +197,7 @@ impl Question {
                 word.map(Value::from)
                     .ok_or("type one of these words in full")
             }
-            // Nobody is asked for the others.
+            // Of the remaining kinds, only `Ask` is ever prompted for.
             _ => answer::value(self.schema.as_ref(), line),
         }
     }
@@ -214,7 +216,7 @@ impl Question {
             WaitKind::Signal => {
                 format!("to continue {step}: crane runs signal {run} {text}{sending}")
             }
-            // Nobody is asked for the others.
+            // Of the remaining kinds, only `Ask` becomes a question.
             _ => {
                 format!("to answer {step}: crane runs answer {run} {step}{sending}")
             }
@@ -250,7 +252,7 @@ impl Open {
 }
 
 impl Questions {
-    /// Adds what a run waits for that was loaded.
+    /// Adds the open questions of a run that was just loaded.
     pub(super) fn resumes(&self, run: &Run) {
         let steps = run
             .open_waits()
@@ -285,7 +287,8 @@ impl Questions {
         }
     }
 
-    /// An addition closes no question. It may ask one, or bring the arguments of a call that has just asked.
+    /// Handles an added event (`AddedEvent`), which never closes a question. It may ask one, or bring the arguments of
+    /// a call that just asked for approval.
     fn added(&self, run: &Run, step: StepIndex, event: &Event) {
         if let Some(AddedEvent::OutcomeAsked {} | AddedEvent::ApprovalAsked(_)) =
             event.added_event()

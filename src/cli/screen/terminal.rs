@@ -1,4 +1,4 @@
-//! Lines that a person types on the terminal of this process.
+//! Reads the user's answers from the terminal, on a thread of its own so that the command is not blocked.
 
 use std::io::{self, IsTerminal};
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -39,7 +39,7 @@ impl Terminal {
                 }
             }
         };
-        // Nothing interrupts the reading of a line, and a thread does not keep the process from ending.
+        // A blocking read cannot be interrupted, so use a plain thread, which does not keep the process from exiting.
         let thread = thread::Builder::new().name("crane-terminal".to_owned());
         thread.spawn(read_lines).ok()?;
         Some(Self {
@@ -74,12 +74,12 @@ impl Terminal {
         self.is_reading
     }
 
-    /// Forgets what was typed before: it answers nothing that comes now.
+    /// Discards what was typed ahead, so that it cannot answer the next question.
     pub(super) fn forget(&mut self) {
         if self.typed.try_recv().is_ok() {
             self.is_reading = false;
         }
-        // Without a terminal nothing waits there.
+        // If this fails, there is no terminal and so no pending input.
         let _ = tcflush(io::stdin(), QueueSelector::IFlush);
     }
 }

@@ -8,7 +8,7 @@ use crate::cli::place::quoted_word;
 use crate::cli::target::Connection;
 use crate::output;
 
-/// How often the tools are checked. Events would not do: a resumed step has begun to wait long ago.
+/// How often the tools are polled. Watching events would not do, since a resumed step began to wait long ago.
 pub(super) const LOOK: Duration = Duration::from_millis(500);
 
 /// Prints once for each tool, and never returns. `url` is where the node on the directory `data` listens.

@@ -146,7 +146,7 @@ async fn of_node(server: &Remote, target: &Path) -> Result<String, Failure> {
 }
 
 impl Restore {
-    /// The mark that the restored store gets.
+    /// Decides whether the restored store is marked as rewound, and whether as certain or possible.
     fn rewind(&self) -> Result<Option<Extent>, Failure> {
         if self.rewound || self.nothing_lost {
             return Ok(self.rewound.then_some(Extent::Certain));

@@ -101,7 +101,7 @@ fn amounts(done: Imported) -> String {
     format!("{runs}, {files} and {}", counted(done.rows, "row"))
 }
 
-/// The store's advice names settings that need `store.url`, and are options here.
+/// The store's errors suggest settings that need `store.url`. Name this command's equivalent options instead.
 fn failure(error: &crane_store::Error) -> Failure {
     let message = error
         .to_string()

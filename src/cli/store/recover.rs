@@ -1,5 +1,5 @@
-//! `crane store recover`: makes one stopped node the only member of a new cluster. Its texts are all that an
-//! operator needs in that emergency.
+//! `crane store recover`: makes one stopped node the only member of a new cluster, after a majority was lost for good.
+//! Its output gives an operator all the instructions for that emergency.
 
 use std::path::Path;
 

@@ -1,4 +1,6 @@
-//! `crane store rewound`: marks a store that has lost what it had acknowledged, lists its runs, and clears the mark.
+//! `crane store rewound`: marks a store as *rewound*, which means that it lost acknowledged writes, as after a restore.
+//! The mark keeps runs from blindly repeating at-most-once calls. The command also lists the affected runs, and clears
+//! the mark.
 
 use std::time::Duration;
 
@@ -28,7 +30,7 @@ const CAUSE: &str = "crane store rewound";
 /// How often the leases are read until they have ended.
 const POLL: Duration = Duration::from_millis(100);
 
-/// What a certain mark means.
+/// The message that explains a mark of a certain rewind.
 pub(super) const MARKED: &str = "\
 The store is marked as rewound. Unfinished runs reconcile, or ask a person,
 before each at-most-once call. Their deadlines and undos wait until the mark is
@@ -118,10 +120,10 @@ fn mark_directory(config: &Config) -> Result<String, Failure> {
 /// Marks the database, and returns its name.
 async fn mark_database(database: &PostgresConfig) -> Result<String, Failure> {
     let (place, mut options) = database_options(database, "rewound")?;
-    // Opening would create a store where there is none.
+    // Check first that a store exists, since opening would create one.
     postgres::rewinds(&options).await.map_err(|error| {
         if matches!(error, crane_store::Error::Unsuitable(_)) {
-            // It has its own advice.
+            // This error already contains advice.
             return Failure::failed(format!("nothing was marked: {error}"));
         }
         Failure::failed(format!(
@@ -149,7 +151,7 @@ async fn mark_database(database: &PostgresConfig) -> Result<String, Failure> {
 /// Waits for the end of the leases that killed nodes have left. Fails if a node renews its lease.
 async fn until_leases_end(store: &dyn Leases, place: &str) -> Result<(), Failure> {
     let mut before = store.table().await?.leases;
-    // Those in a dump may be from another clock. The mark ends them in any case.
+    // Leases from a dump may have been timed by another clock, so the wait is limited. The mark ends them in any case.
     let deadline = Instant::now() + START_WAIT;
     while Instant::now() < deadline && before.iter().any(|lease| !lease.remaining.is_zero()) {
         sleep(POLL).await;

@@ -1,4 +1,5 @@
-//! One process of a supervised worker: its environment, its log, its restarts and its end.
+//! Runs one process of a worker that the node started itself: sets its environment, logs its output, restarts it when
+//! it exits, and stops it.
 
 use std::process::Command;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ pub(super) enum Startup {
     Pending,
     /// It has asked for tasks.
     Ready,
-    /// It keeps ending before that, for this reason.
+    /// It keeps exiting before it asks for tasks, for this reason.
     Failed(String),
 }
 
@@ -50,12 +51,12 @@ impl WorkerCommand {
             .env(SERVER_VARIABLE, url)
             .env(TOKEN_VARIABLE, &self.token)
             .env_remove(TOKEN_FILE_VARIABLE);
-        // A script that would start a workflow at its top level only serves.
+        // Tells the SDK only to serve, even if the script would start a workflow at its top level.
         command.env("CRANE_WORK", "1");
         if let Some(group) = Folder::of(&node.node.data).group_of(&self.config) {
             command.env("CRANE_WORKER_GROUP", group);
         }
-        // No proxy could reach that port.
+        // A proxy could not reach the node's loopback port.
         command.env_remove("CRANE_PROXY");
         // Otherwise Python keeps what it prints to a pipe until it ends.
         command.env("PYTHONUNBUFFERED", "1");

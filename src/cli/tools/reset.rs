@@ -1,4 +1,5 @@
-//! When to use `crane tools reset` and `crane models reset`, and what they have changed.
+//! The messages around `crane tools reset` and `crane models reset`: a hint on when to use them, and a report of the
+//! circuit breakers they closed and the rate-limit pauses they ended.
 
 use crane_api_types::{Breaker, LanguageModel, Tool};
 use crane_core::Timestamp;
@@ -34,7 +35,7 @@ impl ResetEffect {
                 );
             }
         }
-        // A tool repeats the state of its hosts, unless it is forced as a whole.
+        // A tool's breaker only mirrors those of its hosts, unless it is forced as a whole.
         if tool.breaker.mode != Mode::Auto {
             effect.breakers.clear();
         }

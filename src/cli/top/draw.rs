@@ -23,7 +23,7 @@ const PAGE: Rect = Rect::new(0, 0, 160, 100);
 /// More characters than a line of a screen has.
 const LINE: usize = 500;
 
-/// The overview as plain text. Its figures are not cut.
+/// The overview as plain text, with the lines of statistics at full length.
 pub(super) fn text(state: &TopState) -> String {
     let mut buffer = Buffer::empty(PAGE);
     overview(&state.overview, Vec::new(), None, PAGE, &mut buffer);
@@ -60,7 +60,7 @@ pub(super) fn screen(state: &TopState, buffer: &mut Buffer) {
         red_if(state.outage.is_some()).bold(),
     )
     .render(bottom, buffer);
-    // The screen is not written through `output`.
+    // The screen bypasses `output`, so control characters are replaced here.
     for cell in &mut buffer.content {
         if cell.symbol().contains(controls_display) {
             cell.set_char(char::REPLACEMENT_CHARACTER);
@@ -202,7 +202,7 @@ fn breakers(overview: &Overview) -> Vec<String> {
         );
     }
     for tool in &overview.tools {
-        // A host has the name that members report, and its tool only repeats its state.
+        // Name a host as the members' reports do. Its tool's breaker only mirrors it.
         let mut cut_off: Vec<(String, State)> = tool
             .origins
             .iter()
@@ -274,7 +274,7 @@ fn node_row(member: &Member) -> Row<'static> {
     } else {
         "store fails"
     };
-    // The last figures of a node that is down describe runs that others have by now.
+    // A down node's last counts describe runs that other nodes have taken over by now.
     let current = |figure: String| {
         if member.state == "down" {
             "-".to_owned()

@@ -1,4 +1,5 @@
-//! The requests of `crane top`. Each has a short timeout: the screen shows its error, and is refreshed soon.
+//! Fetches the data that `crane top` shows, and sends its cancel and retry requests. Each request has a short timeout,
+//! since the screen shows the error and is refreshed soon.
 
 use std::time::Duration;
 
@@ -137,7 +138,8 @@ impl RunChange {
     }
 }
 
-/// This screen has no room for the calls that may have had an effect, so it leaves those to `crane runs retry`.
+/// Retries a run, unless that would repeat calls that may have had an effect. This screen has no room to list them, so
+/// that case is left to `crane runs retry`.
 async fn retry(client: &Client, id: RunId) -> Result<(), String> {
     let mut sent = client
         .command(id, &RunCommand::GuardedRetry(Box::default()))

@@ -18,7 +18,7 @@ pub(super) struct TopState {
     pub(super) outage: Option<String>,
     /// The position of the selected run.
     pub(super) selected: usize,
-    /// A change that waits for a yes. It keeps its run while the list moves.
+    /// A change that waits for confirmation. It stays tied to its run even if the list moves.
     pub(super) question: Option<(RunChange, RunId)>,
     /// The outcome of the last change, until the next key.
     pub(super) notice: Option<String>,

@@ -1,5 +1,5 @@
-//! The runs that stand still because of a listed wait: the parents of its run, and the runs that are queued for a
-//! concurrency key or in a thread which one of these holds.
+//! Finds the runs that a wait in `crane waits` blocks: the parents of the waiting run, and the runs that are queued
+//! behind any of these for a concurrency key or in a thread.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! How to continue a run that has failed or was cancelled, and which calls have an unknown outcome. All of it goes
-//! to standard error.
+//! Prints advice to standard error after a run ends: how to continue it if it failed or was cancelled, and which of its
+//! calls have an unknown outcome.
 
 use crane_core::budget::BudgetKind;
 use crane_core::event::FailureReason;
@@ -100,7 +100,7 @@ pub(super) fn print_unsettled_children(run: &Run, option: &str) {
     }
 }
 
-/// Says what calls have reported after the end of their attempts.
+/// Prints the results that calls reported after their attempts had already ended.
 pub(in crate::cli) fn print_late_results(run: &Run) {
     for late in run.late_results() {
         let end = match (&late.output, &late.error) {
@@ -224,7 +224,7 @@ fn fork(run: &Run, option: &str) -> String {
     format!("crane runs fork {id}{option} --plan FILE (or --input){approvals}")
 }
 
-/// A call that has failed the run with an error of its tool, which the plan may have no part in.
+/// The call whose tool failed the run with a permanent error, for which the plan may not be at fault.
 fn failed_in_tool(run: &Run) -> Option<Address> {
     let step = repeats::failed_calls(run).find(|(step, kind)| {
         let definition = run.definition(*step);

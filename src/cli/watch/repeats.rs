@@ -1,4 +1,5 @@
-//! The effects that a retry may have twice, although the node accepts it without a question.
+//! Warns about effects that a retry of a failed run may cause twice, in the cases where the node accepts the retry
+//! without asking.
 
 use std::collections::BTreeSet;
 
@@ -90,7 +91,8 @@ fn failed_once(run: &Run) -> impl Iterator<Item = StepIndex> {
     })
 }
 
-/// The steps of the plan itself that begin again after undos: those with an undone step, and all behind them.
+/// The plan's top-level steps that a retry starts again after undos: those that contain an undone step, and all that
+/// depend on them.
 fn stale(run: &Run) -> BTreeSet<StepIndex> {
     let undone = steps(run).filter(|step| run.is_undone(*step));
     let mut open: Vec<StepIndex> = undone.filter_map(|step| outermost(run, step)).collect();

@@ -1,4 +1,5 @@
-//! The command of `crane work`: its environment, its streams and its exit codes.
+//! Runs the user's command for each task of `crane work`: sets its environment, passes the input and reads the output,
+//! and turns its exit code into a result.
 
 use std::env;
 use std::ffi::{OsStr, OsString};
@@ -28,7 +29,7 @@ const KEY_VARIABLE: &str = "CRANE_TASK_KEY";
 const TRACE_VARIABLE: &str = "TRACEPARENT";
 /// EX_USAGE and EX_DATAERR of sysexits.h: the same input would fail again.
 const PERMANENT: [i32; 2] = [64, 65];
-/// How timeout(1) reports a timeout, and a shell a program that SIGKILL or SIGTERM has ended.
+/// The exit codes with which timeout(1) reports a timeout, and a shell reports a program that SIGKILL or SIGTERM ended.
 const CUT_OFF: [i32; 3] = [124, 137, 143];
 
 /// A command that is started for each task.
@@ -133,7 +134,8 @@ impl Script {
         Err(self.failure(kind, prefix, &problem))
     }
 
-    /// How the error of a command begins that has started, and has not come to an end of its own.
+    /// The prefix of the error for a command that started but was cut off. It marks the outcome as unknown, unless the
+    /// tool is idempotent.
     fn unanswered(&self) -> &'static str {
         match self.is_idempotent {
             true => "",
@@ -199,7 +201,7 @@ impl Script {
 /// The JSON that was printed; anything else as a string, without the line breaks at its end.
 fn output_of(printed: &[u8]) -> Json {
     let printed = String::from_utf8_lossy(printed);
-    // Text such as the hash 12e4567 has the grammar of a number, and no value.
+    // Text such as the hash 12e4567 is a JSON number by its grammar but is out of range, so it becomes a string.
     crane_core::json::parse::<serde_json::Value>(&printed)
         .and_then(|_| serde_json::from_str(&printed))
         .unwrap_or_else(|_| Json::from_value(&printed.trim_end_matches(['\r', '\n']).into()))
@@ -210,7 +212,7 @@ fn is_executable(program: &OsStr) -> bool {
     if program.as_encoded_bytes().contains(&b'/') {
         return can_run(Path::new(program));
     }
-    // Without PATH the system has places of its own.
+    // Without PATH, the system searches its default directories.
     env::var_os("PATH")
         .is_none_or(|paths| env::split_paths(&paths).any(|path| can_run(&path.join(program))))
 }

@@ -1,4 +1,5 @@
-//! What the standard error of a failed command reports about the cause.
+//! Extracts the cause of a failure from the standard error of a command that `crane work` ran. It keeps the last lines,
+//! without stack frames, for the step's error message.
 
 use std::collections::VecDeque;
 
@@ -32,7 +33,8 @@ impl Tail {
         }
     }
 
-    /// The lines of a stack trace on one line. Its last one is often a border or a version, and the causes are above.
+    /// If the output ended with a stack trace, its kept lines joined into one. The last line alone is often a border or
+    /// a version, with the causes above it.
     pub(super) fn trace(&self) -> Option<String> {
         self.since_indented.filter(|lines| *lines <= 3)?;
         let mut bytes = 0;

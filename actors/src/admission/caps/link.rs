@@ -1,4 +1,5 @@
-//! What the router needs to carry reports and replies between nodes.
+//! The methods with which the router exchanges messages about caps (cluster-wide limits). Each node *reports* its usage
+//! and demand to the node that owns the caps, which replies with grants. A *nudge* asks a node to report now.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use crane_core::{Epoch, NodeName, Timestamp, limits};
 use super::Caps;
 
 impl Caps {
-    /// A number that differs between copies with different caps.
+    /// A fingerprint of this node's copy of the caps, which differs between copies with different caps.
     pub fn revision(&self) -> u64 {
         let caps = self.0.rows.current();
         let times = caps.values().map(|cap| cap.updated_at.0.unsigned_abs());
@@ -25,7 +26,7 @@ impl Caps {
         self.0.rows.refresh().await
     }
 
-    /// Tells it which other nodes are alive, how long ago one last failed, and how long the calls of such a node may
+    /// Records which other nodes are alive, how long ago one last failed, and how long the calls of a failed node may
     /// go on: in general, and for the caps on tools with longer leases.
     pub fn observe(
         &self,
@@ -43,8 +44,8 @@ impl Caps {
         self.0.has_work.notify_one();
     }
 
-    /// Waits until another node that owns the caps should get a report, and makes it. Follow it with [`Self::accept`]
-    /// or [`Self::disconnect`].
+    /// Waits until a report to the owner on another node is due, and builds it. Follow it with [`Self::accept`] or
+    /// [`Self::disconnect`].
     pub async fn next_report(&self, me: &NodeName) -> Report {
         let mut is_heartbeat = false;
         loop {
@@ -86,7 +87,7 @@ impl Caps {
         self.0.has_work.notify_one();
     }
 
-    /// The last report has got no reply.
+    /// Records that the last report got no reply.
     pub fn disconnect(&self) {
         self.lock().0.holder.disconnect();
         self.0.has_work.notify_one();
@@ -108,7 +109,7 @@ impl Caps {
         Some(reply)
     }
 
-    /// Waits until this node, as the owner, wants reports from these nodes.
+    /// Waits until this node, as the owner, wants reports from other nodes, and returns their names.
     pub async fn next_nudges(&self) -> BTreeSet<NodeName> {
         loop {
             let nodes = self.lock().0.owner().map(|owner| owner.take_nudges());
@@ -119,7 +120,7 @@ impl Caps {
         }
     }
 
-    /// A node has not understood the request for a report, so it is of a version without caps.
+    /// Records that a node did not understand the request for a report, and so runs a version without caps.
     pub fn exempt(&self, node: NodeName) {
         if let Some(owner) = self.lock().0.owner() {
             owner.exempt(node);

@@ -1,8 +1,11 @@
-//! Loans of places. A step or a function that waits for a call of its own would keep the very place that this call needs,
-//! so it lends that place, to one call at a time.
+//! Prevents deadlock under a cap, which is a cluster-wide limit, on parallel calls. A step or a workflow function that
+//! waits for a nested call may hold the very slot that this call needs, so it lends its slot to one call at a time.
 //!
-//! Architecture Invariant: a lent place is never given back to its cap meanwhile. So the lender has it again as soon as
-//! the call has ended, and it stays counted if the lender ends first.
+//! A `Place` is the lender's permit, with one *seat* (a slot) under each cap that limits parallel calls. A `Line` is
+//! the queue of calls that wait to borrow from it.
+//!
+//! Architecture Invariant: a place is never given back to its cap while it is lent. So the lender has it again as soon
+//! as the call has ended, and it stays counted if the lender ends first.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,30 +18,31 @@ use tokio::sync::Notify;
 
 use super::{CapBlocked, CapPermit, CapWaker, Caps};
 
-/// A step or a function that may have a place. It keeps this name when it runs again and gets another place.
+/// Identifies a step or a workflow function that may hold a place. The id stays the same when it runs again and gets
+/// another place.
 pub(crate) type Lender = (RunId, StepIndex);
 
 /// The places that the lenders of this node have.
 pub(super) type Places = BTreeMap<Lender, Weak<Place>>;
 
-/// What a lender has under its caps, of its own or from the lenders around it.
+/// The slots that a lender holds under its caps, whether they are its own or borrowed from an enclosing lender.
 #[derive(Debug)]
 pub(crate) struct Place {
     pub(crate) permit: CapPermit,
-    /// Its caps with `parallel`, each with whether a call has borrowed its place there.
+    /// The name of each of its caps that sets `parallel`, and whether that slot is lent at the moment.
     seats: Vec<(Arc<str>, AtomicBool)>,
     line: Arc<Line>,
 }
 
-/// Where the calls of tools and models wait for a lender. Only the one whose turn it is tries to borrow.
+/// The queue in which calls of tools and models wait to borrow from one lender. Only the first call tries to borrow.
 #[derive(Debug, Default)]
 pub(crate) struct Line {
     pub(crate) turn: tokio::sync::Mutex<()>,
-    /// A borrower has ended.
+    /// Notified when a borrowing call ends.
     pub(crate) freed: Notify,
 }
 
-/// A lender, and the position of the seat there. It is free again when this is dropped.
+/// A borrowed slot: the lender's place and the index into its `seats`. Dropping the loan frees the seat.
 #[derive(Debug)]
 pub(super) struct Loan(Arc<Place>, usize);
 
@@ -72,7 +76,7 @@ impl Drop for Loan {
 }
 
 impl Place {
-    /// Its caps with `parallel`.
+    /// The names of this place's caps that set `parallel`.
     pub(super) fn caps(&self) -> impl Iterator<Item = &Arc<str>> {
         self.seats.iter().map(|(cap, _)| cap)
     }
@@ -97,7 +101,7 @@ impl Caps {
         self.0.places.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes the permit for such a call a place that can be lent.
+    /// Wraps the permit for a call to `resource` in a place that can be lent.
     pub(crate) fn place(&self, resource: Resource<'_>, permit: CapPermit) -> Arc<Place> {
         let caps = self.with_parallel(resource).into_iter();
         Arc::new(Place {
@@ -114,7 +118,7 @@ impl Caps {
         }
     }
 
-    /// All who lend a place at the moment. It forgets the others.
+    /// The lenders that hold a place at the moment. Entries whose place was dropped are removed.
     pub(crate) fn lenders(&self) -> Vec<Lender> {
         let mut places = self.lock_places();
         places.retain(|_, place| place.strong_count() > 0);
@@ -144,7 +148,7 @@ impl Caps {
         }
     }
 
-    /// Borrows under each cap of a call from the first lender that can.
+    /// For each cap on a call, borrows a slot from the first lender that can spare one.
     fn borrow(&self, resource: Resource<'_>, lenders: &[Lender]) -> Vec<Loan> {
         if lenders.is_empty() {
             return Vec::new();
@@ -157,7 +161,7 @@ impl Caps {
             .collect()
     }
 
-    /// As [`Caps::take`], with the places that these lenders can spare.
+    /// Like [`Caps::take`], but borrows the slots that these lenders can spare.
     #[inline]
     pub(crate) fn take_with(
         &self,
@@ -178,7 +182,7 @@ impl Caps {
         }
     }
 
-    /// Counts the place of a call that runs already, even above a limit. It uses no rate.
+    /// Counts a call that is already running against its caps, even above a limit. It uses up no rate.
     pub(crate) fn adopt(
         &self,
         (resource, lenders): (Resource<'_>, &[Lender]),

@@ -1,4 +1,5 @@
-//! The right of one call to run under its caps.
+//! The permit that lets one call run under its caps (cluster-wide limits). Dropping it frees the call's slots, or
+//! *places*, and reports the tokens that the call used.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,14 +9,14 @@ use crane_core::cap::Taken;
 
 use super::{Caps, Inner, Loan};
 
-/// In place of a number of tokens: the call was not made.
+/// A sentinel for the number of tokens, which means that the call was not made.
 const NOT_MADE: u64 = u64::MAX;
 
 /// A place under all caps of a call; given back when dropped.
 pub(crate) struct CapPermit {
     caps: Caps,
     taken: Taken,
-    /// The tokens that it is settled with: the estimate, until it is told better.
+    /// The number of tokens to charge: the estimate, until `used` reports the real number.
     tokens: AtomicU64,
     is_handed_over: AtomicBool,
     loans: Vec<Loan>,
@@ -32,7 +33,7 @@ impl CapPermit {
         }
     }
 
-    /// Whether its place under this cap is that of a lender.
+    /// Whether the slot under this cap is borrowed from a lender.
     pub(super) fn has_borrowed(&self, cap: &str) -> bool {
         self.loans.iter().any(|loan| *loan.cap() == *cap)
     }
@@ -43,7 +44,8 @@ impl CapPermit {
         self.tokens.store(tokens, Ordering::Relaxed);
     }
 
-    /// The call goes on under the next owner of its run. Its place stays counted until that has adopted it.
+    /// Marks the call as continuing under the next owner of its run. Its slot stays counted until that node has adopted
+    /// the call.
     pub(crate) fn hand_over(&self) {
         self.is_handed_over.store(true, Ordering::Relaxed);
         self.loans.iter().for_each(Loan::hand_over);

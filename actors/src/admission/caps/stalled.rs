@@ -1,4 +1,6 @@
-//! Which steps and functions of this node keep places while their own calls wait for others.
+//! Collects this node's input for detecting deadlocks between caps (cluster-wide limits). A step or a workflow function
+//! is *stalled* if it holds a slot, or *place*, under one cap while a nested call waits for a slot under another. The
+//! steps and functions that enclose a call are its *lenders*.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard, PoisonError, Weak};
@@ -9,10 +11,11 @@ use crane_core::tenant::Tenant;
 
 use super::{Caps, Lender};
 
-/// By each of them, and the step of the outermost function around it.
+/// The slots that each stalled lender holds and wants. The key also has the step of the outermost function around the
+/// lender.
 pub(crate) type Stalls = BTreeMap<(Lender, StepIndex), Stalled>;
 
-/// A call that has lenders and needs places. It counts as waiting until it is dropped.
+/// A nested call that needs slots under caps. It counts as waiting until this value is dropped.
 #[derive(Debug)]
 pub(crate) struct InnerCall {
     lenders: Vec<Lender>,
@@ -28,7 +31,7 @@ impl Caps {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes that a call waits, if that could keep the place of another.
+    /// Records that a call waits. Returns `None` if it has no lenders, or if no cap on parallel calls applies to it.
     pub(crate) fn note_wait(
         &self,
         (resource, lenders): (Resource<'_>, &[Lender]),
@@ -50,7 +53,7 @@ impl Caps {
         Some(call)
     }
 
-    /// The lenders of the calls that wait now.
+    /// The lenders whose nested calls are waiting now, with the slots that they hold and want.
     pub(crate) fn stalls(&self) -> Stalls {
         let (all, mut stalls) = (self.0.rows.current(), Stalls::new());
         let calls = Vec::from_iter(self.inner_calls().iter().filter_map(Weak::upgrade));

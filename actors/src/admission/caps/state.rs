@@ -1,4 +1,5 @@
-//! All that is behind the lock of the caps: this node's holder, its waiters, and the owner while this node is that.
+//! The state behind the lock of `Caps`, the cluster-wide limits: this node's grants (`Holder`), the queues that wait
+//! for grants, and the `Owner` that issues grants while this node has that role.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -15,11 +16,11 @@ use crate::support::term::ShardTerm;
 /// Tells a queue that the calls of a tenant should try again. Each queue keeps one, since they are compared by address.
 pub(crate) type CapWaker = Arc<dyn Fn(&Tenant) + Send + Sync>;
 
-/// This node's time as the owner.
+/// The state of one period in which this node owns the caps.
 struct Tenure {
     term: Arc<ShardTerm>,
     owner: Owner,
-    /// The time of day at which it began.
+    /// The wall-clock time at which the period began.
     began_at: Timestamp,
     /// The caps that this node knew then.
     inherited: Values<Cap>,
@@ -43,7 +44,8 @@ impl Tenure {
 pub(super) struct State {
     caps: Values<Cap>,
     pub(super) holder: Holder,
-    /// The terms whose tasks are not all counted, each with the time until which limits wait for that.
+    /// The newly owned shards whose workers' tasks are not all counted yet, each with the deadline until which limits
+    /// wait for that count.
     pub(super) adopting: BTreeMap<ShardId, (Arc<ShardTerm>, Timestamp)>,
     waiters: HashMap<ClaimId, (Tenant, Vec<CapWaker>)>,
     tenure: Option<Tenure>,
@@ -66,7 +68,7 @@ impl State {
         }
     }
 
-    /// Takes over the node's copy of the caps.
+    /// Adopts the latest definitions of the caps.
     pub(super) fn follow(&mut self, caps: Values<Cap>, now: Timestamp) {
         if Arc::ptr_eq(&self.caps, &caps) {
             return;
@@ -172,11 +174,11 @@ impl State {
         woken.filter_map(|id| self.waiters.remove(&id)).collect()
     }
 
-    /// When the task has to look again.
+    /// When the background task has to run again.
     pub(super) fn next_change(&self, now: Timestamp) -> Option<Timestamp> {
         let as_owner = self.tenure.as_ref().and_then(|tenure| {
             if !tenure.term.may_call() {
-                // Nothing announces that the lease is back.
+                // No notification comes when the lease is back, so poll for it.
                 return (!self.caps.is_empty()).then(|| now.after(limits::CAP_RETRY));
             }
             let at_once = self.holder.has_news().then_some(now);

@@ -1,4 +1,5 @@
-//! What holds up the calls of a tool, for readers of runs. Nothing here adds a gate.
+//! Reports what delays the calls of a tool (an open breaker, a rate limit or a pause), so that views of a run can show
+//! why a step waits. It only reads the existing gates, and never creates one.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -23,7 +24,7 @@ pub(crate) struct Holdup {
 pub(crate) struct Holdups {
     /// Only the endpoints whose calls are held up.
     pub(crate) endpoints: HashMap<Arc<str>, Holdup>,
-    /// For all other calls.
+    /// What holds up the calls to any other endpoint.
     pub(crate) others: Holdup,
 }
 
@@ -42,7 +43,7 @@ impl Gates {
     pub(crate) fn holdups(&self, now: Timestamp) -> Holdups {
         let mut inner = self.lock();
         let mut holdups = Holdups::default();
-        // With endpoints, the tool's own gate is not that of a call whose endpoint is unknown.
+        // If the tool has endpoints, its own gate says nothing about a call whose endpoint is unknown.
         if inner.endpoints.is_empty() || inner.own.breaker.mode() == Mode::ForcedOpen {
             holdups.others = Holdup::of(&mut inner.own, now);
             return holdups;

@@ -33,7 +33,7 @@ pub struct DailyCost {
 }
 
 impl DailyCost {
-    /// Nothing on the day of this time.
+    /// Zero usage for the day that contains this time.
     pub fn none_at(time: Timestamp) -> Self {
         Self {
             day: time.0.div_euclid(DAY_MICROS),
@@ -57,7 +57,7 @@ impl DailyCost {
 struct CostRow {
     tenant: Tenant,
     used: DailyCost,
-    /// A random number. Without it, the store would take the same sum from two nodes for one repeated write.
+    /// A random nonce. Without it, the store would mistake equal sums from two nodes for a single repeated write.
     write: u64,
 }
 
@@ -72,7 +72,7 @@ struct Unwritten {
 pub(crate) struct Costs {
     store: Arc<dyn RunStore>,
     unwritten: Mutex<Unwritten>,
-    /// Held while costs move from memory to the store. It has the day on which old rows were last removed.
+    /// Locked while costs move from memory to the store. The value is the day on which old rows were last removed.
     writing: tokio::sync::Mutex<i64>,
 }
 
@@ -121,7 +121,7 @@ impl Costs {
         }
     }
 
-    /// Adds what this node has counted to the rows. What fails waits for the next turn.
+    /// Adds the costs that this node has counted to the tenants' rows. A failed write is tried again next time.
     pub(crate) async fn write_all(self: &Arc<Self>) {
         let mut swept = self.writing.lock().await;
         let costs = std::mem::take(&mut self.lock().costs);
@@ -177,7 +177,7 @@ impl Costs {
         Ok(())
     }
 
-    /// What is in the store, of all tenants or only of one.
+    /// The stored costs of all tenants, or of only one.
     pub(crate) async fn written(
         &self,
         only: Option<&Tenant>,
@@ -191,7 +191,7 @@ impl Costs {
         Ok(rows.map(|row| (row.tenant, row.used)).collect())
     }
 
-    /// What this node has not begun to write.
+    /// The costs that this node has counted but not begun to write.
     pub(crate) fn unwritten(&self) -> BTreeMap<Tenant, DailyCost> {
         self.lock().costs.clone()
     }

@@ -9,8 +9,8 @@ use crane_store::{Error, codec};
 
 use super::Tenants;
 
-/// The tenants of runs that were looked up, which takes reading all of a run's bytes. An id can be used again after
-/// retention, so the time of creation is a part of the key.
+/// Caches the tenants of stored runs, since a lookup reads all of a run's bytes. An id can be used again after
+/// retention, so the time of creation is part of the key.
 #[derive(Debug, Default)]
 pub(super) struct KnownRuns(Mutex<HashMap<(RunId, Timestamp), Tenant>>);
 

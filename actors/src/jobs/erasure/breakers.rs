@@ -10,7 +10,8 @@ use crate::tools::rows;
 
 const REPLACEMENT: &str = "the message was removed when runs were erased";
 
-/// Does that for the last erasure that this node knows of, once: in its memory, and in the rows of its shards.
+/// Replaces the error messages from before the latest erasure that this node knows of, in memory and in the rows of its
+/// shards. Each erasure is handled once.
 pub(crate) async fn clear_last_errors(services: &Services) -> Result<(), Error> {
     let Some(until) = services.erasures.unhandled() else {
         return Ok(());

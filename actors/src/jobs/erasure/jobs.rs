@@ -1,4 +1,4 @@
-//! What all nodes know of the jobs: which tenants are being erased, and when anything was erased last.
+//! The shared rows that tell all nodes which tenants are being erased, and when the last erasure finished.
 //!
 //! A tenant's row names the job, and counts only while that has not ended. So a job that fails or is cancelled blocks
 //! nobody.
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::support::clock::Clock;
 use crate::support::shared_rows::SharedRows;
 
-/// The name of the row of the job that has finished last. No tenant has it.
+/// The key of the row for the job that finished last. No tenant has this name.
 const LAST: &str = "";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,7 +30,7 @@ pub(crate) struct Erasures {
     rows: SharedRows<Row>,
     store: Arc<dyn RunStore>,
     clock: Clock,
-    /// The end of the last job for which this node has done its own part.
+    /// The end time of the last job after which this node did its own cleanup.
     handled: AtomicI64,
 }
 

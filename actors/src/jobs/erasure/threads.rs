@@ -1,4 +1,6 @@
-//! The part of a turn of the job that erases threads, and the turns of single runs.
+//! The part of an erasure job that deals with threads: it erases whole threads, or single runs that may belong to one.
+//! A thread is identified by its `line`. The type `Turn` is one iteration of the job, whereas a thread's *turn* is one
+//! of its runs.
 
 use crane_core::tool::ToolError;
 use crane_core::{RunId, limits};
@@ -26,7 +28,7 @@ impl Turn<'_> {
         }
         while !self.is_over() {
             let remains = erasing::remains(services, line).await.map_err(failed)?;
-            // The runs first, since only these rows lead to them.
+            // Erase the runs first, since they can be found only through these rows.
             if !self.erase_runs(&remains.runs()).await? {
                 break;
             }
@@ -60,7 +62,7 @@ impl Turn<'_> {
         }
     }
 
-    /// Erases one run, which may be a turn. Returns whether nothing is left.
+    /// Erases one run, which may be a turn of a thread. Returns whether nothing is left.
     pub(super) async fn erase_run(&mut self, run: RunId) -> Result<bool, ToolError> {
         match erasing::line_of(self.services, run).await.map_err(failed)? {
             Some(line) => self.erase_turn(line, run).await,
@@ -74,10 +76,10 @@ impl Turn<'_> {
         let scan = erasing::scan(services, line, turn).await.map_err(failed)?;
         let joined = Vec::from_iter(scan.runs.iter().copied().filter(|run| *run != turn));
         self.scan = Some(scan);
-        // The turn last, so that another attempt finds the others.
+        // Erase the turn last, so that a retry can still find the other runs.
         for run in joined.into_iter().chain([turn]) {
             let is_own = erasing::line_of(services, run).await.map_err(failed)? == Some(line);
-            // After retention its forks may be left, or another run may have its id.
+            // If retention deleted the run, its forks may remain, or an unrelated run may have its id.
             let is_foreign = !is_own && !self.existing(&[run]).await?.is_empty();
             if self.is_over() || !is_foreign && !self.erase_runs(&[run]).await? {
                 return Ok(false);
@@ -97,7 +99,7 @@ impl Turn<'_> {
         Ok(forgotten.unwrap_or_default())
     }
 
-    /// Removes what threads keep of these runs. Returns the files that this has named.
+    /// Removes what threads keep about these runs. Returns the files that the removed data referred to.
     pub(super) async fn forget_turns(&mut self, runs: &[RunId]) -> Result<Released, ToolError> {
         let mut files = Released::new();
         if erasing::has_threads(self.services).await.map_err(failed)? {

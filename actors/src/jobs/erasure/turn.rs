@@ -1,4 +1,5 @@
-//! One turn of the job that erases.
+//! One iteration, or *turn*, of an erasure job. Until its time is up, it finds the remaining runs and their
+//! descendants, aborts the unfinished ones, and erases them with their files and audit notes.
 
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
@@ -31,7 +32,7 @@ pub(super) struct Turn<'a> {
     runs: Arc<dyn Runs>,
     until: Instant,
     pub(super) counts: Counts,
-    /// Whether the threads of the runs are erased as a whole.
+    /// Whether a whole tenant is being erased, in which case its threads are erased as a whole and not run by run.
     is_of_tenant: bool,
     /// Where a thread keeps the turn that is being erased.
     pub(super) scan: Option<Scan>,
@@ -56,10 +57,11 @@ impl<'a> Turn<'a> {
         self.remove_files(&condemned.map_err(failed)?).await
     }
 
-    /// Has all nodes forget what they may have kept of the erased runs, and this one at once.
+    /// Announces the erasure, so that all nodes drop what they may have kept of the erased runs. This node does so at
+    /// once.
     pub(super) async fn finish(&self, job: RunId) -> Result<(), ToolError> {
         self.services.erasures.announce(job).await.map_err(failed)?;
-        // A webhook that has become no run has no known tenant either.
+        // A webhook that started no run has no known tenant, so every note that may quote one is removed.
         let may_quote = |note: &AuditNote| {
             note.kind == AuditKind::Hook && RefusalReason::may_quote(&note.action)
         };
@@ -79,7 +81,7 @@ impl<'a> Turn<'a> {
         let mut known = roots.to_vec();
         loop {
             let mut family = self.existing(roots).await?;
-            // Also from those that are gone: one of them may have been forked just before.
+            // Include the descendants of runs that are already erased, since one may have been forked just before.
             let descendants = self.descendants(known.clone()).await?.into_iter();
             family.extend(descendants.filter(|found| !roots.contains(&found.run)));
             if family.is_empty() {
@@ -113,7 +115,7 @@ impl<'a> Turn<'a> {
         if !self.stop(family).await? {
             return Ok(false);
         }
-        // The last generation first, so that another attempt finds the rest from the first.
+        // Erase the youngest generation first, so that a retry can still find the rest from the roots.
         for page in family.rchunks(limits::ERASED_RUNS) {
             if self.is_over() {
                 return Ok(false);
@@ -140,7 +142,7 @@ impl<'a> Turn<'a> {
         let services = self.services;
         let label = services.tenants.label();
         let label = label.ok_or_else(|| ToolError::permanent("tenants.label is not set"))?;
-        // Again, for a job that is retried.
+        // Register the job again, in case it is being retried.
         services.erasures.begin(name, job).await.map_err(failed)?;
         services
             .remove_subscriptions_with(label, name)
@@ -173,7 +175,7 @@ impl<'a> Turn<'a> {
             }
             may_be_active = page.iter().any(|found| !found.status.is_ended());
             if !may_be_active {
-                // Earlier releases have not given the label to all runs that were made from these.
+                // Earlier releases did not give the tenant's label to all descendants of these runs.
                 let ids: HashSet<RunId> = page.iter().map(|found| found.run).collect();
                 let mut others = self.descendants(ids.iter().copied().collect()).await?;
                 others.retain(|found| !ids.contains(&found.run));
@@ -200,7 +202,7 @@ impl<'a> Turn<'a> {
         let mut jobs = Vec::new();
         for found in self.find(query).await? {
             let run = self.services.load(found.run).await.map_err(failed)?;
-            // Any run can have these labels.
+            // Any run can have these labels, so check that this one really is a job.
             let Some(accepted) = run
                 .filter(|run| !run.traits().has_tenant)
                 .and_then(|run| run.accepted)
@@ -257,13 +259,14 @@ impl<'a> Turn<'a> {
             }
         }
         if !waves.is_empty() {
-            // For the deliveries that report these ends, which must be found as well.
+            // Wait for the notifications that report these ends, since their deliveries must be found as well.
             tokio::time::sleep(limits::ABORT_PAUSE).await;
         }
         Ok(true)
     }
 
-    /// Erases ended runs with all that belongs to them alone. What can be found only through them goes first.
+    /// Erases ended runs and everything that belongs only to them. Data that can be found only through the runs is
+    /// erased first.
     async fn erase(&mut self, page: &[LabeledRun]) -> Result<(), ToolError> {
         let store = self.services.store.as_ref();
         let runs: Vec<RunId> = page.iter().map(|found| found.run).collect();
@@ -282,7 +285,7 @@ impl<'a> Turn<'a> {
         store.erase(runs).await.map_err(failed)?;
         self.counts.runs += page.len();
         self.services.metrics.erased.increment(page.len() as u64);
-        // A store in memory responds without a pause.
+        // An in-memory store never yields, so let other tasks run.
         tokio::task::yield_now().await;
         self.remove_files(&named).await
     }
@@ -347,7 +350,8 @@ fn waves(runs: &[LabeledRun]) -> Vec<Vec<RunId>> {
     waves
 }
 
-/// The failure of a turn. The store's own words name files of the node, so they go to the log.
+/// Converts an error into the failure of a turn. The store's message names files of the node, so it goes only to the
+/// log.
 pub(super) fn failed(error: impl Into<ReadError>) -> ToolError {
     match error.into() {
         ReadError::Store(Error::Unsuitable(problem)) => ToolError::permanent(problem),

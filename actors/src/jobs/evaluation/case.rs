@@ -1,4 +1,5 @@
-//! The step of one case: it starts the replay and the scorers one after the other, each with the money that is left.
+//! The step that evaluates one case, which is a recorded run. It starts the replay and then each scorer, and gives each
+//! the part of the case's budget that is left.
 
 use crane_core::budget::{BudgetKind, NO_PRICE};
 use crane_core::evaluation::{Case, Finished, Order, Scores, Side, Task, add_scores};
@@ -18,7 +19,7 @@ use crate::workers::catalog;
 
 /// Why the work on a case stops early.
 enum Stop {
-    /// The money of the task is not enough.
+    /// The task's budget is used up.
     Starved,
     /// The case cannot be evaluated, for this reason.
     Problem(String),
@@ -32,7 +33,7 @@ impl From<ToolError> for Stop {
     }
 }
 
-/// Carries out a task of an evaluation, or finds what an earlier attempt has done of it.
+/// Evaluates the case of one task, and reuses the runs that an earlier attempt started for it.
 pub(super) async fn run(
     services: &Services,
     runs: &dyn Runs,
@@ -170,7 +171,7 @@ impl CaseWork<'_> {
         Box::pin(self.part(part, request)).await
     }
 
-    /// The scores of a run. A scorer that fails is named in `reason`, unless that has one.
+    /// Runs all scorers on a run. A scorer that fails is named in `reason`, unless `reason` is already set.
     async fn scores(&mut self, run: &Record, reason: &mut Option<String>) -> Result<Scores, Stop> {
         let mut scores = Scores::new();
         if run.status != RunStatus::Completed {
@@ -179,7 +180,7 @@ impl CaseWork<'_> {
         let (services, evaluation) = (self.services, self.evaluation);
         for (number, plan) in self.order.scorers.iter().enumerate() {
             let part = Part::Scorer(number, run.run_id);
-            // The submission reports a store that fails.
+            // If the store fails here, the submission below reports it.
             drop(catalog::learn_for(services, plan).await);
             let request = |usd| scorer::request(services, (evaluation, plan), run, usd);
             let ended = Box::pin(self.part(part, request)).await?;
@@ -197,7 +198,8 @@ impl CaseWork<'_> {
         Ok(scores)
     }
 
-    /// One run of the case, when it has ended. `request` asks for it, given what it may spend.
+    /// Starts one run of the case unless it exists, and returns its record when it has ended. `request` builds the
+    /// request from the remaining budget.
     async fn part(
         &mut self,
         part: Part,
@@ -206,7 +208,7 @@ impl CaseWork<'_> {
         let (name, spent) = (part.name(), self.finished.spent.0);
         let usd = self.task.usd.map(|usd| Usd(usd.0.saturating_sub(spent)));
         let first = part.id(self.evaluation, false);
-        // The first task of the case has paid for it.
+        // Reuse the run that the case's first task already paid for.
         if self.task.is_repeat && self.exists(first).await? {
             let record = self.record(first, &name).await?;
             if !self.is_starved(part, &record, Usd(0)).await? {

@@ -1,5 +1,5 @@
-//! The orders of the evaluations that a node is working on. An order lists all cases, so it is too large to be part of
-//! the input of each step, or to be parsed by each.
+//! Caches the *orders* (checked requests) of the evaluations that a node is working on. An order lists all cases, so it
+//! is too large to be part of each step's input, or to be parsed by each step.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};

@@ -1,4 +1,5 @@
-//! A rehearsal is an evaluation of open runs. It has a step for each, which starts a replay for each open function.
+//! A *rehearsal* tests whether unfinished runs could continue on new code. It is an evaluation with one step for each
+//! run, which replays each of the run's unfinished workflow functions and gives a verdict.
 
 use std::sync::LazyLock;
 
@@ -14,7 +15,8 @@ use crate::mail::runs::{Runs, Standing};
 use crate::mail::submit::{Derived, Request, SubmitError};
 use crate::triggers::source::Source;
 
-/// A node of an earlier release knows none of these inputs, and so cannot take it for an evaluation that calls models.
+/// The plan of a rehearsal. A node of an earlier release knows none of these step inputs, and so cannot mistake it for
+/// an evaluation that calls models.
 pub(super) static PLAN: LazyLock<Json> = LazyLock::new(|| {
     let retry = json!({ "max_attempts": limits::EVALUATION_ATTEMPTS, "max": "10s" });
     let step = |id: &str, input: Value| json!({ "id": id, "tool": TOOL, "input": input, "retry": retry, "timeout": "24h" });
@@ -45,7 +47,7 @@ pub(super) struct RunRehearsal<'a> {
 }
 
 impl RunRehearsal<'_> {
-    /// Finds the verdict, or what an earlier attempt has done for it.
+    /// Determines the verdict for the run, and reuses the replays that an earlier attempt started.
     pub(super) async fn judge(&self) -> Result<Rehearsed, ToolError> {
         let mut worst = Rehearsed::new(self.source, Verdict::Continues, None);
         let (functions, obstacle) = match Box::pin(self.functions()).await {
@@ -128,7 +130,7 @@ impl RunRehearsal<'_> {
         Ok(rehearsed)
     }
 
-    /// Waits for the end of a replay. False if no worker wants it, though there has been time to start one.
+    /// Waits for a replay to end. Returns false if no worker serves it, although there has been time to start one.
     async fn is_served(&self, id: RunId) -> Result<bool, ToolError> {
         loop {
             let waited = || self.services.clock.now().since(self.since);

@@ -1,4 +1,4 @@
-//! The request for the run of a scorer.
+//! Builds the request for the run of a *scorer*, which is a plan that scores one run in an evaluation.
 
 use crane_core::budget::BudgetKind;
 use crane_core::evaluation::{SCORED_LABEL, scorer_input};
@@ -20,7 +20,7 @@ pub(super) fn request(
     usd: Option<Usd>,
 ) -> Request {
     let (mut input, mut plan) = (scorer_input(scored), scorer.clone());
-    // The submission reports what is wrong with a plan.
+    // If the plan is invalid, the submission reports that later.
     if let Ok(compiled) = services.check_plan(scorer) {
         if let Value::Object(members) = &mut input {
             members.retain(|name, _| {

@@ -1,4 +1,4 @@
-//! The progress of a run's steps, as it is sent.
+//! A subscription to the live progress reports of a run's steps.
 
 use std::sync::Arc;
 

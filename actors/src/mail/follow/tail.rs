@@ -1,4 +1,5 @@
-//! The events of a run in batches, as they are: for readers that pass them on.
+//! Streams a run's events in batches (*pieces*) without folding them, for readers that only pass them on. Stored events
+//! come from the store, and new ones from the *hub*, which broadcasts them in memory.
 //!
 //! A reader that is slower than its run gets [`TailItem::Lagged`] and delays nobody: it holds one piece,
 //! and the hub forgets batches when [`limits::STREAM_BACKLOG`] newer ones have come.
@@ -21,13 +22,13 @@ use crate::tools::services::Services;
 /// What a reader gets next.
 #[derive(Clone, Debug)]
 pub enum TailItem {
-    /// The events that follow on what it has.
+    /// The next events after those that the reader has.
     Events(Piece),
-    /// Text of running attempts, if it has asked for text.
+    /// Streamed text of running attempts, if the reader asked for text.
     Text(Vec<StepDelta>),
-    /// It was too slow for the run. Nothing is lost: from where it is, the store has the rest.
+    /// The reader was too slow for the run. Nothing is lost, since the store has the remaining events.
     Lagged,
-    /// The current round of the run has ended, and it has every event.
+    /// The current round of the run has ended, and the reader has every event.
     Ended,
 }
 
@@ -37,7 +38,7 @@ impl TailItem {
     }
 }
 
-/// Events that follow on each other, with what is needed to show them.
+/// Consecutive events, with what is needed to show them.
 #[derive(Clone, Debug)]
 pub struct Piece {
     /// The events; not empty.
@@ -54,26 +55,26 @@ pub struct Piece {
 #[derive(Debug)]
 pub struct Tail {
     services: Arc<Services>,
-    /// The term of the run's shard, if it may end.
+    /// This node's ownership of the run's shard, if that can end.
     term: Option<Arc<ShardTerm>>,
     subscription: Subscription,
     run: RunId,
     /// The last event that was handed out or skipped.
     seen: Seq,
-    /// Whether that one ended a round.
+    /// Whether the event `seen` ended a round.
     ended: bool,
     plan: Option<Arc<Plan>>,
     graph: Arc<Graph>,
     rounds: Rounds,
     /// Read from the store and not handed out yet.
     ready: Vec<Record>,
-    /// Whether the store holds more behind that.
+    /// Whether the store has more events after those in `ready`.
     behind: bool,
-    /// For the values of each piece; `None` leaves them as they are stored.
+    /// Limits the values that are shown in each piece; `None` leaves them as they are stored.
     budget: Option<ValueBudget>,
     /// The last event that was stored when the reader came.
     came_at: Seq,
-    /// Tells the run from a later one with its id.
+    /// The run's time of creation, which distinguishes it from a later run with the same id.
     created_at: Timestamp,
     text: TextReader,
 }
@@ -235,7 +236,7 @@ impl Tail {
                 return Ok(TailItem::Ended);
             }
             let received = tokio::select! {
-                // What was published before the end of the term counts, and text never makes a reader lag.
+                // Events published before this node lost the shard come first, and text never makes a reader lag.
                 biased;
                 received = self.subscription.recv() => received,
                 () = over(self.term.as_deref()) => return Err(ReadError::NotOwner(self.run.shard())),
@@ -263,7 +264,8 @@ impl Tail {
         }
     }
 
-    /// What of a batch of the hub follows on what was handed out.
+    /// The part of a published batch that directly follows the last returned event. After a gap, it returns `None` and
+    /// sets `behind`.
     fn fresh(&mut self, batch: Arc<EventBatch>) -> Option<Arc<EventBatch>> {
         let Some(first) = batch.records().first().map(|record| record.seq) else {
             self.behind = true;
@@ -277,7 +279,7 @@ impl Tail {
         if first == next {
             return Some(batch);
         }
-        // It was on its way while the store was read.
+        // The batch was published while the store was being read, so it overlaps with known events.
         let rest: Vec<Record> = batch
             .records()
             .iter()
@@ -287,14 +289,14 @@ impl Tail {
         (!rest.is_empty()).then(|| Arc::new(EventBatch::new(rest)))
     }
 
-    /// Reads what the store holds behind what was handed out.
+    /// Reads the stored events after the last returned one.
     async fn read_store(&mut self) -> Result<(), ReadError> {
         // All that the hub has published until now is in the store: this reader starts without a backlog.
         self.subscription.skip();
         let image = self.services.store.load(self.run).await?;
         match image.filter(|image| image.summary.created_at == self.created_at) {
             Some(image) => self.take(&image, self.seen),
-            // Its retention has ended.
+            // Retention has deleted the run.
             None => {
                 self.behind = false;
                 self.ended = true;
@@ -303,7 +305,7 @@ impl Tail {
         }
     }
 
-    /// Skips the events up to `after` and keeps a piece of those behind.
+    /// Skips the events up to `after`, and keeps as many of the following ones as make one piece.
     fn take(&mut self, image: &RunImage, after: Seq) -> Result<(), ReadError> {
         self.behind = false;
         let mut records = codec::decode_from(&image.events.bytes, self.seen);

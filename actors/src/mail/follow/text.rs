@@ -1,4 +1,5 @@
-//! Places the text of attempts between the events that one reader gets: after the start, and before the end.
+//! Interleaves the text that running attempts stream with the events that one reader gets. An attempt's text comes
+//! after its `step_started` and before the event that ends it.
 
 use std::collections::BTreeMap;
 
@@ -62,7 +63,7 @@ impl TextReader {
         self.changes.is_some().then(|| self.cursor.clone())
     }
 
-    /// The reader has this event now.
+    /// Records that the reader received this event.
     pub(super) fn note(&mut self, record: &Record) {
         let ended = match (&record.event, record.step) {
             (Event::StepStarted { .. }, Some((step, _))) => self.running.insert(step, record.seq),
@@ -101,7 +102,7 @@ impl TextReader {
             changes.skip();
             let pieces = self.take_all(texts, seen);
             match &mut self.changes {
-                // To have missed changes means the same as one change.
+                // Missed notifications count as one, since the text is read again anyway.
                 Some(changes) if pieces.is_empty() => _ = changes.recv().await,
                 _ => return pieces,
             }

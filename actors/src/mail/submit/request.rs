@@ -1,4 +1,5 @@
-//! A request for a new run as its sender has made it, before any check.
+//! The request for a new run as its sender made it, before any check. Several of these types are serialized for other
+//! nodes, so their form must stay compatible.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +25,7 @@ pub struct Trigger {
     pub is_backlog: bool,
 }
 
-/// A run message: a goal in words or a plan.
+/// A request for a new run, with a goal in words or a plan.
 #[derive(Clone, Debug, Default)]
 pub struct Request {
     /// The goal in words; exactly one of `prompt`, `plan`, `stored_plan` and `workflow` is given.
@@ -33,8 +34,8 @@ pub struct Request {
     pub plan: Option<Value>,
     /// A plan that is already parsed, as [`crate::Runtime::parsed_plan`] finds it. It is given in place of `plan`.
     pub parsed_plan: Option<ParsedPlan>,
-    /// The stored plans that `plan` uses, as [`crate::Runtime::complete`] finds them. The client has not sent
-    /// them: a repeated request is the same also when they were replaced.
+    /// The stored plans that `plan` uses, as [`crate::Runtime::complete`] finds them. The client did not send them, so
+    /// a repeated request counts as the same even if they were replaced.
     pub used_plans: Option<UsedPlans>,
     /// A stored plan.
     pub stored_plan: Option<NamedPlan>,
@@ -48,7 +49,7 @@ pub struct Request {
     pub trigger: Option<Trigger>,
     /// Values that overlay the plan's `input`, a JSON object.
     pub input: Option<Value>,
-    /// What the run is made of instead of a prompt or a plan.
+    /// Set if the node builds the run itself, such as a fork or a job, in place of a prompt or a plan.
     pub derived: Option<Box<Derived>>,
     /// Refuses a fork that may repeat calls whose outcome is unknown. It does not change the fork, so a repeated
     /// request is the same with or without it.
@@ -67,31 +68,31 @@ pub struct Request {
     /// with the same id never creates a second run. Without it and without a key, the node chooses
     /// one of a shard that it owns.
     pub id: Option<RunId>,
-    /// The first order of its parent, for a child run. It is never sent to another node in this form.
+    /// For a child run, its parent's first instruction (*order*). It is never sent to another node in this form.
     pub order: Option<Box<ParentOrder>>,
     /// When the run starts, if not at once, and what it does to a thread. Earlier releases must never get it.
     pub terms: Option<Box<Terms>>,
 }
 
-/// What few requests have. Sent to other nodes as it stands here.
+/// Options that few requests have. This struct is serialized for other nodes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct Terms {
     /// The run is due this long after it was accepted.
     pub delay: Option<Duration>,
-    /// Or at this time. One in the past is no delay.
+    /// The time at which the run is due, as an alternative to `delay`. A time in the past is no delay.
     pub at: Option<Timestamp>,
     /// The run is a turn of this thread, and replaces its state with this one.
     pub state: Option<(Thread, Json)>,
-    /// A page sends the run as this message, and may do so only to the thread with this line. The id of the request is
-    /// that of [`Thread::run_of_message`].
+    /// The chat message that a page sends as this run, and the id (`line`) of the only thread to which it may send. The
+    /// id of the request is that of [`Thread::run_of_message`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<(RunId, Sent)>,
     /// Who has asked for the run beside its submitter, as [`crate::Runtime::name_people`] finds them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub people: Option<People>,
-    /// What it gets from the run that causes it.
+    /// What the run inherits from the run that causes it.
     #[serde(skip_serializing_if = "Lineage::is_empty")]
     pub lineage: Lineage,
 }
@@ -106,7 +107,7 @@ pub enum Derived {
         source: RunId,
         /// Another plan than that of the source.
         plan: Option<Value>,
-        /// The steps that it forgets, with all behind them.
+        /// The steps whose results the fork forgets, together with all steps after them.
         from: Vec<String>,
     },
     /// A bulk action; the input of the request describes it.
@@ -117,8 +118,8 @@ pub enum Derived {
         #[serde(default)]
         first: usize,
     },
-    /// An evaluation; the input of the request is what was asked for. A repeated request is the same also when the order
-    /// differs.
+    /// An evaluation. The request's input is what the client asked for, and this is its checked form. A repeated
+    /// request counts as the same even if the checked form differs.
     Evaluation(Box<crane_core::evaluation::Order>),
     /// The job that erases a run or a tenant.
     Erase(crate::mail::submit::subject::Subject),
@@ -127,7 +128,7 @@ pub enum Derived {
         /// The child runs whose steps it may keep.
         sources: Arc<[ChildSource]>,
     },
-    /// A delivery; the input of the request is its message.
+    /// The delivery of a notification; the input of the request is its message.
     Delivery {
         /// The name of its subscription.
         subscription: String,
@@ -236,8 +237,8 @@ impl Request {
         parsed.or(self.plan.as_ref())
     }
 
-    /// Identifies the content of a request; the order of its members does not matter. Of a stored plan its
-    /// name counts: the same request is the same also when the plan was replaced.
+    /// A hash of the request's content, in which the order of members does not matter. A stored plan counts by its
+    /// name, so the hash stays the same if the plan is replaced.
     pub(crate) fn fingerprint(&self) -> u128 {
         let mut canonical = json!({
             "prompt": self.prompt,
@@ -249,7 +250,8 @@ impl Request {
         if let Some(labels) = canonical["labels"].as_object_mut() {
             labels.shift_remove(BOUND_LABEL);
         }
-        // Left out otherwise, as in the requests of runs from before there were stored plans.
+        // The member is left out without a stored plan, so that the hash matches those from before stored plans
+        // existed.
         if let Some(stored) = &self.stored_plan {
             canonical["plan_name"] = json!(stored.name);
         }
@@ -273,7 +275,7 @@ impl Request {
             let people = terms.people.take();
             let lineage = std::mem::take(&mut terms.lineage);
             if people.is_none() && lineage.is_empty() || terms != Terms::default() {
-                // The id of the run stands for the message, which may be repeated with another pass.
+                // The run's id already identifies the message, which may be repeated with another chat pass.
                 terms.message = None;
                 canonical["terms"] = json!(terms);
             }

@@ -1,4 +1,4 @@
-//! What a job erases.
+//! The target of an erasure job: a run, a tenant, a thread, or one turn of a thread.
 
 use crane_core::RunId;
 use serde::{Deserialize, Serialize};

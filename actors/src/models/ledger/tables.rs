@@ -1,4 +1,4 @@
-//! Which table holds an account.
+//! Chooses the table for each account of the ledger, which tracks daily budgets by label.
 //!
 //! PostgreSQL locks a table from a write until its commit, so nodes that book in one table take turns. If the tenant
 //! label is the only one with a budget, its accounts are therefore spread over many tables. All nodes must agree on
@@ -13,7 +13,7 @@ use crane_store::{Error, RowQuery, RunStore, Table, rows};
 use serde_json::json;
 use tokio::sync::Mutex;
 
-/// The tables of a spread day. Stored accounts depend on this number.
+/// The number of tables on a day whose accounts are spread. Stored accounts depend on this number.
 const SPREAD: u8 = 64;
 
 /// The tables of a ledger.

@@ -72,7 +72,7 @@ fn candidates(answer: &str) -> Vec<&str> {
     found
 }
 
-/// The objects up to the first that is broken: a later one may be a part of that.
+/// The JSON objects in a text, up to the first broken one, since a later object may be only a part of that.
 fn objects(mut rest: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
         let mut starts = rest.match_indices('{').map(|(at, _)| &rest[at..]);

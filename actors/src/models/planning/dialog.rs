@@ -24,7 +24,7 @@ use crate::support::error::summary;
 use crate::support::term::ShardTerm;
 use crate::tools::entry::WaitLimit;
 
-/// Fewer than most text has, so that a reservation is rather too large.
+/// A low estimate of bytes per token, so that a reservation errs on the large side.
 const BYTES_PER_TOKEN: usize = 3;
 
 /// The planning of one prompt by models.
@@ -107,7 +107,8 @@ impl Dialog<'_> {
         Err(NoPlan::Invalid(reason(&what, &problem)))
     }
 
-    /// One answer. `models` is a queue: one that fails goes to its end, or leaves it if it would fail again.
+    /// Gets one answer from a model. `models` is a queue: a model that fails moves to its end, or leaves it if it would
+    /// fail again.
     async fn ask(
         &self,
         models: &mut Vec<Arc<str>>,

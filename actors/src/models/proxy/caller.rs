@@ -1,7 +1,8 @@
-//! The headers of a client that decide who pays: which of them an entry forwards, and the warnings for the others.
+//! Handles the headers with which a client of the model proxy identifies its account, such as an API key. A model's
+//! *entry* in the configuration decides which of them are forwarded, and dropping the others causes warnings.
 //!
-//! Architecture Invariant: their values are in memory only. A request gets them behind its digest, so no run stores them,
-//! and a caller with a new key still gets its recorded answers.
+//! Architecture Invariant: their values are in memory only. They are added to a request after its digest is computed,
+//! so no run stores them, and a caller with a new key still gets its recorded answers.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -36,7 +37,7 @@ const PLACEHOLDER: &str = "crane-adds-the-key";
 /// Hexadecimal digits of the fingerprint of a key.
 const KEY_DIGITS: usize = 16;
 
-/// What the owner of a run needs of the headers of a client. It has no `Debug`, since it has credentials.
+/// The client's headers that the node which owns the run needs. It has no `Debug`, since it contains credentials.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct CallerHeaders {
@@ -44,7 +45,7 @@ pub(crate) struct CallerHeaders {
     pub(crate) after: Option<String>,
     /// The tools that work only on the function's own state, and so need no step; with commas between.
     pub(crate) state_tools: Option<String>,
-    /// How long it waits for an answer; zero if it does not say.
+    /// How long the client waits for an answer; zero if it does not say.
     pub(crate) timeout: Duration,
     /// The fingerprint of its key, unless that is the placeholder.
     key: Option<String>,
@@ -103,7 +104,8 @@ impl CallerHeaders {
     }
 }
 
-/// What must be hidden of the headers that the caller of a request has forwarded to this model; empty without any.
+/// The secret values among the headers that a caller forwarded to this model, which must be hidden; empty if there are
+/// none.
 pub(crate) fn own_secrets(model: &dyn Model, request: &ProxyRequest) -> Vec<String> {
     let own = request.headers.iter();
     let own = own.filter(|(name, _)| model.forward_headers().contains(name));
@@ -120,7 +122,8 @@ pub(crate) fn own_secrets(model: &dyn Model, request: &ProxyRequest) -> Vec<Stri
 pub(crate) struct ReplacedKeys(Mutex<HashMap<Arc<str>, String>>);
 
 impl ReplacedKeys {
-    /// Notes a request that the entry of this name sends with its `own` headers, and warns of what it drops.
+    /// Returns warnings about the caller's headers and key that the entry `name` drops. `own` has the entry's
+    /// configured headers.
     pub(crate) fn follow(
         &self,
         name: &Arc<str>,

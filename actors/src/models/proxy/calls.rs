@@ -1,4 +1,6 @@
-//! What a run actor keeps of the proxy: the requests that its run has not answered, and the responses of running calls.
+//! A run actor's state for the model proxy: the requests that its run has not answered yet, and the responses of calls
+//! in progress. The run machine sees only a digest of each request, and refers to the full one by a number, its
+//! *ticket*.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,7 +23,7 @@ use crate::support::memory::Charge;
 #[derive(Debug)]
 pub(crate) struct HeldRequest {
     pub(crate) parsed: ParsedRequest,
-    /// Its longest time, by its model and its client.
+    /// The timeout of the request, derived from its model and its client.
     pub(crate) timeout: Duration,
     pub(crate) wires: Arc<dyn Wires>,
     pub(crate) prefixes: Option<Arc<PrefixHold>>,
@@ -51,7 +53,7 @@ impl Asking {
 #[derive(Debug)]
 pub(crate) struct ProxyWork {
     pub(crate) request: Arc<HeldRequest>,
-    /// The limit of the answer that is put into it.
+    /// The limit on the answer's length, which is written into the forwarded request.
     pub(crate) limit: Option<u64>,
     pub(crate) response: LiveResponse,
 }
@@ -69,7 +71,7 @@ pub(crate) struct ProxyCalls {
 #[derive(Debug)]
 struct RunningCall {
     response: LiveResponse,
-    /// Until a step actor takes it.
+    /// The request to forward, until a step actor takes it.
     work: Option<Box<ProxyWork>>,
 }
 
@@ -89,7 +91,8 @@ impl ProxyCalls {
         self.asking.insert(asking.ticket, asking);
     }
 
-    /// Follows a turn: pairs the calls that it starts with their requests, and returns its answers with those who wait.
+    /// Processes the result of a turn: pairs the calls that it started with their requests, and returns its answers
+    /// with the channels of their clients.
     pub(crate) fn decided(
         &mut self,
         effects: &[Effect],
@@ -100,7 +103,8 @@ impl ProxyCalls {
                 self.start(start);
             }
         }
-        // One without a known key comes again. All others are matched, also if they wait for room.
+        // A request with an unknown key will be sent again. All others now have their position in the run, even if they
+        // have to wait.
         for (ticket, answer) in &answers {
             if *answer == ProxyAnswer::UnknownKey {
                 self.arriving.remove(ticket);

@@ -1,4 +1,5 @@
-//! Which entry of `[models]` serves a request.
+//! Chooses the configured model, an *entry* of `[models]`, that serves a request to the model proxy. A *wire* is a
+//! provider's request format.
 
 use std::sync::Arc;
 
@@ -19,8 +20,8 @@ pub(crate) struct Wanted<'a> {
     pub(crate) origin: Option<&'a str>,
 }
 
-/// The entry with that name or model, else one with `*`. Entries at the origin come first, and while there is one, no
-/// `*` of another provider gets the request. Of equal entries the first is taken.
+/// Chooses the entry with the requested name or model, or else one with `*`. Entries at the request's origin are
+/// preferred, and if there is one, no `*` of another provider gets the request. Among equal entries, the first wins.
 pub(crate) fn choose(
     entries: &[(Arc<str>, ModelLocation)],
     wanted: Wanted<'_>,

@@ -18,7 +18,7 @@ type Program = (Option<Arc<str>>, Arc<str>);
 pub(crate) struct Fallbacks(Mutex<HashSet<Program>>);
 
 impl Fallbacks {
-    /// Follows a turn: notes the fallbacks that the run has taken, and marks the proxied calls that have one.
+    /// After a turn, notes the fallbacks that the run took, and marks the proxied calls that are known to have one.
     pub(crate) fn follow(&self, run: &mut Run, effects: &mut [Effect]) {
         let replaced = run.take_replaced_models();
         let calls = effects.iter_mut().filter_map(|effect| match effect {

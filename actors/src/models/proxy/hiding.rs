@@ -1,4 +1,5 @@
-//! Hides secrets in the pieces of a response, also one that a stream spreads over several events.
+//! Hides secrets in a proxied response, even if a stream splits a secret over several events. A *piece* is one event of
+//! the stream. A *fragment* is its part of a string that the client joins, and a `Strand` tracks one such string.
 //!
 //! A piece without a secret stays as it is, byte for byte. One that ends with what may be the beginning of a secret
 //! waits for the next.
@@ -16,21 +17,22 @@ use crate::ports::wires::{Fragment, Piece};
 /// The filter of one response.
 pub(super) struct PieceFilter<'a> {
     secrets: &'a Secrets,
-    /// The strings that the last event with fragments has added to.
+    /// The strings that the latest event with fragments extended.
     strands: BTreeMap<(String, u64), Strand>,
     waiting: Vec<Piece>,
 }
 
 struct Strand {
     filter: TextFilter,
-    /// Its fragments that wait, each with the position of its piece.
+    /// The fragments that are held back, each with the index of its piece in `waiting`.
     fragments: Vec<(usize, Fragment)>,
-    /// What the filter has made of them.
+    /// The text of those fragments, with secrets hidden.
     shown: String,
 }
 
 impl Strand {
-    /// Makes its fragments read what the filter has made of them, with what that holds back if the string `is_whole`.
+    /// Rewrites the waiting fragments to match the filtered text. If the string `is_whole`, that includes what the
+    /// filter still holds back.
     fn settle(&mut self, waiting: &mut [Piece], is_whole: bool) {
         let (fragments, mut shown) = (take(&mut self.fragments), take(&mut self.shown));
         if is_whole {
@@ -82,7 +84,8 @@ impl<'a> PieceFilter<'a> {
         ready
     }
 
-    /// Returns the pieces that have waited. Unless the answer `is_whole`, they lose what may begin a secret.
+    /// Returns the pieces that are still held back. Unless the answer `is_whole`, a possible beginning of a secret is
+    /// removed from their end.
     pub(super) fn finish(&mut self, is_whole: bool) -> Vec<Piece> {
         for strand in take(&mut self.strands).values_mut() {
             strand.settle(&mut self.waiting, is_whole);

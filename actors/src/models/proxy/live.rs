@@ -1,4 +1,4 @@
-//! The response to one request in the memory of its node, which any number of readers follow.
+//! Buffers the response to one proxied request in memory, where any number of readers can follow it as it arrives.
 //!
 //! ```text
 //!   provider ──> | shown ................ | held back |
@@ -129,7 +129,8 @@ impl LiveResponse {
         self.prepare(|buffer| buffer.outcome = Some(outcome));
     }
 
-    /// Tells readers the outcome, which is durable; without one, the request was cut off for this reason.
+    /// Shows readers the outcome, which is now durable. If none was recorded, the request counts as cut off for the
+    /// reason `otherwise`.
     pub(crate) fn release(&self, otherwise: RefusalKind) {
         self.end(|buffer| {
             buffer

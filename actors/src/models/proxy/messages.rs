@@ -1,4 +1,5 @@
-//! What the node that gets a request exchanges with the owner of its run. Nodes send these as JSON, so they only grow.
+//! The model proxy's messages between the node that receives a request and the node that owns its run. Nodes send them
+//! as JSON, so fields can be added but not changed or removed.
 
 use std::fmt;
 
@@ -12,7 +13,7 @@ use sha2::{Digest as _, Sha256};
 use super::caller::CallerHeaders;
 use crate::ports::wires::ProxyRequest;
 
-/// Whom the address of a request names.
+/// The workflow function that sent a request, as the request's URL identifies it.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct ProxySender {
     /// The task of the function.
@@ -21,7 +22,7 @@ pub struct ProxySender {
     pub(crate) key_sha256: String,
     /// The id of the local call around the request.
     pub(crate) parent: Option<String>,
-    /// An owner of an earlier release ignores them.
+    /// The client's headers. A node of an earlier release ignores them.
     #[serde(default)]
     pub(crate) headers: CallerHeaders,
 }
@@ -54,7 +55,7 @@ impl ProxySender {
         })
     }
 
-    /// The sender with what `header` tells of its request: its key, its account, the request that it follows, and the
+    /// Adds what the request's headers say: the client's key, its account, the request that this one follows, and the
     /// headers that entries of `[models]` have `forwarded`.
     ///
     /// # Errors
@@ -75,14 +76,14 @@ impl fmt::Debug for ProxySender {
     }
 }
 
-/// A request with all that Crane reads beside it.
+/// A proxied request, with the metadata that Crane reads from its URL and headers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ProxyCall {
     /// Who sends it.
     pub sender: ProxySender,
     /// The base URL that its client has aimed at.
     pub origin: Option<String>,
-    /// An id that its repeats have, too.
+    /// The id of the request, which stays the same when it is repeated.
     pub id: String,
     /// Whether its client says that it is a repeat.
     pub is_retry: bool,
@@ -130,7 +131,7 @@ pub enum RefusalKind {
 }
 
 impl Refusal {
-    /// One with its own text.
+    /// A refusal with a custom message.
     pub fn new(kind: RefusalKind, message: impl Into<String>) -> Self {
         let message = message.into();
         Self { kind, message }

@@ -1,7 +1,8 @@
-//! Keeps equal requests in the order in which their function has made them, whichever way each takes to the run.
+//! Keeps identical requests to the model proxy in the order in which a workflow's function made them, even if they
+//! reach the run by different routes.
 //!
-//! The run gives equal requests their recorded answers in the order in which it gets them. So a request names the one
-//! before it, and waits here until that has its place.
+//! The run gives identical requests their recorded answers in the order of arrival. So a request names its predecessor,
+//! and waits here until that one is *placed*, which means that the run has taken it in.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,13 +13,13 @@ use tokio::sync::watch;
 
 use super::messages::ProxySender;
 
-/// The latest requests of a node that have their places, or are awaited.
+/// The node's latest requests that are placed, or that another request is waiting for.
 #[derive(Debug, Default)]
 pub(crate) struct Arrivals(Mutex<Recent>);
 
 #[derive(Debug, Default)]
 struct Recent {
-    /// `None` for one that has its place. Dropping the sender wakes those that wait for it.
+    /// The value is `None` once the request is placed. Dropping the sender wakes the requests that wait for it.
     by_id: HashMap<u128, Option<watch::Sender<()>>>,
     oldest_first: VecDeque<u128>,
 }
@@ -53,12 +54,12 @@ impl Arrivals {
 }
 
 impl Arrival {
-    /// From now on, no request can get to the run before this one.
+    /// Marks the request as placed: from now on, no other request can reach the run before it.
     pub(crate) fn note_placed(&self) {
         self.0.lock().insert(self.1, None);
     }
 
-    /// Waits until it has its place. Returns false if that takes too long.
+    /// Waits until this request is placed. Returns false if that takes too long.
     pub(crate) async fn wait(&self) -> bool {
         if let Some(mut placed) = self.subscribe() {
             drop(tokio::time::timeout(limits::PROXY_AFTER_WAIT, placed.changed()).await);

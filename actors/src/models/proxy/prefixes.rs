@@ -1,6 +1,8 @@
-//! What the node has read of the conversations of its runs, so that it reads only what a request adds to one.
+//! Caches parsed conversations for the model proxy. Each request of an agent repeats the whole conversation, so the
+//! node keeps the parsed beginning, a *prefix*, and parses only what the next request adds.
 //!
-//! Architecture Invariant: a request is read the same with and without a prefix, and gets only those of its own run.
+//! Architecture Invariant: a request is parsed to the same result with and without a prefix, and uses only prefixes of
+//! its own run.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -29,7 +31,8 @@ impl std::fmt::Debug for Kept {
     }
 }
 
-/// Keeps the prefixes of one run. Its requests and its actor have it, so nothing outlives them.
+/// Keeps the prefixes of one run in the cache. Only the run's requests and its actor hold it, so no prefix outlives
+/// them.
 #[derive(Debug)]
 pub(crate) struct PrefixHold(Arc<Prefixes>);
 
@@ -64,7 +67,7 @@ impl Prefixes {
         all.remove(place).map(|kept| (kept.prefix, kept.hidden))
     }
 
-    /// Keeps a prefix in place of as many others as it needs the room of.
+    /// Caches a prefix, and evicts the oldest ones to make room for it.
     pub(crate) fn keep(
         &self,
         run: RunId,
@@ -91,20 +94,21 @@ impl Prefixes {
     }
 }
 
-/// The texts of a digest in their order, each before and after its secrets were hidden.
+/// Caches the masking of a request: the texts of its digest in order, each before and after its secrets were hidden.
 #[derive(Default)]
 pub(crate) struct Hidden {
     /// The fingerprint of the secrets that were known then.
     secrets: u128,
     pieces: Vec<[Json; 2]>,
     arguments: Vec<[Json; 2]>,
-    /// About what it takes beyond the prefix that it is kept with.
+    /// The approximate memory that this takes in addition to its prefix.
     bytes: usize,
 }
 
 impl Hidden {
-    /// Hides secrets and links in what the run stores of the next request. Its hashes stay, and the provider gets it as
-    /// it came. A text is not searched again while it has its place and the secrets are the same.
+    /// Hides secrets and links in the parts of the next request that the run stores. The hashes stay, and the provider
+    /// gets the request unchanged. A text is not searched again if it is at the same position and the secrets are the
+    /// same.
     pub(crate) fn hide_in(&self, secrets: &Secrets, digest: &mut RequestDigest) -> Self {
         let (fingerprint, mut bytes) = (secrets.fingerprint(), 0);
         let mut hide = |earlier: &[[Json; 2]], place: usize, json: &mut Json| {

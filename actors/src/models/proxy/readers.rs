@@ -1,4 +1,5 @@
-//! The responses that other nodes are reading, each for one client.
+//! Keeps proxied responses for readers on other nodes. When a client is connected to another node than its run's owner,
+//! that node polls here for the next bytes.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};

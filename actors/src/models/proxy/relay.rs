@@ -19,7 +19,7 @@ use crate::ports::wires::{Piece, ProxyResponse};
 #[derive(Debug)]
 pub(crate) struct Relayed {
     pub(crate) head: ResponseHead,
-    /// What it means.
+    /// The response, interpreted as a completion or a failure.
     pub(crate) result: Result<Completion, ModelFailure>,
 }
 

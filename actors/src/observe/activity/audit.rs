@@ -1,7 +1,9 @@
-//! The audit log: a row for each entry in a shared table, so that it outlives the node that wrote it.
+//! The audit log records restarts, takeovers, changes of breakers, and *orders*, which are the commands of people and
+//! clients. Each entry is a row in a shared table, so that it outlives the node that wrote it.
 //!
 //! Nothing waits for these writes, and an entry is read from memory until it is stored. Each kind has its own bound, so
-//! a tool that panics all day pushes out no order. Answers have their own as well, since a chat has many.
+//! a tool that panics all day pushes out no order. Answers to questions have their own bound as well, since a chat has
+//! many.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -143,9 +145,9 @@ struct Backlog {
     records: Vec<AuditRecord>,
     is_writing: bool,
     last: Timestamp,
-    /// By section, the entries to be written until old ones are removed.
+    /// For each section of the log, how many more entries are written before old ones are removed.
     until_pruned: BTreeMap<&'static str, usize>,
-    /// A minute, and the failures in it.
+    /// The current minute and the number of failures in it, to limit how many are recorded.
     failures: (i64, usize),
 }
 
@@ -289,7 +291,7 @@ impl AuditLog {
     }
 
     async fn write(&self, rows: BTreeMap<String, Option<Json>>) -> Result<(), Error> {
-        // The reserve of a full disk is for runs.
+        // On a full disk, the reserved space is kept for runs.
         self.store.refusing().map_or(Ok(()), Err)?;
         commit(
             &*self.store,
@@ -339,7 +341,7 @@ impl AuditLog {
 }
 
 impl AuditQuery {
-    /// The entries that it asks for, each once, newest first.
+    /// Filters `records` by this query, removes duplicates, and sorts them newest first.
     pub fn select(&self, mut records: Vec<AuditRecord>) -> Vec<AuditRecord> {
         records.retain(|record| {
             self.kinds.contains(&record.note.kind)

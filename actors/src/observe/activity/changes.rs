@@ -1,6 +1,7 @@
-//! Which runs of this node have changed, each once, in the order of their last changes.
+//! A change feed of this node's runs. It lists each changed run once, in the order of their latest changes.
 //!
-//! A reader has a position and no queue. While nobody reads, a change costs one atomic load.
+//! A reader keeps a position in the feed, and has no queue of its own. While nobody reads, a change costs one atomic
+//! load.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -64,7 +65,8 @@ impl ChangeLog {
             .fetch_max(now.after(limits::CHANGES_KEPT).0, Ordering::SeqCst)
             < now.0
         {
-            // Positions begin at the time, so that those of an earlier process are too old as well.
+            // Positions start from the current time, so that a position from an earlier process counts as too old as
+            // well.
             let floor = now.0.max(recent.last + 1);
             *recent = Recent {
                 floor,

@@ -1,4 +1,5 @@
-//! The events that are orders of people. The API, links, MCP and the command line all lead to them.
+//! Turns the events that record a person's command or answer (an *order*) into notes for the audit log. Working from
+//! events covers the API, links, MCP and the command line alike.
 
 use crane_core::event::{AddedEvent, Settled};
 use crane_core::plan::WaitFor;
@@ -15,7 +16,7 @@ pub(super) fn of(run: &Run, record: &Record, batch: &[Record]) -> Option<AuditNo
                 .step
                 .is_some_and(|(step, _)| run.executor(step).sends_entries()) =>
         {
-            // One of three words, and the decision on which a second payment may depend.
+            // The answer is one of three words, and is worth logging because a second payment may depend on it.
             let step = run.address(record.step?.0)?;
             (
                 ANSWER,
@@ -25,7 +26,7 @@ pub(super) fn of(run: &Run, record: &Record, batch: &[Record]) -> Option<AuditNo
         Event::SignalReceived { name, data, .. } => {
             let (wait, address) = match record.step {
                 Some((step, _)) => (run.wait(step), run.address(step)?.to_string()),
-                // It is early, and its step may not be in the run yet.
+                // The signal arrived early, so its step may not be in the run yet.
                 None => {
                     let id = name.split('@').next()?;
                     (
@@ -65,7 +66,8 @@ pub(super) fn of(run: &Run, record: &Record, batch: &[Record]) -> Option<AuditNo
     })
 }
 
-/// A person's answer about a call in doubt. A look-up can fail a call too, so that counts only with a name.
+/// Describes a person's answer about a call in doubt. An automatic look-up can also fail a call, so that outcome counts
+/// only if the event names a person.
 fn settlement(run: &Run, record: &Record) -> Option<String> {
     let AddedEvent::CallSettled { how, .. } = record.event.added_event()? else {
         return None;
@@ -75,7 +77,8 @@ fn settlement(run: &Run, record: &Record) -> Option<String> {
         .then(|| format!("the call in doubt {step} was {}", how.as_str()))
 }
 
-/// The data of a large decision is stored apart, so the events that follow it have to show the outcome.
+/// Whether an answer is an approval. The data of a large answer is stored apart, so the outcome is then read from the
+/// events that follow.
 fn is_approved(data: &Json, record: &Record, batch: &[Record]) -> Option<bool> {
     if data.reference().is_none() {
         return Some(data.to_value()["approved"] == true);

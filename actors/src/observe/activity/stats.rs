@@ -1,7 +1,7 @@
-//! Figures over time, counted from durable events. Times are seconds since 1970.
+//! Statistics of runs and calls over time, counted from durable events. Times are seconds since 1970.
 //!
 //! Totals are kept by the second for an hour and then by the minute; calls of tools by the minute and then by the hour.
-//! A slot exists only if something has happened in it. Everything can be added up, also over nodes.
+//! A time bucket (*slot*) exists only if something happened in it. Everything can be added up, also across nodes.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -37,7 +37,7 @@ pub struct Totals {
 pub struct CallStats {
     /// The number of calls that failed.
     pub failures: u64,
-    /// All of them by their microseconds, rounded to four significant bits.
+    /// A histogram of all calls by their duration in microseconds, rounded to four significant bits.
     durations: BTreeMap<u64, u64>,
 }
 
@@ -148,20 +148,20 @@ pub struct StatsRange {
     pub points: i64,
 }
 
-/// The figures of a [`StatsRange`].
+/// The statistics for a [`StatsRange`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StatsReport {
     /// By the number of the period, from 0.
     pub points: BTreeMap<i64, Totals>,
     /// Of all periods together.
     pub tools: BTreeMap<ToolName, CallStats>,
-    /// The latest start of its nodes: what that node did before is missing.
+    /// The latest start time among the reporting nodes. What that node did before then is missing.
     #[serde(default)]
     pub since: i64,
 }
 
 impl StatsReport {
-    /// Adds the figures of another node.
+    /// Adds the statistics of another node.
     pub fn merge(&mut self, other: &Self) {
         for (point, totals) in &other.points {
             self.points.entry(*point).or_default().add(totals);
@@ -171,7 +171,7 @@ impl StatsReport {
     }
 }
 
-/// The figures of a node since its start, for a day at most.
+/// The statistics of a node since its start, for a day at most.
 #[derive(Debug, Default)]
 pub struct StatsLog(
     Mutex<(Series<Totals, 1, 60>, Series<ByTool, 60, 3_600>)>,
@@ -209,7 +209,7 @@ impl StatsLog {
         }
     }
 
-    /// The figures of these periods.
+    /// The statistics for these periods.
     pub fn report(&self, range: StatsRange) -> StatsReport {
         let (totals, tools) = &*self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut report = StatsReport {

@@ -1,8 +1,8 @@
-//! Numbers that are counted here and shown to the recorder when somebody looks.
+//! Atomic counters that are copied to the metrics recorder only when somebody reads the metrics.
 //!
-//! Counting straight into the recorder costs several atomic operations on a shared line for each
-//! count, and nobody could read the number back. Here a count is one addition; the API reads the
-//! same number that a scrape is given, so that the two cannot differ.
+//! Counting straight into the recorder costs several atomic operations on a shared cache line for each count, and
+//! nobody could read the number back. Here a count is one addition. The API reads the same number that a scrape gets,
+//! so the two cannot differ.
 
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
@@ -82,7 +82,7 @@ impl Mean {
         self.count.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// In seconds; 0 of nothing.
+    /// The mean in seconds; 0 if nothing was recorded.
     pub(crate) fn seconds(&self) -> f64 {
         let count = self.count.load(Ordering::Relaxed).max(1);
         self.micros.load(Ordering::Relaxed) as f64 / 1e6 / count as f64

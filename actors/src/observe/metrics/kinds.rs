@@ -10,8 +10,8 @@ use tokio::time::Instant;
 use super::count::{Count, Depth};
 use super::{ActorKind, FailureKind};
 
-/// Of so many messages to run actors the handling of one is measured. There are several for each
-/// step, and measuring one costs about as much as sending it.
+/// One in this many messages to run actors is timed. There are several for each step, and timing one costs about as
+/// much as sending it.
 const SAMPLED: u64 = 16;
 
 /// How an actor failed.
@@ -23,7 +23,7 @@ pub struct Failure {
     pub actor: String,
     /// The run it worked for, if it did for a single one.
     pub run: Option<RunId>,
-    /// With what.
+    /// The error or the message of the panic.
     pub reason: String,
 }
 

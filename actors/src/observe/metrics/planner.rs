@@ -1,4 +1,4 @@
-//! What came of prompts.
+//! Metrics of planning: how many prompts got a plan, from which source, and at what cost.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -18,7 +18,7 @@ pub(crate) enum TaskOutcome {
     Released,
     /// A result came after the end of its attempt.
     Stale,
-    /// It never arrived at its worker.
+    /// The task never arrived at its worker, and was handed out again.
     GivenAgain,
     /// A function has left its worker until one of its calls ends.
     Suspended,

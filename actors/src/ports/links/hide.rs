@@ -1,4 +1,5 @@
-//! Hides links in what tools return: each has its placeholder again, of whichever step and run it is.
+//! Keeps answer links out of the record. A link contains a signature (*proof*) that lets anybody answer a run, so each
+//! one in a tool's output is replaced with its placeholder, whichever step and run it belongs to.
 
 use crane_core::run::{LINK, LinkPlace};
 use serde_json::Value;
@@ -74,7 +75,7 @@ fn token_at(text: &str) -> Option<(usize, LinkPlace)> {
     let is_part = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
     let length = text.bytes().take_while(is_part).count();
     let words = text.get(..length)?.match_indices('.').map(|(at, _)| at);
-    // The last that can be one: a sentence may continue behind the link.
+    // Take the last word that can be a proof, since a sentence may continue after the link.
     let proof = words.skip(1).filter(|at| {
         let proof = text.get(at + 1..at + 1 + PROOF_CHARS);
         proof.is_some_and(is_proof)
@@ -84,7 +85,7 @@ fn token_at(text: &str) -> Option<(usize, LinkPlace)> {
     Some((proof + 1 + PROOF_CHARS, place))
 }
 
-/// Where the address of a node begins that a text ends with; the end of the text if it has none there.
+/// If the text ends with the address of a node, the offset at which that begins; otherwise the length of the text.
 fn address_at(text: &str) -> usize {
     let schemes = [
         "http:", "https:", "http%3A", "https%3A", "http%3a", "https%3a",

@@ -48,7 +48,7 @@ impl Links {
         self.sealer(store).await?.seal(purpose, content)
     }
 
-    /// What seals tokens without waiting for the store.
+    /// Returns a `Sealer`, which seals tokens without waiting for the store.
     pub(crate) async fn sealer(&self, store: &dyn RunStore) -> Result<Sealer, Error> {
         Ok(Sealer(*self.key.get_or_try_init(|| made(store)).await?))
     }

@@ -12,8 +12,8 @@ use tokio::time::Instant;
 
 use super::{valid, value_of_file};
 
-/// Runs a program with its arguments, and returns what it has printed. An error is the predicate of a sentence, and
-/// has nothing of the output. Dropping the future ends the program.
+/// Runs a program with its arguments, and returns what it printed. An error is worded to follow a subject in a
+/// sentence, and contains none of the output. Dropping the future ends the program.
 pub type RunCommand = fn(Vec<String>) -> BoxFuture<'static, Result<Vec<u8>, String>>;
 
 /// A command and its latest value, which its clones share.

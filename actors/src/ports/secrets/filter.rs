@@ -19,7 +19,7 @@ pub(crate) struct TextFilter {
     masker: Arc<RwLock<Arc<Masker>>>,
     /// The end of the text, which may be the beginning of a secret.
     pending: String,
-    /// Bytes of that which were passed on.
+    /// How many bytes of `pending` were already passed on.
     passed: usize,
 }
 
@@ -62,7 +62,7 @@ impl TextFilter {
     }
 }
 
-/// Where a link begins that may continue behind the text; otherwise the end of the text.
+/// The offset of a link that may continue in the next piece; otherwise the length of the text.
 fn partial_link_at(text: &str) -> usize {
     let is_open =
         |at: &usize| text.len() - at < LINK_BYTES && !text[*at..].contains(char::is_whitespace);

@@ -1,4 +1,5 @@
-//! Secrets and hooks: a hook is verified only with secrets whose settings name it.
+//! Controls which secrets a webhook endpoint (*hook*) may use to verify signatures: only those whose settings name that
+//! hook.
 
 use std::collections::BTreeMap;
 

@@ -8,7 +8,7 @@ use serde_json::Value;
 /// What stands in place of a secret.
 pub(super) const MASK: &str = "***";
 
-/// The most values that are hidden: with those of the configuration, the former ones of files and commands.
+/// The maximum number of values to hide, counting the configured ones and the earlier values of files and commands.
 const VALUES: usize = 1_000;
 /// The most bytes of those former values. The search takes several hundred times as much memory.
 const FORMER_BYTES: usize = 128 << 10;
@@ -20,7 +20,7 @@ const ENCODED_CHARS: usize = 8;
 #[derive(Default)]
 pub(super) struct Masker {
     values: Vec<String>,
-    /// So many of the first values are never forgotten.
+    /// How many values at the start of `values` are never evicted.
     lasting: usize,
     /// The values in all their [`forms`].
     forms: Vec<String>,
@@ -52,14 +52,14 @@ impl Masker {
         }
     }
 
-    /// One that never forgets these values.
+    /// A masker that never evicts these values.
     pub(super) fn lasting(values: Vec<String>) -> Self {
         let mut masker = Self::new(values);
         masker.lasting = masker.values.len();
         masker
     }
 
-    /// One that finds another value as well, in place of the oldest if there are too many.
+    /// A masker that also finds `value`, and drops the oldest value if there are too many.
     pub(super) fn with(&self, value: &str) -> Self {
         let (lasting, former) = self.values.split_at(self.lasting);
         let mut bytes = 0;
@@ -75,7 +75,7 @@ impl Masker {
         }
     }
 
-    /// One that finds all its values and these.
+    /// A masker that finds these values in addition to its own.
     pub(super) fn including(&self, mut values: Vec<String>) -> Self {
         values.extend_from_slice(&self.values);
         Self::new(values)
@@ -104,7 +104,7 @@ impl Masker {
         crane_core::proxy::fingerprint(&text)
     }
 
-    /// Where a value begins that may continue behind the text; otherwise the end of the text.
+    /// The offset of a secret that may continue after the end of the text; otherwise the length of the text.
     pub(super) fn partial_at(&self, text: &str) -> usize {
         self.forms
             .iter()
@@ -158,7 +158,7 @@ impl Masker {
         Some(output)
     }
 
-    /// The value with the values hidden in all strings, keys and numbers.
+    /// Hides the secrets in all strings, keys and numbers of a JSON value.
     pub(super) fn value(&self, value: Value) -> Value {
         if self.patterns.is_none() {
             return value;
@@ -185,7 +185,7 @@ pub(super) fn is_encoded(text: &str) -> bool {
     chunks.any(|chunk| chunk.iter().fold(false, note))
 }
 
-/// Where the longest end of `text` begins that is the beginning of `whole`.
+/// The offset of the longest suffix of `text` that is a prefix of `whole`.
 pub(super) fn partial_at(text: &str, whole: &str) -> usize {
     let (text, whole) = (text.as_bytes(), whole.as_bytes());
     (text.len().saturating_sub(whole.len())..text.len())
@@ -214,8 +214,8 @@ fn finder(patterns: &[impl AsRef<[u8]>]) -> Option<AhoCorasick> {
 /// The value as it may stand in an answer: as it is, in JSON inside a string, in base64.
 fn forms(value: &str) -> Vec<String> {
     let mut forms = vec![value.to_owned(), escaped(value)];
-    // Three bytes become four characters, so it depends on the place of the value which ones. Those
-    // at its ends have bits of its neighbors and are left out.
+    // Base64 turns three bytes into four characters, so the encoding depends on the value's offset. The characters at
+    // its ends contain bits of its neighbors, and are left out.
     for (before, skipped) in [(0, 0), (1, 2), (2, 3)] {
         let mut bytes = vec![0; before];
         bytes.extend_from_slice(value.as_bytes());

@@ -31,8 +31,8 @@ impl Credentials {
 }
 
 impl Secrets {
-    /// For one request: what hides the present secrets and these values as well; `None` without any. The node itself does
-    /// not learn them, or one caller's values would change the answers of all others.
+    /// Returns secrets for one request that also hide these values; `None` if there are no values. The node's own
+    /// secrets stay unchanged, or one caller's values would change the answers of all others.
     pub(crate) fn including(&self, values: Vec<String>) -> Option<Self> {
         (!values.is_empty()).then(|| Self {
             masker: Arc::new(RwLock::new(Arc::new(self.masker().including(values)))),
@@ -114,7 +114,7 @@ impl Secrets {
         }
     }
 
-    /// Hides what these strings spell together. Without a secret they stay as they are.
+    /// Hides secrets that span these strings when they are joined. Without a secret, the strings stay as they are.
     fn mask_across(&self, mut pieces: Vec<&mut String>) {
         let whole = String::from_iter(pieces.iter().map(|piece| piece.as_str()));
         if pieces.len() > 1

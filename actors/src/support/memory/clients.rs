@@ -1,12 +1,13 @@
-//! The part of the memory that depends on clients, who may be many and slow.
+//! Limits the memory that large requests and responses take, so that many or slow clients cannot stop runs.
 //!
 //! ```text
 //!   reading ── has become large ──> room beside unsent responses? ──> a turn ──> copies, encodes ──> unsent
 //! ```
 //!
-//! A reader learns only bit by bit how much it needs. So it waits once, for one of a few turns, and then finishes without
-//! waiting again. It waits for slow clients outside of the node's queue, and all that clients take is a charge, never a
-//! hold. They can therefore delay other large readers, but stop no run.
+//! A reader, which builds a response, learns only gradually how much it needs. So it waits once, for one of a few
+//! permits (*turns*), and then finishes without waiting again. It waits for slow clients outside of the node's queue
+//! for memory. What clients take is only counted (a `Charge`), and never reserved (a `Hold`). They can therefore delay
+//! other large readers, but stop no run.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -24,10 +25,10 @@ tokio::task_local! {
 
 #[derive(Debug)]
 pub(super) struct Clients {
-    /// No hold is older than this.
+    /// A time before all holds. A hold with this time goes first in the queue.
     start: Instant,
     turns: Arc<Semaphore>,
-    /// For reads of rows whose size is not known.
+    /// Limits concurrent reads of rows whose size is not known.
     probes: Semaphore,
     /// Bytes of the large responses that clients have not taken yet.
     unsent: watch::Sender<usize>,
@@ -57,11 +58,11 @@ impl Drop for Transfer {
     }
 }
 
-/// Who takes a response.
+/// The recipient of a response.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Taker {
     Client,
-    /// It has a share that clients cannot fill.
+    /// A worker, which has a share of the memory that clients cannot fill.
     Worker,
 }
 
@@ -77,7 +78,8 @@ impl Taker {
 }
 
 impl Hold {
-    /// As [`Hold::cover`], for a response whose size is known. It waits with empty hands while too much is unsent.
+    /// Like [`Hold::cover`], for a response whose size is known. While too much is unsent, it waits without holding
+    /// memory.
     pub(crate) async fn cover_for(&self, taker: Taker, bytes: usize) {
         let memory = &self.0.memory.0;
         let fits = |unsent: &usize| is_apart() || taker.fits(bytes, *unsent, memory.limit);
@@ -193,7 +195,7 @@ pub async fn room(more: usize) -> bool {
     true
 }
 
-/// Reads a row that may be large. If it is, a reader waits for its turn without it, and then reads it again.
+/// Reads a row that may be large. If it is, a reader drops it, waits for its turn, and then reads it again.
 pub(crate) async fn row<E, F>(read: impl Fn() -> F) -> Result<Option<Json>, E>
 where
     F: Future<Output = Result<Option<Json>, E>>,

@@ -1,4 +1,5 @@
-//! Panics that a test injects into the tasks of its own thread.
+//! Test support that makes a supervised background task panic, to check that it is restarted. The state is
+//! thread-local, so a test affects only the tasks on its own thread.
 
 use std::cell::Cell;
 use std::pin::pin;

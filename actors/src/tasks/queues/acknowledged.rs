@@ -1,8 +1,9 @@
-//! The tasks whose outputs have become durable lately. Their workers may still name them, which then costs no read of
-//! the store.
+//! A cache of the tasks whose outputs recently became durable. A worker may still list such a task as held, and the
+//! cache then saves a read of the store.
 //!
-//! A task's id can come again: an idempotency key gives a new run the id of one that retention has removed, and a
-//! database can lose commits. So an entry holds only within its shard's epoch, and until a task with its id is queued.
+//! A task id can be reused: an idempotency key gives a new run the id of a run that retention has removed, and a
+//! database can lose commits. An entry is therefore valid only within its shard's epoch (`ShardTerm`), and only until a
+//! task with the same id is queued.
 
 use std::collections::HashMap;
 use std::sync::Arc;

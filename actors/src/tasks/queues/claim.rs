@@ -1,4 +1,8 @@
-//! Which tasks a poll gets: first those that never arrived, then those of its tools that fit, in fair order.
+//! Chooses the tasks that a worker's poll *claims* from this node. First come the tasks that were sent to the worker
+//! but never arrived. Then come the waiting tasks of its tools whose inputs fit its schemas, in fair order.
+//!
+//! A *function* is a task that executes a workflow's code. A poll also gets the tasks that it must stop, and *news*:
+//! the functions whose runs have changes to fetch.
 
 use std::cell::Cell;
 use std::pin::Pin;
@@ -25,7 +29,7 @@ use crate::tools::entry::CallPermit;
 pub(super) struct Room {
     tool: bool,
     function: bool,
-    /// How many functions it has got from this node.
+    /// How many functions the poll has already taken from this node.
     functions_here: usize,
 }
 
@@ -67,7 +71,7 @@ pub(super) struct Spread<'a> {
 /// What this node has for a poll.
 #[derive(Debug)]
 pub(crate) enum Offer {
-    /// A task, one to stop, or news.
+    /// There is a task to take, a task to stop, or news.
     Ready,
     /// Nothing until one of these resolves.
     Later(Vec<Pin<Box<OwnedNotified>>>),
@@ -119,8 +123,8 @@ impl TaskQueues {
         Offer::Later(subscribed.collect())
     }
 
-    /// Gives tasks to a poll that has `taken` some from other nodes, and takes at `most` so many here. Also returns
-    /// those of them that must be recorded before they leave.
+    /// Gives tasks to a poll. `taken` counts what the poll already took from other nodes, and `most` limits what it
+    /// takes here. Also returns the at-most-once tasks that must be recorded before they are sent.
     pub(crate) fn claim(
         &mut self,
         poll: &PollId,
@@ -181,7 +185,7 @@ impl TaskQueues {
             }
             session.slots -= tools;
             session.workflow_slots = session.workflow_slots.map(|slots| slots - functions);
-            // What is left is for the next poll.
+            // Wakes the next poll for the tasks that remain.
             for served in &session.tools {
                 if let Some(queue) = self.queues.get_mut(&served.name) {
                     queue.offer();
@@ -191,7 +195,7 @@ impl TaskQueues {
         (claimed, unrecorded)
     }
 
-    /// The place of a task that can be given again among the missing ones of a session.
+    /// The index, in the session's `missing` list, of a task that can be sent again.
     fn next_missing(&self, session: &SessionId, room: Room) -> Option<usize> {
         let may_leave = |task: &Task| {
             task.session() == Some(session)
@@ -213,7 +217,7 @@ impl TaskQueues {
             .get(&task.tool)?
             .metrics
             .count(TaskOutcome::GivenAgain);
-        // Its timeout runs from this taking.
+        // The timeout starts again with this delivery.
         let permit = task.holder.as_mut()?.permit.take();
         let was_recorded = task.is_recorded;
         self.hand_to(id, session, permit, now);
@@ -231,7 +235,8 @@ impl TaskQueues {
             waiting: &self.waiting,
             clock: &self.admission.clock,
         };
-        // The lanes are looked at one after another. This is what the session asks of the present one.
+        // The lanes are examined one after another. This holds the tool and the schema that the session requires for
+        // the current lane.
         let asked = Cell::new(None);
         let open = session.tools.iter().filter_map(|served| {
             let queue = self
@@ -252,7 +257,7 @@ impl TaskQueues {
             Some(queue.lanes.open_to(session.group.as_ref(), &session.code))
         });
         let turn = self.waiting.next_in(open.flatten(), |_, (_, id), ()| {
-            // A call of a removed run may still go on under the same name.
+            // A call of a removed run may still be running under the same task id.
             let is_free = !self.overdue.contains_key(id);
             let task = self.tasks.get_mut(id).filter(|_| is_free).zip(asked.get());
             task.is_some_and(|(task, (tool, hash))| suits(task, tool, hash, &mut self.updates))
@@ -260,7 +265,8 @@ impl TaskQueues {
         turn.map(|turn| turn.key.1)
     }
 
-    /// A task for a session that a cap holds back, but that can have the place of one of its lenders.
+    /// A task for the session that a cap (a cluster-wide limit) blocks, but that can borrow the slot of a step which
+    /// waits for it.
     fn next_borrower(&mut self, session: &SessionId, room: Room) -> Option<TaskId> {
         let session = self.sessions.get(session)?;
         session.tools.iter().find_map(|served| {
@@ -300,7 +306,8 @@ impl TaskQueues {
             let task = self.tasks.get_mut(&id)?;
             let queue = self.queues.get_mut(&task.tool)?;
             let (entry, lane) = (&queue.declared()?.entry, queue.lanes.of(task.audience()));
-            // Its gate counts neither the tasks that were taken under an earlier declaration, nor overdue ones.
+            // The tool's gate counts neither tasks that were taken under an earlier declaration nor overdue calls, so
+            // count them here.
             let has_limit = queue.declared()?.record.definition.max_parallel.is_some();
             let has_room = queue.held + queue.overdue < entry.spec().concurrency
                 && !(has_limit && self.admission.caps.is_adopting());
@@ -331,7 +338,8 @@ impl TaskQueues {
         }
     }
 
-    /// Makes a session the holder of a task that an earlier owner has given to it. The call counts, even above a cap.
+    /// Makes a session the holder of a task that the run's previous owner gave to it. The call is counted even if that
+    /// exceeds a cap.
     pub(super) fn leave_with(&mut self, id: TaskId, to: &SessionId, now: Timestamp) -> Option<()> {
         let task = self.tasks.get(&id)?;
         let entry = &self.queues.get(&task.tool)?.tool.as_ref()?.entry;
@@ -390,7 +398,7 @@ fn suits(
     updates: &mut Vec<TaskUpdate>,
 ) -> bool {
     may_leave(task)
-        // The name may have been declared as the other kind since.
+        // Since the task was queued, a tool may have been redeclared as a workflow, or the reverse.
         && task.is_function == tool.is_workflow()
         && hash.is_none_or(|hash| fits(task, tool, hash, updates) == Some(true))
 }

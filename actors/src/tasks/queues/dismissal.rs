@@ -1,4 +1,5 @@
-//! Sessions that are known to be dead, so that nobody waits for their leases.
+//! Remembers *dismissed* sessions, whose worker process is known to be dead. Their tasks count as lost at once, without
+//! waiting for their leases to expire.
 
 use std::collections::HashMap;
 
@@ -10,7 +11,8 @@ use crate::tasks::messages::{Dismissal, TIMED};
 /// When sessions were dismissed. They are remembered for the runs that are loaded later.
 #[derive(Debug, Default)]
 pub(super) struct Dismissed {
-    /// By the name that the worker has chosen; each with the name of its token, or `None` for any token.
+    /// The dismissals by the session name that the worker chose. Each has the name of the API token that it applies to,
+    /// or `None` for any token.
     by_name: HashMap<String, Vec<(Option<String>, Timestamp)>>,
 }
 
@@ -26,7 +28,8 @@ impl Dismissed {
         known.push((dismissal.token.clone(), now));
     }
 
-    /// When a session was dismissed, by its own name or by the one that it has without a suffix `.N` or [`TIMED`].
+    /// When a session was last dismissed, under its own name or under that name without the suffix `.N` or the prefix
+    /// [`TIMED`].
     pub(super) fn at(&self, session: &str) -> Option<Timestamp> {
         if self.by_name.is_empty() {
             return None;
@@ -46,7 +49,7 @@ impl Dismissed {
 }
 
 impl TaskQueues {
-    /// Whether a session was dismissed so lately that requests of it may still be on their way.
+    /// Whether a session was dismissed so recently that its requests may still be in flight.
     pub(super) fn is_dismissed(&self, session: &str, now: Timestamp) -> bool {
         let at = self.dismissed.at(session);
         at.is_some_and(|at| now.since(at) < limits::TASK_LEASE)

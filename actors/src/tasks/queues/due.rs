@@ -1,4 +1,6 @@
-//! What time alone changes: tasks that are not quick, timeouts, leases, sessions that are gone.
+//! The periodic *sweep* of the task queues, which handles everything that depends on time. It has tasks recorded in the
+//! journal once they have waited or run for a while, ends those whose timeout or lease has expired, and forgets the
+//! sessions of workers that are gone.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,16 +21,17 @@ use crate::tasks::token::TaskId;
 pub(crate) enum TaskUpdate {
     /// Record that the task waits, or who holds it.
     Record(TaskId),
-    /// End its attempt like this.
+    /// End the task's attempt with this outcome.
     End(TaskId, Outcome),
     /// Check its large input against the schema with this hash.
     Fit(TaskId, Arc<DeclaredTool>, Arc<str>),
-    /// Offer these versions to a run that has just been held.
+    /// Offer these code versions to a run that was just held because its code diverged from its record.
     Held(RunId, Arc<[ServedVersion]>),
 }
 
 impl TaskQueues {
-    /// Returns what is due. On a node that `is_full`, runs that wait give their slots back at once.
+    /// Runs one sweep, and returns the work to do outside the lock. If the node `is_full`, waiting tasks are recorded
+    /// at once, so that their runs give up their slots.
     pub(crate) fn sweep(&mut self, now: Timestamp, is_full: bool) -> Vec<TaskUpdate> {
         self.follow_clock(now);
         let mut reasons = HashMap::new();
@@ -60,7 +63,8 @@ impl TaskQueues {
             let is_needed = !session.tasks.held.is_empty() || session.code.is_enlisted();
             is_kept || is_needed || now.since(last) < limits::QUICK_TASK
         });
-        // For a rate or a breaker that admits calls again, and for an offer that its poll did not claim.
+        // Offer waiting tasks again: a rate limit or a breaker may admit calls by now, or a poll that was woken did not
+        // claim.
         for queue in self
             .queues
             .values_mut()
@@ -77,7 +81,7 @@ impl TaskQueues {
                 false => {
                     queue.offers.notify_waiters();
                     queue.replay_offers.notify_waiters();
-                    // Those that were told may have gone, or their frontends.
+                    // The sessions that got hints, or their frontends, may be gone. Tell all of them.
                     let is_old = |since| now.since(since) >= limits::TASK_SWEEP;
                     if !queue.listeners.is_empty()
                         && queue.oldest(&self.waiting).is_some_and(is_old)
@@ -90,7 +94,7 @@ impl TaskQueues {
         std::mem::take(&mut self.updates)
     }
 
-    /// Begins all leases again if the node has stood still, or its clock was set.
+    /// Restarts all leases if the node was paused or its clock jumped.
     fn follow_clock(&mut self, now: Timestamp) {
         let before = std::mem::replace(&mut self.swept_at, now);
         if now.since(before) > limits::NODE_PAUSE {
@@ -136,7 +140,8 @@ impl TaskQueues {
             .extend(outcome.map(|outcome| TaskUpdate::End(id, outcome)));
     }
 
-    /// When the last outage has ended that excuses the worker of a task. What can be repeated waits for no partition.
+    /// The end of the last outage that excuses the silence of a task's worker. A network partition counts only for
+    /// tasks that cannot safely be repeated.
     fn outage_end(&self, task: &Task) -> Timestamp {
         match task.is_irreplaceable() {
             true => self.awake_since.max(self.cut_off_at),
@@ -174,7 +179,7 @@ impl TaskQueues {
         lost
     }
 
-    /// The input for its run that records the present state of a task.
+    /// The command that makes the run record the task's current state: waiting, or held by a worker.
     pub(crate) fn state_of(&self, task: &Task, now: Timestamp) -> Command {
         let TaskId { step, attempt, .. } = task.id;
         match &task.holder {
@@ -195,7 +200,7 @@ impl TaskQueues {
     }
 }
 
-/// Decides what is due for a task, and when to look at it again; tasks of its tool wait for `reason`.
+/// Decides what is due for a task, and when to check it again. `reason` is why the tasks of its tool are waiting.
 fn look(task: &mut Task, reason: WaitKind, is_full: bool, now: Timestamp) -> Option<TaskUpdate> {
     task.due = now.after(limits::QUICK_TASK);
     if task.is_ending {

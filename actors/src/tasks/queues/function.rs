@@ -1,4 +1,8 @@
-//! The functions of workflows: who may send entries for one, and the news that wakes its worker.
+//! The queues' handling of *functions*: tasks that execute a workflow's code in a worker.
+//!
+//! A function reports its calls and results to its run in *entries*, and only the session that holds the task may send
+//! them ("speak"). When the run has changes for the function to fetch, the function has *news*, which wakes the
+//! worker's poll.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,9 +21,9 @@ type Speaker = (Option<Arc<str>>, Arc<TaskLease>, Option<Arc<str>>);
 /// The functions of a session whose records have changed since their last entries.
 #[derive(Debug, Default)]
 pub(super) struct News {
-    /// No poll has got these.
+    /// Functions whose news was not yet sent to any poll.
     fresh: BTreeSet<TaskId>,
-    /// These are repeated in every answer, since answers may be lost.
+    /// Functions whose news was sent. It is repeated in every response, since responses may be lost.
     told: BTreeSet<TaskId>,
 }
 
@@ -37,7 +41,7 @@ impl News {
         self.told.remove(&id);
     }
 
-    /// Returns the news that no poll has got.
+    /// Returns the news that was not yet sent, and marks it as sent.
     pub(super) fn tell(&mut self) -> Vec<TaskId> {
         let fresh = Vec::from_iter(std::mem::take(&mut self.fresh));
         self.told.extend(&fresh);
@@ -53,8 +57,9 @@ impl TaskQueues {
         }
     }
 
-    /// The label of the worker, the lease and the code version, if this session may speak for a function. It takes one that an earlier
-    /// owner of the run has given out without a record.
+    /// Checks that a session may send this entry for a function, and returns the worker's label, the lease and the code
+    /// version. If the function is waiting, the run's previous owner gave it out without recording that, and the
+    /// session becomes its holder.
     pub(crate) fn admit(
         &mut self,
         (id, entry): (TaskId, &Entry),
@@ -74,7 +79,7 @@ impl TaskQueues {
             return None;
         }
         task.function.has_spoken = true;
-        // A worker that does not count its entries has none that is known to be a repeat.
+        // If a worker does not number its entries, none of them can be recognized as a repeat.
         task.function.is_fetching |=
             entry.n > task.function.last_entry || entry.n == 0 && task.function.last_entry == 0;
         if entry.n >= task.function.last_entry {
@@ -90,7 +95,7 @@ impl TaskQueues {
         ))
     }
 
-    /// The first entry of a function has recorded who holds it.
+    /// Notes that the journal now shows who holds a function, which its first entry has recorded.
     pub(super) fn follow_taken(&mut self, id: TaskId, lease: &Arc<TaskLease>) {
         if let Some(task) = self.tasks.get_mut(&id).filter(|task| task.is_function) {
             task.is_recorded |= task
@@ -100,8 +105,8 @@ impl TaskQueues {
         }
     }
 
-    /// An entry is answered. Only the answer to a new entry fetches the news: a repeat may be a copy that was delayed,
-    /// for which nobody waits.
+    /// Notes that an entry was answered. Only the answer to a new entry clears the news, because a repeat may be a
+    /// delayed copy whose answer nobody reads.
     pub(crate) fn answered(&mut self, id: TaskId, is_delivered: bool, run: &Run) {
         let Some(task) = self.tasks.get_mut(&id) else {
             return;
@@ -140,9 +145,9 @@ impl TaskQueues {
             .collect()
     }
 
-    /// Takes the functions that did arrive out of the tasks that a poll has not named. Such a function cannot be
-    /// given out again, since its local calls may have run. One poll may be an old one that was delayed; if the
-    /// next one omits it, too, the worker has dropped it.
+    /// Filters the tasks that a poll did not list, removing the functions that have sent entries and so did arrive.
+    /// Such a function cannot be given out again, since its local calls may have run. One omission may come from a
+    /// delayed poll. If the next poll omits the function too, the worker has dropped it, and the attempt is lost.
     pub(super) fn without_spoken(
         &mut self,
         session: &SessionId,

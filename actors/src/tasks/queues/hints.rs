@@ -1,4 +1,6 @@
-//! Which sessions of other frontends are told that this node has something for them.
+//! Tells workers that poll other nodes that this node has work for them. The node that a worker polls is its
+//! *frontend*, which *relays* the worker's session to this node. A *hint* tells the frontend that a claim for that
+//! session would get something here.
 //!
 //! A session is told once, and its frontend remembers that until a claim leaves nothing. A backlog therefore costs no
 //! hints. Each new task earns its queue one *credit*, which is spent on the next session in turn, so a single task
@@ -29,7 +31,8 @@ impl Outbox {
         self.content.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Replaces the earlier reader, for whose response the frontend has stopped waiting.
+    /// Registers a new reader and returns its number. It replaces the previous reader, whose response the frontend no
+    /// longer waits for.
     pub(crate) fn begin_reading(&self) -> u64 {
         let mut content = self.lock();
         content.0 += 1;
@@ -43,12 +46,12 @@ impl Outbox {
     }
 }
 
-/// The way to the frontend of a relayed session.
+/// The channel for hints to the frontend of a relayed session.
 #[derive(Debug)]
 pub(super) struct Remote {
     session: SessionId,
     outbox: Arc<Outbox>,
-    /// What the frontend knows this node to have.
+    /// The kinds of work that the frontend already knows this node has for the session.
     told: Offers,
 }
 
@@ -76,13 +79,14 @@ impl Drop for Remote {
     }
 }
 
-/// The relayed sessions that may wait for a hint about one tool. Others are removed when their turn comes.
+/// The relayed sessions that may be waiting for a hint about one tool. A session that no longer waits is removed when
+/// its turn comes.
 #[derive(Debug, Default)]
 pub(super) struct Listeners {
     sessions: BTreeSet<SessionId>,
-    /// Whose turn it was last.
+    /// The session that had the last turn in the round robin.
     last: Option<SessionId>,
-    /// For how many tasks sessions are still to be told.
+    /// The number of tasks for which hints are still to be sent.
     pub(super) credit: usize,
 }
 
@@ -127,8 +131,8 @@ impl TaskQueues {
         }
     }
 
-    /// The response to a relayed poll that was noted, from which on its frontend gets hints. `None` for any other
-    /// request, and for a session that has ended.
+    /// Builds the response to a relayed poll that was already applied to its session, and starts sending hints to its
+    /// frontend. Returns `None` for any other request, and for a session that has ended.
     pub(crate) fn relay_reply(
         &mut self,
         update: &WorkerUpdate,
@@ -151,7 +155,7 @@ impl TaskQueues {
         let is_over = session.last_poll.open_until.is_none();
         told.notices = is_over || session.has_notices();
         let session_id = id.clone();
-        // The response says all that the earlier hints did.
+        // The response includes everything that earlier hints said, so they are dropped.
         session.remote = Some(Remote {
             session: session_id,
             outbox,
@@ -261,7 +265,8 @@ impl TaskQueues {
         Some(usize::from(session.is_alive(now)) * session.room(is_function).max(1))
     }
 
-    /// Hints at the tasks that never arrived and can be given again by now, and forgets what is gone.
+    /// Sends hints for tasks that never arrived and can now be sent again, and drops stale listeners and unused
+    /// outboxes.
     pub(super) fn sweep_hints(&mut self) {
         if self.outboxes.is_empty() {
             return;

@@ -1,4 +1,8 @@
-//! What follows from the tasks that a worker names, and from those that it omits.
+//! Compares the tasks that a worker says it holds with those that this node gave it.
+//!
+//! A listed task that this node has not given out may come from the run's previous owner, or be unknown here. A task
+//! that a poll omits usually never arrived, and is sent again or requeued. A token is *outdated* if it was issued in a
+//! period that the store has lost in a *rewind*, such as the restore of a backup.
 
 use std::collections::{HashMap, HashSet};
 
@@ -10,7 +14,7 @@ use crate::tasks::messages::{TaskToken, WorkerUpdate};
 use crate::tasks::token::{TaskId, TaskSeal};
 
 impl TaskQueues {
-    /// Whether a token is from the time that a rewind has lost, as far as the queues show that.
+    /// Whether a task token was issued in the period that a rewind has lost, as far as the queues can tell.
     fn is_outdated(&self, token: &str, seal: &TaskSeal) -> bool {
         seal.is_old(token)
             && match TaskId::of(token).and_then(|id| self.task(id)) {
@@ -19,7 +23,8 @@ impl TaskQueues {
             }
     }
 
-    /// Compares what a worker holds with what it was given.
+    /// Compares the tasks that a worker lists with those that it was given. Returns the listed tasks that are unknown
+    /// here or outdated, except those that it already has to stop.
     pub(super) fn compare(
         &mut self,
         update: &WorkerUpdate,
@@ -38,14 +43,14 @@ impl TaskQueues {
         let holding = holding.filter_map(|token| Some((TaskId::of(token)?, token)));
         let holding = holding.filter(|&(id, token)| {
             let is_outdated = self.is_outdated(token, seal);
-            // Only its run can tell whether an old token without a task is its own.
+            // If a token may predate a rewind and has no task here, only its run can tell whether it is still valid.
             old.extend(
                 (is_outdated || seal.is_old(token) && self.task(id).is_none()).then_some(id),
             );
             outdated.extend(is_outdated.then(|| (id, token.clone())));
             !is_outdated && !ending.contains(&id)
         });
-        // A list tells the map its size, so that no key is hashed twice.
+        // Collecting into a `Vec` first lets the map allocate once, so that no key is hashed twice.
         let holding: HashMap<_, _> = HashMap::from_iter(Vec::from_iter(holding));
         let mut unknown = Vec::new();
         for (&id, &token) in &holding {
@@ -76,7 +81,8 @@ impl TaskQueues {
         unknown.append(&mut outdated);
         unknown.retain(|(_, token)| !session.stops.contains_key(token));
         session.held_elsewhere = unknown.len() + relay.map_or(0, |relay| relay.held_elsewhere);
-        // Any other request may have been sent while an answer was on its way.
+        // Only a poll proves that a task is missing. Any other request may have been sent while a response with tasks
+        // was in flight.
         if !is_poll {
             return unknown;
         }
@@ -94,7 +100,8 @@ impl TaskQueues {
         unknown
     }
 
-    /// Keeps the tasks that never arrived for the poll, as far as it has room for them.
+    /// Handles the tasks that a poll omitted. Those that never arrived are kept to be sent again, as far as the poll
+    /// has free slots, and the rest are taken back.
     fn miss(
         &mut self,
         update: &WorkerUpdate,
@@ -103,7 +110,7 @@ impl TaskQueues {
         now: Timestamp,
     ) {
         let missing = self.without_spoken(&update.session, missing);
-        // The store was marked while its worker held it.
+        // The store was marked as rewound while the worker held the task.
         let is_outdated = |task: &Task| {
             task.token
                 .as_ref()
@@ -143,8 +150,8 @@ impl TaskQueues {
         holder.is_some_and(|holder| holder.until <= now && !holder.is_timed())
     }
 
-    /// Puts a task that never arrived into its queue again. One that is at most once stays with its session until
-    /// that closes: the poll that does not name it may be an old one that was delayed.
+    /// Requeues a task that never arrived. An at-most-once task stays with its session until the session closes,
+    /// because the poll that omitted it may be an old, delayed one.
     fn take_back(&mut self, id: TaskId, is_closing: bool, now: Timestamp) {
         self.set_news(id, false);
         self.change(id, |task| {

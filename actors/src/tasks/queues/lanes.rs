@@ -1,5 +1,5 @@
-//! Where the tasks of one tool wait in the node's fair queue: a lane for each group and version of workers, so that no
-//! worker has to look at the tasks of another.
+//! The *lanes* (sub-queues) in which one tool's tasks wait within the node's fair queue. There is a lane for each
+//! worker group and code version, so that a worker never scans tasks that it cannot take.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,20 +10,20 @@ use crane_core::tenant::Tenant;
 use super::roster::SessionCode;
 use super::routes::Route;
 
-/// The group of the workers that may take some tasks, and which of them.
+/// Who may take a task: the worker group, and the route that selects workers within the group.
 pub(super) type Audience = (Option<Arc<str>>, Route);
 
-/// The number of a tool's queue, and who may take these tasks.
+/// Identifies a lane by the number of the tool's queue and by who may take its tasks.
 pub(super) type Lane = (usize, Audience);
 
 /// The lanes of one tool.
 #[derive(Debug)]
 pub(super) struct Lanes {
-    /// For the tasks that any worker may take.
+    /// The lane for tasks that any worker may take.
     common: Lane,
-    /// The others in which tasks wait, each with their number.
+    /// The other lanes that have waiting tasks, each with its count of tasks.
     divided: HashMap<Audience, (Lane, usize)>,
-    /// Where a cap has refused which tenant.
+    /// For each tenant, the lanes in which it is skipped (*parked*) because a cap, a cluster-wide limit, refused it.
     parked: HashMap<Tenant, Vec<Lane>>,
     len: usize,
 }
@@ -51,7 +51,7 @@ impl Lanes {
         }
     }
 
-    /// Counts one that has left it.
+    /// Counts a task that has left a lane.
     pub(super) fn subtract(&mut self, lane: &Lane) {
         self.len -= 1;
         if let Some((_, count)) = self.divided.get_mut(&lane.1) {
@@ -66,7 +66,7 @@ impl Lanes {
         self.parked.entry(tenant.clone()).or_default().push(lane);
     }
 
-    /// Forgets where a tenant is parked, and returns that.
+    /// Removes and returns the lanes in which a tenant is parked.
     pub(super) fn take_parked(&mut self, tenant: &Tenant) -> Vec<Lane> {
         self.parked.remove(tenant).unwrap_or_default()
     }

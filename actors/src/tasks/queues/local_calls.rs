@@ -1,12 +1,15 @@
-//! Caps on the local calls of workflows, which have no tasks. A call that a cap refuses is recorded but not started,
-//! as in a paused run. When its turn comes, its function gets news, finds the call in `ready`, and sends it again.
+//! Applies *caps* (cluster-wide limits) to *local calls*: steps that a workflow's function executes in its own worker,
+//! and that therefore have no task. A call that a cap refuses is recorded but not started, as in a paused run. When its
+//! turn comes, the function is notified (gets *news*), finds the call in the `ready` list of its next answer, and sends
+//! it again.
 //!
 //! ```text
 //!   sent ── refused ──> waiting ── turn ──> granted ── not sent in time ──> due
 //!     └── admitted ──> started <── sent ───────┘
 //! ```
 //!
-//! A call inside of a step also waits for the place of that step or of its function, and takes whichever it gets first.
+//! A nested call can also borrow the slot (a *place*) of the step or function that waits for it, which is its *lender*.
+//! It takes that slot or a free one, whichever comes first.
 
 mod borrowers;
 
@@ -25,25 +28,25 @@ use crate::admission::{Admission, Request};
 use crate::tasks::token::TaskId;
 use borrowers::Borrowers;
 
-/// Where a local call stands with its caps.
+/// The state of a local call with respect to its caps.
 #[derive(Debug)]
 enum State {
-    /// It is in the queue since then.
+    /// The call is waiting in the queue.
     Waiting {
         since: Timestamp,
         _noted: Option<Arc<InnerCall>>,
     },
-    /// It has had its permit since then, and its function has to send it again.
+    /// The call got its permit at this time, and its function has to send it again.
     Granted(Option<Arc<Place>>, Timestamp),
     /// Its function has to send it again, and it has no permit.
     Due,
-    /// It was let through to its run. Until that has answered, it is not known to have started.
+    /// The call was passed on to its run. Until the run has answered, it is not known to have started.
     Admitted(Option<Arc<Place>>),
     Running(Option<Arc<Place>>),
 }
 
 impl State {
-    /// Gives back the rate of a call that was not made.
+    /// Refunds the rate limit for a call that was not made.
     fn discard(self) {
         if let Self::Granted(Some(permit), _) | Self::Admitted(Some(permit)) = self {
             permit.permit.used(None);
@@ -58,7 +61,7 @@ pub(crate) struct LocalCalls {
     /// The ids of the calls that do not wait, so that an answer need not look at the waiting ones.
     active: BTreeSet<Arc<str>>,
     borrowers: Borrowers,
-    /// The places of bodies that go on after their results.
+    /// The slots of calls whose code is still running although their results were reported.
     overdue: Vec<(Arc<str>, Arc<Place>)>,
 }
 
@@ -75,7 +78,7 @@ impl LocalCalls {
         self.calls.remove(call)
     }
 
-    /// Keeps an overdue place for each time that an entry names its call, and frees the others.
+    /// Keeps one overdue slot for each time that an entry lists its call, and frees the others.
     fn keep_overdue(&mut self, named: &[Arc<str>]) {
         let mut named = Vec::from_iter(named);
         self.overdue.retain(|(call, _)| {
@@ -84,7 +87,8 @@ impl LocalCalls {
         });
     }
 
-    /// The places of the bodies that may outlive the task. Those that run do so only if it `is_stopped`.
+    /// The slots of calls whose code may outlive the task: the overdue calls, and also the running ones if the task
+    /// `is_stopped`.
     pub(super) fn outliving(&self, is_stopped: bool) -> Vec<Arc<Place>> {
         let running = self.calls.values().filter_map(|state| match state {
             State::Running(place) if is_stopped => place.as_ref(),
@@ -94,14 +98,14 @@ impl LocalCalls {
         overdue.chain(running).cloned().collect()
     }
 
-    /// Whether the function has to send one of those again that it has reached, now or later.
+    /// Whether the function has reached a call that it still has to send again, now or later.
     fn has_unstarted(&self, unreached: &[Arc<str>]) -> bool {
         let unreached = BTreeSet::from_iter(unreached);
         let mut calls = self.calls.iter();
         calls.any(|(call, state)| !matches!(state, State::Running(_)) && !unreached.contains(call))
     }
 
-    /// Leaves those that run to the next owner of their run.
+    /// Hands the permits of running calls over to the run's next owner.
     pub(super) fn hand_over(self) {
         for state in self.calls.into_values() {
             if let State::Running(Some(permit)) | State::Admitted(Some(permit)) = state {
@@ -117,7 +121,7 @@ pub(super) struct LocalQueue {
     waiting: FairQueue<ToolName, (Timestamp, TaskId, Arc<str>), ()>,
     /// The grants that may not have been used, the oldest first.
     grants: VecDeque<(Timestamp, TaskId, Arc<str>)>,
-    /// The functions that may have borrowers.
+    /// The functions that may have calls waiting to borrow a slot.
     borrowing: BTreeSet<TaskId>,
     waker: CapWaker,
 }
@@ -224,7 +228,7 @@ impl TaskQueues {
         for (call, name, parent) in steps {
             let state = match local.take(call) {
                 Some(State::Granted(permit, _)) => State::Admitted(permit),
-                // The entry is a repeat, and a cap has come since.
+                // The entry is a repeat: the call started before the cap was created.
                 None if run.running_local(id.step, call).is_some() => continue,
                 None | Some(State::Due) => {
                     let (name, queue) = (ToolName::new(&**name), &mut self.local);
@@ -250,11 +254,12 @@ impl TaskQueues {
             }
             local.set(call, state);
         }
-        // Nothing in the journal would wake it.
+        // A function with a withheld call must not be suspended, since no event in the journal would wake it.
         entry.suspend = entry.suspend && !local.has_unstarted(&entry.unreached);
     }
 
-    /// Follows what the run has made of an entry, and lists in its answer the calls whose turn has come.
+    /// Updates the calls' states after the run has processed an entry, and adds the calls whose turn has come to the
+    /// answer.
     pub(crate) fn answer_local(&mut self, id: TaskId, answer: &mut Answer, run: &Run) {
         let task = self.tasks.get_mut(&id);
         let Some(task) = task.filter(|task| !task.function.local.calls.is_empty()) else {
@@ -285,7 +290,7 @@ impl TaskQueues {
                 None => {}
             }
         }
-        // The calls that have ended may have had borrowed places.
+        // The calls that ended may have freed borrowed slots.
         let mut lent = self.lend_places(id);
         lent.retain(|call| {
             answer.status == AnswerStatus::Ok && run.ready_local(id.step, call).is_some()
@@ -387,7 +392,7 @@ impl TaskQueues {
 }
 
 impl TaskQueues {
-    /// Grants the places that the steps of a function can spare, and returns the calls that have got them.
+    /// Lends the spare slots of a function's steps to its waiting calls, and returns the calls that got one.
     fn lend_places(&mut self, id: TaskId) -> Vec<Arc<str>> {
         let (queue, mut granted) = (&mut self.local, Vec::new());
         let Some(task) = self.tasks.get_mut(&id) else {
@@ -420,8 +425,7 @@ impl TaskQueues {
         granted
     }
 
-    /// Grants the places that the steps of all functions can spare. Each function whose calls get a place is given
-    /// news.
+    /// Lends the spare slots of all functions' steps, and notifies each function whose calls got one.
     fn lend_all_places(&mut self) {
         for id in self.local.borrowing.clone() {
             if !self.lend_places(id).is_empty() {

@@ -1,5 +1,6 @@
-//! Calls that go on after a timeout or a cancellation has ended their attempts, as a function in a thread does. They
-//! keep their places under `max_parallel` and under caps for as long as their workers name them.
+//! Tracks *overdue* calls, whose code keeps running in a worker after a timeout or cancellation ended the attempt, for
+//! example in a thread that cannot be interrupted. Such a call keeps its slots (*places*) under `max_parallel` and
+//! under caps (cluster-wide limits) for as long as the worker lists it as held.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use crate::admission::caps::{CapPermit, Place};
 use crate::tasks::messages::{SessionId, StopReason};
 use crate::tasks::token::TaskId;
 
-/// The places of one such call. Its breaker has its verdict already.
+/// The slots of one overdue call. Its outcome was already reported to the breaker.
 #[derive(Debug)]
 pub(super) struct Overdue {
     session: SessionId,
@@ -35,7 +36,7 @@ pub(super) struct OverdueSteps {
 }
 
 impl TaskQueues {
-    /// Keeps the places of the bodies that may go on after their function's task.
+    /// Keeps the slots of local calls whose code may still run after their function's task has ended.
     pub(super) fn begin_overdue_steps(&mut self, task: &Task, stop: Option<StopReason>) {
         let session = task.session().filter(|_| !task.function.overdue.is_empty());
         if let Some(session) = session.and_then(|id| self.sessions.get_mut(id)) {
@@ -76,7 +77,8 @@ impl TaskQueues {
         Some(())
     }
 
-    /// Whether reports under the name of this waiting task are about a removed run, whose key has been used again.
+    /// Whether reports for this waiting task really concern an overdue call of a removed run, whose idempotency key,
+    /// and thus id, was reused.
     pub(crate) fn is_of_removed_run(&self, id: TaskId) -> bool {
         self.overdue.contains_key(&id) && self.task(id).is_some_and(Task::is_waiting)
     }
@@ -125,8 +127,9 @@ impl TaskQueues {
         }
     }
 
-    /// Whether a worker names an ended attempt of this call, or has had no chance to do so since an outage of this node,
-    /// or since it has owned the run. Any task of the run from before a rewind may be such an attempt.
+    /// Whether an ended attempt of this call may still be running. That is so if a worker lists it, or if workers have
+    /// had no chance to do so since this node's last outage or since it took over the run. Any task of the run from
+    /// before a rewind may be such an attempt.
     pub(crate) fn may_go_on(
         &self,
         run: &Run,

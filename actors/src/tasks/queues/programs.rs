@@ -1,4 +1,5 @@
-//! What the workers show of their programs: which workflows and tools belong together, and what only old code can do.
+//! Answers questions about the programs that workers run, from what their sessions serve: which workflows and tools are
+//! deployed together, and which inputs only an old code version accepts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use super::tool::TaskQueue;
 use crate::tasks::definition::DeclaredTool;
 use crate::tasks::token::TaskId;
 
-/// A workflow whose schema in an old version is not that of the workers for new runs.
+/// A workflow whose input schema in an old code version differs from the schemas of the workers that take new runs.
 #[derive(Debug)]
 pub(crate) struct OldSchema {
     pub(crate) tool: Arc<DeclaredTool>,
@@ -37,8 +38,8 @@ fn serves(session: &Session, name: &ToolName) -> bool {
 }
 
 impl TaskQueues {
-    /// Whether the code that holds a function has this workflow too. That is assumed of a worker that has not polled this
-    /// node yet.
+    /// Whether the code version of the worker that holds the function `id` also contains `workflow`. This is assumed
+    /// for a worker that has not polled this node yet.
     pub(crate) fn is_held_with(&self, id: TaskId, workflow: &ToolName) -> bool {
         let session = self
             .task(id)
@@ -52,7 +53,7 @@ impl TaskQueues {
         })
     }
 
-    /// Whether a worker serves a tool that does not have this workflow.
+    /// Whether some worker serves `tool` but not `workflow`.
     pub(crate) fn is_served_apart(
         &self,
         tool: &ToolName,
@@ -80,8 +81,8 @@ impl TaskQueues {
         self.rosters.all().filter_map(of_workflow).collect()
     }
 
-    /// The versions of other programs that may call the workflows of this one: each of the two lacks a workflow that the
-    /// other has.
+    /// The code versions that belong to other programs, and so may call this version's workflows. Two versions count as
+    /// different programs if each has a workflow that the other lacks.
     pub(crate) fn other_programs(&self, version: &str) -> Vec<Arc<str>> {
         let mut programs = BTreeMap::<_, BTreeSet<_>>::new();
         for served in &*self.rosters.served() {

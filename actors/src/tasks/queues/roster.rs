@@ -1,5 +1,6 @@
-//! Which code versions serve each workflow. Workers that are alike form a *crew*, so that the way of a task depends on
-//! the number of versions and not on that of workers.
+//! Tracks which code versions serve each workflow. Workers with the same group, version, input schema and willingness
+//! to take new runs form a *crew*, and a workflow's *roster* is its list of crews. The cost of routing a task therefore
+//! depends on the number of versions, not of workers.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -16,7 +17,7 @@ pub(super) struct SessionCode {
     pub(super) version: Option<Arc<str>>,
     pub(super) refuses_new_runs: bool,
     pub(super) is_stopping: bool,
-    /// As what the rosters count it.
+    /// The terms and tools under which the session is currently listed in the rosters, if it is listed.
     pub(super) enlisted: Option<(Terms, Vec<ServedTool>)>,
 }
 
@@ -34,15 +35,15 @@ pub(super) struct Terms {
     pub(super) takes_new_runs: bool,
 }
 
-/// The workers that serve one workflow alike.
+/// A set of interchangeable workers for one workflow.
 #[derive(Debug)]
 pub(super) struct Crew {
     pub(super) terms: Terms,
     /// The hash of the schema that inputs must fit.
     pub(super) schema: Option<Arc<str>>,
-    /// Since when there has been such a worker.
+    /// When the crew got its first member.
     pub(super) since: Timestamp,
-    /// Each with how often it is counted: twice while it changes its other tools.
+    /// The member sessions, each with a reference count, which is briefly 2 while the session changes its other tools.
     pub(super) members: BTreeMap<SessionId, usize>,
 }
 
@@ -61,13 +62,14 @@ impl Crew {
 #[derive(Debug, Default)]
 pub(crate) struct Rosters {
     crews: HashMap<ToolName, Vec<Crew>>,
-    /// Whether this node has been awake for so long that every living worker has found it.
+    /// Whether this node has been up for long enough that every live worker has reached it.
     pub(super) is_complete: bool,
-    /// The versions that no held run of this node has missed, so that their return changes nothing.
+    /// The versions that were already offered to all held runs of this node (runs whose code diverged from their
+    /// record). If such a version reappears, it need not be offered again.
     offered: HashSet<ServedVersion>,
     /// Whether a version has appeared that the held runs have to be offered.
     has_news: bool,
-    /// Notified at that.
+    /// Notified when `has_news` is set.
     pub(crate) appeared: Arc<Notify>,
 }
 
@@ -96,7 +98,8 @@ impl Rosters {
         std::mem::take(&mut self.has_news)
     }
 
-    /// There are further held runs, which have missed the versions that are gone.
+    /// Removes the versions that no crew serves from `offered`, because there are newly held runs that were never
+    /// offered them.
     pub(crate) fn forget_gone(&mut self) {
         let crews = &self.crews;
         self.offered.retain(|offered| {
@@ -105,7 +108,7 @@ impl Rosters {
         });
     }
 
-    /// Returns whether the worker is the first of its crew.
+    /// Adds a worker to its crew. Returns whether that created the crew.
     pub(super) fn add(
         &mut self,
         id: &SessionId,
@@ -136,7 +139,7 @@ impl Rosters {
         true
     }
 
-    /// Returns whether the worker was the last of its crew.
+    /// Removes a worker from its crew. Returns whether it was the last member.
     pub(super) fn subtract(&mut self, id: &SessionId, terms: &Terms, tool: &ServedTool) -> bool {
         let Some(crews) = self.crews.get_mut(&tool.name) else {
             return false;

@@ -1,4 +1,6 @@
-//! Which workers may take a function, given the wish of its run and the crews that are there.
+//! Chooses which workers may take a workflow's function when several code versions are deployed. The choice, a *route*,
+//! depends on the versions that the run asks for (its *wish*) and on the *crews* (sets of interchangeable workers) that
+//! are present. A version has *held* a function if its code diverged from the run's record.
 //!
 //! | the function | goes to |
 //! |---|---|
@@ -13,7 +15,7 @@ use crane_core::workflow::VersionWish;
 
 use super::roster::{Crew, SessionCode};
 
-/// The workers of its group that may take a task.
+/// Which workers, within a task's group, may take the task.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Route {
     #[default]
@@ -24,16 +26,16 @@ pub(super) enum Route {
 }
 
 impl Route {
-    /// All that lead to a worker with this code.
+    /// All routes that include a worker with this code.
     pub(super) fn leading_to(code: &SessionCode) -> impl Iterator<Item = Self> + use<> {
         let new = (!code.refuses_new_runs).then_some(Self::NewRuns);
         let own = code.version.clone().map(Self::Version);
         [Some(Self::Any), new, own].into_iter().flatten()
     }
 
-    /// The route of a function that only some of its crews `could_take`. It `is_outdated` if those for new runs refuse
-    /// its input. One that leaves nobody out is `Any`, so a
-    /// single version costs neither a lane nor a wider call for workers.
+    /// Chooses a function's route among the crews that `could_take` it. `is_outdated` means that the crews for new runs
+    /// all reject its input, and `is_complete` that all live workers are known. A route that excludes no crew becomes
+    /// `Any`, so a single version needs no lane of its own and does not wake all polls.
     pub(super) fn choose(
         wish: &VersionWish,
         (crews, is_complete): (&[Crew], bool),
@@ -55,7 +57,7 @@ impl Route {
         };
         let first = crews.iter().filter(could_take).max_by_key(rank);
         let route = match (wish.shared.as_ref().or(wish.pinned.as_ref()), first) {
-            // Its worker may not have found this node yet.
+            // The workers of that version may not have reached this node yet.
             (Some(version), _) if !is_complete => Self::Version(version.clone()),
             (_, Some(crew)) if wish.has_begun || is_shared(crew) => Self::to(crew),
             (_, Some(crew)) if is_outdated && is_complete => Self::to(crew),

@@ -1,4 +1,8 @@
-//! Sessions: what each request of a worker changes.
+//! The state that a node keeps for each worker *session* (one start of a worker process), and how each request of the
+//! worker updates it.
+//!
+//! The node that the worker polls is its *frontend*. If that is another node, it relays the requests, and this node
+//! sends it *hints* when there is work. A *function* is a task that executes a workflow's code.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -21,19 +25,20 @@ use crate::tasks::token::{TaskId, TaskSeal};
 #[derive(Debug, Default)]
 pub(super) struct Session {
     pub(super) worker: Option<Arc<str>>,
-    /// `None` for a session that this node only knows from the journal.
+    /// The node that the worker polls; `None` if this node knows the session only from the journal.
     pub(super) frontend: Option<NodeName>,
-    /// Set while that frontend relays it, and takes hints.
+    /// Set while the frontend relays the session to this node and accepts hints.
     pub(super) remote: Option<Remote>,
     pub(super) is_anonymous: bool,
     pub(super) is_closing: bool,
     pub(super) tools: Vec<ServedTool>,
     /// The shortest lease of its tools and tasks.
     pub(super) lease: Duration,
-    /// Whether that is the lease of a task, of which its frontend cannot know.
+    /// Whether `lease` comes from a held task and is shorter than those of the declared tools, which the frontend
+    /// cannot know.
     pub(super) holds_shorter_lease: bool,
     pub(super) slots: usize,
-    /// Its free slots for the functions of workflows; `None` if it does not know them.
+    /// The free slots for workflow functions; `None` if the worker has reported none.
     pub(super) workflow_slots: Option<usize>,
     pub(super) group: Option<Arc<str>>,
     pub(super) code: SessionCode,
@@ -44,8 +49,8 @@ pub(super) struct Session {
     pub(super) last_poll: LastPoll,
     pub(super) tasks: SessionTasks,
     pub(super) news: News,
-    /// Tasks that it has to stop, each with whether a poll has got that. They stay as long as it names them,
-    /// since answers may be lost.
+    /// The tasks that the worker must stop, each with whether a poll was told so. They stay for as long as the worker
+    /// lists them, since responses may be lost.
     pub(super) stops: HashMap<TaskToken, (StopReason, bool)>,
     /// Wakes its poll.
     pub(super) changed: Arc<Notify>,
@@ -54,27 +59,29 @@ pub(super) struct Session {
 /// The tasks of this node that a session holds.
 #[derive(Debug, Default)]
 pub(super) struct SessionTasks {
-    /// Its tasks of this node.
+    /// The tasks that this node counts as held by the session.
     pub(super) held: BTreeSet<TaskId>,
     /// The held tasks that the session's last poll did not name.
     pub(super) missing: Vec<TaskId>,
     /// The functions that have sent entries, but that the session's last poll did not name.
     pub(super) omitted: HashSet<TaskId>,
-    /// The tasks that it names though they are not in these queues, as it does while their bodies go on.
+    /// Tasks that the worker lists although they are not in these queues, for example because their code still runs
+    /// after the attempt ended.
     pub(super) lingering: BTreeSet<TaskId>,
-    /// The tasks from before a rewind that it names. Their steps and attempts mean nothing any more.
+    /// Tasks that the worker lists from before a rewind (a loss of stored data). Their step and attempt numbers are no
+    /// longer meaningful.
     pub(super) outdated: BTreeSet<TaskId>,
     pub(super) portion: Portion,
 }
 
-/// What a session has got of this node's functions.
+/// A session's share of this node's functions, which is used to balance them among workers.
 #[derive(Debug, Default)]
 pub(super) struct Portion {
-    /// How many it holds that are not quiet.
+    /// How many of its functions have recently sent entries, and so count as load.
     pub(super) working: usize,
     /// How many it was given in all.
     pub(super) given: usize,
-    /// The last poll that has got a task, and is therefore being answered.
+    /// The number of the last poll that got a task, and is therefore already being answered.
     pub(super) served_poll: i64,
 }
 
@@ -90,7 +97,7 @@ impl Portion {
 pub(super) struct LastPoll {
     /// The number of its last poll.
     pub(super) number: i64,
-    /// Until when that is open at most; `None` once it has ended.
+    /// The latest time until which the poll stays open; `None` once it has ended.
     pub(super) open_until: Option<Timestamp>,
     /// When it has ended.
     answered_at: Timestamp,
@@ -98,12 +105,12 @@ pub(super) struct LastPoll {
     pub(super) cut_at: Option<Timestamp>,
 }
 
-/// What a request is to its session.
+/// How a request relates to its session's latest poll.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Noted {
-    /// Its latest poll, seen for the first time.
+    /// A new poll, seen for the first time.
     Poll,
-    /// A request beside that poll, or the poll relayed once more.
+    /// A request that is not a poll, or the latest poll relayed again.
     Report,
     /// A poll that a later one has overtaken.
     Overtaken,
@@ -126,7 +133,7 @@ impl Session {
         }
     }
 
-    /// Whether it has a task to stop, or news, that no poll has got.
+    /// Whether the session has a stop order or news that no poll was told about yet.
     pub(super) fn has_notices(&self) -> bool {
         self.stops.values().any(|(_, was_sent)| !was_sent) || self.news.is_fresh()
     }
@@ -233,7 +240,7 @@ impl Session {
             self.code.version.clone_from(&update.code_version);
         }
         if let Some(tools) = &update.tools {
-            // Beside a poll, an empty list is what a client sends that has nothing to change.
+            // In a request that is not a poll, an empty list means that the client has nothing to change.
             if update.wait.is_some() || !tools.is_empty() {
                 self.tools.clone_from(tools);
             }
@@ -324,7 +331,8 @@ impl TaskQueues {
         (number, lease, unknown)
     }
 
-    /// A worker that closes and holds nothing is gone. Tasks that were on their way to it get the short lease.
+    /// Marks a closing session as gone if it holds no more tasks. Tasks that were in flight to it then get the short
+    /// lease.
     pub(crate) fn close(&mut self, update: &WorkerUpdate, now: Timestamp) {
         if let Some(session) = self.sessions.get_mut(&update.session) {
             let holds_more = update
@@ -336,8 +344,8 @@ impl TaskQueues {
         }
     }
 
-    /// Ends the poll of a session that holds nothing, though the journal shows this task with it: the task never
-    /// arrived, and the next poll gets it.
+    /// Ends the open poll of a session that lists no tasks although the journal shows it holding this one. The task
+    /// never arrived, and the next poll gets it.
     pub(crate) fn ask_holder(&mut self, task: &Task) {
         let session = task.session().and_then(|id| self.sessions.get_mut(id));
         if let Some(session) = session.filter(|session| session.held_elsewhere == 0) {

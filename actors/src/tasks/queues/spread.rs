@@ -1,10 +1,11 @@
-//! How the functions of a workflow spread over the workers of a crew. A session leaves a function to the others if
+//! Balances a workflow's functions across a *crew*, a set of interchangeable workers, so that the first worker to poll
+//! does not take them all. A worker's session leaves a function to the others if
 //!
-//! * its poll has got its part of those that wait;
-//! * another one is asking and has fewer at work; or
-//! * the crew has only just appeared, and the session has had its first part of an older backlog.
+//! * its poll has already taken its share of the waiting functions;
+//! * another session is polling and has fewer active functions; or
+//! * the crew has only just appeared, and the session has already had its first share of an older backlog.
 //!
-//! Only the last rule concerns a worker that is alone.
+//! Only the last rule applies to a worker that is alone in its crew.
 
 use std::ops::Bound;
 
@@ -17,8 +18,8 @@ use super::tool::TaskQueue;
 use crate::tasks::messages::{ServedTool, SessionId};
 
 impl Spread<'_> {
-    /// Whether a session whose poll has `taken` so many functions here leaves the next one of a workflow to others.
-    /// It wakes the one that should take it.
+    /// Whether a session, whose poll has already `taken` this many functions here, leaves the workflow's next function
+    /// to other workers. If a less loaded session should take it, this wakes that session.
     pub(super) fn leaves(
         &self,
         (id, session): (&SessionId, &Session),
@@ -50,7 +51,8 @@ impl Spread<'_> {
             .is_some()
     }
 
-    /// Whether a function for this session had been waiting for a sweep's time by then.
+    /// Whether, at the time `then`, a function that this session could take had been waiting for at least one sweep
+    /// interval.
     fn has_older(&self, session: &Session, queue: &TaskQueue, then: Timestamp) -> bool {
         let lanes = queue.lanes.open_to(session.group.as_ref(), &session.code);
         let mut firsts = lanes
@@ -59,8 +61,8 @@ impl Spread<'_> {
         firsts.any(|first| then.since(first.0) >= limits::TASK_SWEEP)
     }
 
-    /// The asking session with the least load among the next members of the crew, if that is less than this one's.
-    /// The polls of other frontends take no part, since this node hears of them late.
+    /// The least loaded polling session among the next few members of the crew, if it has less load than this one.
+    /// Polls at other nodes are left out, since this node hears of them late.
     fn lighter(&self, id: &SessionId, session: &Session, crew: &Crew) -> Option<&Session> {
         if session.remote.is_some() {
             return None;

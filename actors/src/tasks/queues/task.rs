@@ -1,4 +1,7 @@
-//! One task: an attempt of a step that a worker is to carry out.
+//! The state of one *task*: an attempt of a step that a worker executes. It is a call of a tool, or a *function*, which
+//! runs a workflow's code and reports its calls and results in *entries*.
+//!
+//! The *sweeper* is the background task that checks leases and deadlines, and a *cap* is a cluster-wide limit.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,11 +36,11 @@ pub(crate) struct Task {
     pub(crate) id: TaskId,
     pub(crate) term: Arc<ShardTerm>,
     pub(crate) tool: ToolName,
-    /// For whom it waits.
+    /// The tenant and priority under which the task is queued.
     pub(crate) share: Share,
-    /// The steps that wait for this task. They lend it their places under caps.
+    /// The steps that wait for this task. It may borrow their slots under caps, which prevents a deadlock.
     pub(crate) lenders: Vec<Lender>,
-    /// Until then it does not try to borrow one again.
+    /// The earliest time at which the task tries again to borrow a slot.
     pub(crate) borrows_at: Timestamp,
     /// Only workers of this group may take it.
     pub(crate) group: Option<Arc<str>>,
@@ -50,10 +53,10 @@ pub(crate) struct Task {
     /// When the attempt started.
     pub(crate) since: Timestamp,
     pub(crate) settings: StepSettings,
-    /// Its name, once this node has needed it.
+    /// The task's signed token, which is computed when first needed.
     pub(crate) token: Option<TaskToken>,
     pub(crate) holder: Option<Holder>,
-    /// When the sweeper looks at it.
+    /// When the sweeper next checks the task.
     pub(crate) due: Timestamp,
     /// Whether the journal shows that it waits, or who holds it.
     pub(crate) is_recorded: bool,
@@ -61,21 +64,21 @@ pub(crate) struct Task {
     pub(crate) is_ending: bool,
     /// Whether its shard is about to be closed.
     pub(crate) is_leaving: bool,
-    /// Who waits for it, if it is a dry run.
+    /// Where to send the result, if the task is a dry run.
     pub(crate) trial: Option<tokio::sync::oneshot::Sender<Trial>>,
 }
 
-/// What the step of a task sets.
+/// The settings that a task takes from its step.
 #[derive(Debug, Default)]
 pub(crate) struct StepSettings {
-    /// What the step sets; `None` means what the tool declares when a worker takes the task.
+    /// The step's timeout; `None` means the one that the tool declares when a worker takes the task.
     pub(crate) timeout: Option<Duration>,
     /// Whether the step sets at-most-once delivery; `None` means what the tool declares when a worker takes the task.
     pub(crate) is_once: Option<bool>,
     pub(crate) start_within: Option<Duration>,
     /// Whether the loss of this attempt would poison the step.
     pub(crate) is_last_chance: bool,
-    /// The mark of a rewind under which this attempt was begun.
+    /// The time of the rewind (a loss of stored data) that the run had recorded last when this attempt began.
     pub(crate) mark: Option<Timestamp>,
 }
 
@@ -86,24 +89,26 @@ pub(crate) struct FunctionState {
     pub(crate) has_spoken: bool,
     /// The number of the latest entry of that function.
     pub(crate) last_entry: u64,
-    /// Whether the function waits for the answer to that entry, and so gets all its news.
+    /// Whether the function is waiting for the answer to its latest entry, which will bring it all pending changes.
     pub(crate) is_fetching: bool,
     /// Whether an at-most-once call of that function is in progress.
     pub(crate) runs_once: bool,
-    /// The ids of its local calls whose bodies go on after their attempts, by its latest entry.
+    /// The ids of the local calls whose code still runs although their attempts have ended, according to the latest
+    /// entry.
     pub(super) overdue: Vec<Arc<str>>,
-    /// An event of its run at which it was running.
+    /// The sequence number of an event at which the attempt was running.
     pub(crate) running_at: Seq,
     /// The local calls of that function which caps count or hold back.
     pub(crate) local: LocalCalls,
-    /// Which workers its run asks for; `None` if any will do.
+    /// The code versions that the run asks for; `None` if any will do.
     pub(crate) wish: Option<VersionWish>,
-    /// Which of those that are there may take it.
+    /// Which of the available workers may take the function.
     pub(super) route: Route,
     pub(super) activity: Activity,
 }
 
-/// Whether a held function has stopped sending entries, as one does that only waits. It then is no load.
+/// Detects that a function has stopped sending entries, for example because it only waits. It then does not count as
+/// load on its worker.
 #[derive(Debug, Default)]
 pub(super) struct Activity {
     /// The number of its latest entry when the sweeper last looked at it.
@@ -112,7 +117,7 @@ pub(super) struct Activity {
 }
 
 impl Activity {
-    /// Notes a look of the sweeper.
+    /// Marks the function as quiet if it has sent no entry since the sweeper's previous check.
     pub(super) fn look(&mut self, last_entry: u64) {
         self.is_quiet = self.seen_entry.replace(last_entry) == Some(last_entry);
     }
@@ -130,7 +135,7 @@ pub(crate) struct TaskContent {
     /// The reference and the approval of its call.
     pub(crate) call: Option<CallTerms>,
     pub(crate) trace: Option<TraceContext>,
-    /// With secrets and links; a large one is a reference, without those.
+    /// The input, with secrets and links filled in. A large input is only a reference, without them.
     pub(crate) input: Json,
     /// How to put secrets and links into a large input, and its length with them.
     pub(crate) to_fill: Option<Box<(StartStep, usize)>>,
@@ -174,8 +179,8 @@ impl Holder {
         (session.and_then(|id| id.split_once('/'))).is_some_and(|(_, name)| name.starts_with(TIMED))
     }
 
-    /// When the node stops waiting for a result. One that was ready in time may be held up by an outage of this node,
-    /// or by one on the way, which only the worker sees.
+    /// When the node stops waiting for a result. This can be up to a lease after the timeout, because a result that was
+    /// ready in time may be delayed by an outage of this node, or by a network outage that only the worker sees.
     fn gives_up_at(&self) -> Timestamp {
         let after_outage = Some(self.known_at).filter(|at| *at > self.lease.taken_at);
         let extended = after_outage.max(self.is_timed().then_some(self.until));
@@ -221,7 +226,7 @@ impl Task {
         }
     }
 
-    /// Leaves its calls, which go on, to the next owner of its run.
+    /// Hands the permits of the task's calls, which keep running, over to the run's next owner.
     pub(super) fn hand_over(self) {
         if let Some(permit) = self.holder.and_then(|holder| holder.permit) {
             permit.hand_over();
@@ -229,7 +234,7 @@ impl Task {
         self.function.local.hand_over();
     }
 
-    /// What it asks its gate and its caps for.
+    /// The admission request that the task makes to its tool's gate and to the caps.
     pub(crate) fn request(&self) -> Request<'_> {
         Request::task(&self.tool, &self.share).with(&self.lenders)
     }
@@ -266,14 +271,15 @@ impl Task {
         self.holder.as_ref()?.lease.session.as_ref()
     }
 
-    /// Whether it was given out at most once.
+    /// Whether a worker holds the task with at-most-once delivery.
     pub(crate) fn is_held_once(&self) -> bool {
         self.holder
             .as_ref()
             .is_some_and(|holder| holder.lease.is_once)
     }
 
-    /// Whether its loss may fail a call. An entry that is being decided may start an at-most-once call.
+    /// Whether losing the task could fail a call instead of just repeating it. This includes a function whose entry is
+    /// being processed, since that may start an at-most-once call.
     pub(super) fn is_irreplaceable(&self) -> bool {
         self.is_held_once()
             || self.function.runs_once
@@ -281,7 +287,7 @@ impl Task {
             || self.settings.is_last_chance
     }
 
-    /// Gives its holder one more lease to report, after an outage that has lasted until then.
+    /// Restarts the holder's lease at `end`, the end of an outage.
     pub(crate) fn excuse_until(&mut self, end: Timestamp) {
         if let Some(holder) = &mut self.holder {
             holder.known_at = holder.known_at.max(end);
@@ -302,7 +308,7 @@ impl Task {
         match &self.holder {
             Some(_) if self.is_function => Some(Timestamp(i64::MAX)),
             Some(holder) => Some(holder.gives_up_at()),
-            // A free worker gets its chance also with `0s`.
+            // Wait at least one sweep, so that a free worker can take the task even with `start_within: 0s`.
             None => Some(
                 self.since
                     .after(self.settings.start_within?.max(limits::TASK_SWEEP)),
@@ -363,7 +369,7 @@ impl AttemptEnd {
             Event::CodeDiverged { .. } => (TaskOutcome::Diverged, None),
             Event::StepAttemptLost { .. } => (TaskOutcome::Lost, None),
             Event::StepCancelled { .. } => (TaskOutcome::Cancelled, None),
-            // Its worker has asked before the body, and gets the end as its answer.
+            // The worker asked for approval before it ran the tool, and learns of the end from the response.
             Event::StepAttemptFailed { error, .. } if error.kind == ErrorKind::Rejected => {
                 (TaskOutcome::Released, None)
             }

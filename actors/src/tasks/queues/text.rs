@@ -1,4 +1,5 @@
-//! The texts that a worker streams for a task, and for the local calls of a function.
+//! Passes on the text that a worker streams while it executes a task, or a local call of a workflow's function. The
+//! text arrives in numbered pieces, and repeated pieces are dropped.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use crate::ports::texts::{TextWriter, Texts};
 use crate::tasks::messages::{SessionId, TaskText};
 use crate::tasks::token::TaskId;
 
-/// The open texts of a task, by the id of their local call.
+/// A task's open text streams, by the id of their local call. `None` is the stream of the task itself.
 #[derive(Debug, Default)]
 pub(crate) struct OpenTexts(HashMap<Option<Arc<str>>, OpenText>);
 
@@ -29,18 +30,18 @@ pub(crate) struct TextPlace {
     pub(crate) step: StepIndex,
     pub(crate) address: Address,
     pub(crate) attempt: Attempt,
-    /// An event at which it was running.
+    /// The sequence number of an event at which the attempt was running.
     pub(crate) at: Seq,
 }
 
 /// What has become of a piece.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Streamed {
-    /// It is streamed, or never will be.
+    /// The piece was streamed, or dropped for good.
     Done,
-    /// It is the first of a local call, which only the run can find.
+    /// The piece is the first of a local call, whose step (`TextPlace`) only the run can look up.
     NeedsPlace,
-    /// Its task is not in the queues, or not complete yet.
+    /// The piece's task is not in the queues, or its content is not loaded yet.
     NoTask,
 }
 
@@ -52,12 +53,12 @@ impl OpenTexts {
         }
     }
 
-    /// Ends all of them, without what they have held back.
+    /// Ends all streams, and discards the text that they have buffered.
     pub(crate) fn close(&mut self) {
         self.0.clear();
     }
 
-    /// Ends those whose attempts an entry ends.
+    /// Ends the streams of the attempts that this entry of the function ends.
     pub(crate) fn follow(&mut self, entry: &Entry) {
         if self.0.is_empty() {
             return;

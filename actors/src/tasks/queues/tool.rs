@@ -1,4 +1,7 @@
-//! The queue of one tool, and whom it wakes for a task.
+//! The queue of one declared tool's waiting tasks, and how it wakes workers for them.
+//!
+//! A poll that waits at this node is woken directly (an *offer*). A worker that polls another node gets a *hint*
+//! through that node, and the queue's *credit* counts the tasks for which hints are still to be sent.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,7 +23,7 @@ pub(crate) struct TaskQueue {
     pub(crate) tool: Option<Arc<DeclaredTool>>,
     pub(crate) metrics: TaskMetrics,
     pub(super) lanes: Lanes,
-    /// The tasks that wait, under each of their lenders.
+    /// The waiting tasks, indexed by each step (*lender*) whose slot under a cluster-wide limit they may borrow.
     pub(super) borrowers: BTreeSet<(Lender, TaskId)>,
     /// How many tasks workers hold.
     pub(super) held: usize,
@@ -61,7 +64,8 @@ impl TaskQueue {
         !self.is_blocked && self.lanes.len() > 0
     }
 
-    /// Tells one more worker of its tasks: one whose poll watches this node, or else one of another frontend.
+    /// Tells one more worker about the waiting tasks: one whose poll waits at this node, or else one that polls another
+    /// node.
     pub(super) fn offer(&mut self) {
         if !self.has_offers() {
             return;
@@ -72,14 +76,14 @@ impl TaskQueue {
             self.replay_offers.notify_waiters();
             return self.hint(1);
         }
-        // Each poll that watches has a reference.
+        // Each waiting poll holds a reference, so a count of 1 means that there is none.
         if Arc::strong_count(&self.offers) == 1 {
             self.hint(1);
         }
         self.offers.notify_one();
     }
 
-    /// Has sessions of other frontends told of so many tasks.
+    /// Requests hints about this many tasks for sessions that poll other nodes.
     pub(super) fn hint(&mut self, tasks: usize) {
         if !self.listeners.is_empty() {
             self.listeners.credit = self.listeners.credit.saturating_add(tasks);
@@ -93,7 +97,7 @@ impl TaskQueue {
         loads.filter_map(|load| Some(load.first?.0)).min()
     }
 
-    /// A place has become free.
+    /// Offers the tasks again if the queue was blocked, because a slot has become free.
     pub(super) fn unblock(&mut self) {
         if std::mem::take(&mut self.is_blocked) {
             self.offer();

@@ -1,4 +1,6 @@
-//! Keeps the rosters in step with the sessions, and the routes of waiting functions with the rosters.
+//! Keeps the routing of workflow functions to code versions up to date. As worker sessions come and go, it updates the
+//! *rosters* (which versions serve each workflow), and then chooses a new *route* (which workers may take it) for each
+//! waiting function.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -41,8 +43,8 @@ impl TaskQueues {
         }
     }
 
-    /// Whether runs wait for a session. One whose connection was closed may only be changing to another node, so it
-    /// counts for as long as it would keep its tasks.
+    /// Whether a session counts as present, so that runs wait for its version. A worker whose connection was closed may
+    /// just be switching to another node, so it counts for as long as it would keep its tasks.
     fn counts(&self, id: &SessionId, session: &Session, now: Timestamp) -> bool {
         let is_there = match session.last_poll.cut_at {
             Some(at) => now.since(at) < limits::SHORTEST_LEASE,
@@ -106,8 +108,8 @@ impl TaskQueues {
         }
     }
 
-    /// A function was held, and may try the other versions. It does not if this version has held it before: then the
-    /// others have been offered, and have not taken it.
+    /// Offers the other code versions to a run that was just held because its code diverged. It skips that if the same
+    /// version held the run before, since the others were offered then and did not take it.
     pub(super) fn follow_hold(&mut self, task: &Task) {
         self.rosters.forget_gone();
         let Some((wish, holder)) = task.function.wish.as_ref().zip(task.holder.as_ref()) else {

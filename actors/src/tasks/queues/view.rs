@@ -1,4 +1,5 @@
-//! The queues as readers see them: why steps wait, which workers there are, metrics.
+//! Read-only views of the task queues, for the API and for metrics: why a step is waiting, and which workers are
+//! connected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,9 +20,9 @@ use crate::tasks::messages::{SessionView, Staffing};
 /// Why none of the workers of a tool may take a task.
 #[derive(Debug)]
 pub(crate) enum Unserved {
-    /// Its run has not begun.
+    /// The run has not begun, and no worker takes new runs.
     NoNewRuns,
-    /// Its input misses their schemas, of which the newest has this hash.
+    /// The input fits none of the workers' schemas. The hash is that of the newest of these schemas.
     Misfit(Arc<DeclaredTool>, Arc<str>, Json),
 }
 

@@ -1,4 +1,6 @@
-//! The permit for one call, which reports the outcome of the call to its gate.
+//! The permit for one call of a tool. It holds the call's slots at the tool's *gate* (circuit breaker, concurrency and
+//! rate limits) and under *caps* (cluster-wide limits). Returning the permit frees them, and reports the call's outcome
+//! to the gate.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +23,7 @@ pub(crate) struct CallPermit {
     pub(super) clock: Clock,
     pub(super) admitted: Option<Admitted>,
     pub(super) caps: Option<CapPermit>,
-    /// In place of `caps`, if the call is a function.
+    /// Replaces `caps` if the call is a workflow's function, which lends its slots to its nested calls.
     pub(super) place: Option<Arc<Place>>,
     /// Set if the tool's queue counts the call for its tenant.
     pub(super) in_use: Option<InUse>,
@@ -29,7 +31,7 @@ pub(crate) struct CallPermit {
 }
 
 impl CallPermit {
-    /// Lets the time of the call begin now.
+    /// Restarts the measurement of the call's duration.
     pub(crate) fn restart(&mut self) {
         self.started = Instant::now();
     }
@@ -51,7 +53,8 @@ impl CallPermit {
             || self.entry.spec().concurrency < crane_core::limits::HELD_TASKS
     }
 
-    /// Gives the permit back for a call that continues under another node. Its caps count it until that node does.
+    /// Returns the permit of a call that continues under another node. Its caps keep counting the call until that node
+    /// takes over.
     pub(crate) fn hand_over(mut self) {
         if let Some(caps) = self.caps.take() {
             caps.hand_over();
@@ -77,7 +80,7 @@ impl CallPermit {
     }
 
     fn give_back(&mut self, verdict: Verdict, took: Duration) {
-        // Before the gate, since the next call is chosen as soon as that has room.
+        // Free the caps before the gate, since the next call is chosen as soon as the gate has room.
         (self.caps, self.place) = (None, None);
         if let Some(in_use) = self.in_use.take() {
             self.entry.queue().release(&in_use);

@@ -33,7 +33,7 @@ impl PutOff {
 }
 
 impl Refused {
-    /// The step is to come back after this time.
+    /// A temporary refusal: the step sleeps for this time and then tries again.
     pub(crate) fn for_now(error: ToolError, sleep: Duration) -> Self {
         Self {
             error: ToolError {
@@ -44,7 +44,7 @@ impl Refused {
         }
     }
 
-    /// The node has ended the wait, and the step is to come back at once.
+    /// The node has ended the wait, and the step tries again at once.
     pub(crate) fn withdrawn(error: ToolError) -> Self {
         Self {
             put_off: Some(PutOff::Withdrawn),
@@ -54,7 +54,7 @@ impl Refused {
 }
 
 impl From<ToolError> for Refused {
-    /// For good.
+    /// A final refusal.
     fn from(error: ToolError) -> Self {
         Self {
             error,

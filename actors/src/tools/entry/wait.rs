@@ -1,4 +1,6 @@
-//! The wait of a call for its permit: how it joins the queue, how it is answered, and when it gives up.
+//! How a call waits for a tool's permit: it joins the tool's queue, and leaves it when it gets a permit or gives up.
+//! Under a cluster-wide concurrency limit, a nested call may instead borrow the slot (a *place*) of a step that waits
+//! for it, its *lender*.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -64,7 +66,7 @@ impl ToolEntry {
     async fn borrow(self: &Arc<Self>, admission: &Admission, request: Request<'_>) -> CallPermit {
         loop {
             let Some(line) = admission.line(request) else {
-                // A lender that runs again may get a place.
+                // No lender has a slot now, but one may get a slot when it runs again.
                 tokio::time::sleep(limits::QUICK_TASK).await;
                 continue;
             };
@@ -119,14 +121,15 @@ impl ToolEntry {
         })
     }
 
-    /// The step comes back at once, and calls the tool that has taken the place of this one, if any.
+    /// The refusal for a tool that was replaced or removed. The step tries again at once, and calls the replacement if
+    /// there is one.
     fn gone(&self) -> Refused {
         let message = format!("the tool {} was replaced or removed", self.spec.name);
         Refused::withdrawn(ToolError::new(ErrorKind::Unavailable, message))
     }
 
-    /// Ends when a call has waited for longer than it may, or when it is clear that the endpoint is cut
-    /// off for a while: a run that sleeps meanwhile leaves its slot to others.
+    /// Resolves when a call has waited for longer than it may, or when the endpoint will clearly be blocked for a
+    /// while. In that case the run sleeps, and frees its slot for other runs.
     async fn overdue(
         &self,
         admission: &Admission,
@@ -150,7 +153,7 @@ impl ToolEntry {
                 continue;
             }
             let left = end.saturating_duration_since(Instant::now());
-            // Nobody knows when an operator gives a breaker free.
+            // A breaker that an operator forced open has no known end.
             let sleep = wait
                 .until
                 .map_or(limits::REFUSED_PAUSE, |until| until.since(now));
@@ -160,7 +163,7 @@ impl ToolEntry {
         }
     }
 
-    /// Hands out what can be handed out for an endpoint.
+    /// Grants permits to as many of an endpoint's waiting calls as the limits allow.
     pub(crate) fn grant(self: &Arc<Self>, admission: &Admission, endpoint: &Endpoint) {
         let decided = self.queue().grant(admission, endpoint, |request| {
             self.admit_task(admission, request, &self.waker)

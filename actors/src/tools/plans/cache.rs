@@ -1,4 +1,4 @@
-//! A bounded cache by JSON text.
+//! A bounded LRU cache whose keys are JSON texts. It holds parsed and compiled plans.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -1,7 +1,8 @@
-//! A bound on the work of a check against a schema with references.
+//! Limits the work of validating a value against a JSON Schema that has references.
 //!
 //! With `anyOf` and `$ref`, each level of a value can double the work, so that a hundred bytes keep a thread busy for
-//! hours. The library has no limit. So a copy of the schema goes first, which follows references only while it has fuel.
+//! hours. The library has no limit. The value is therefore first checked against an instrumented copy of the schema, in
+//! which each reference that is followed uses up one unit of *fuel*.
 
 use std::cell::Cell;
 
@@ -30,7 +31,7 @@ impl<'i> Keyword<'i> for HasFuel {
     }
 }
 
-/// The copy of a schema; `None` if it has no references.
+/// The instrumented copy of a schema; `None` if the schema has no references.
 pub(super) struct Effort(Option<Validator>);
 
 impl Effort {
@@ -60,7 +61,7 @@ impl Effort {
     }
 }
 
-/// Puts each reference behind a look at the fuel. Returns whether there are any.
+/// Wraps each reference in a check of the remaining fuel. Returns whether there were any references.
 fn guard(schema: &mut Value) -> bool {
     let mut found = false;
     if let Value::Array(schemas) = schema {

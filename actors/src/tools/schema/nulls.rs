@@ -1,5 +1,5 @@
-//! The sentence for a `null` that a schema refuses. In a required field it counts as missing; an optional field is
-//! to be left out.
+//! Words the error message for a `null` that a schema rejects. In a required field, the null is reported as a missing
+//! value. For an optional field, the message advises leaving it out.
 //!
 //! References and conditions decide whether a field is required, so the validator is asked: it checks the input once
 //! more, without these fields.
@@ -75,7 +75,7 @@ pub(super) fn is_refused_null(error: &ValidationError<'_>) -> bool {
         )
 }
 
-/// What would fit instead.
+/// Descriptions of the types or values that the schema would accept instead.
 fn wanted(error: &ValidationError<'_>) -> Vec<String> {
     let mut all = match error.kind() {
         Kind::Type { kind } => vec![kinds(kind)],

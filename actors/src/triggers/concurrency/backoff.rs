@@ -1,4 +1,5 @@
-//! The timer by which a keeper checks its line, in case a hint was lost.
+//! The backoff timer of a *keeper*, the background task that admits runs from the queue of a concurrency key or thread.
+//! The keeper is normally woken by a message, and polls on this timer in case a message was lost.
 
 use std::time::Duration;
 
@@ -28,7 +29,7 @@ impl Backoff {
             self.pause = limits::LINE_CHECK_MAX.min(2 * self.pause);
             self.due = now + self.pause;
         } else {
-            // A stream of new runs must not put the check off.
+            // A steady stream of new runs must not postpone the check.
             self.pause = limits::LINE_CHECK;
             self.due = self.due.min(now + self.pause);
         }

@@ -1,4 +1,5 @@
-//! The delayed runs of concurrency keys, in the order in which they join their lines.
+//! Keeps delayed runs that have a concurrency key in order. Each gets a row, sorted by its due time, which fixes the
+//! order in which they join the key's queue (its *line*).
 //!
 //! ```text
 //!   delay/LINE/TIME/SUBMITTED/RUN    in the large table, since it has no limit on its rows
@@ -28,7 +29,7 @@ struct Delayed {
     since: Timestamp,
 }
 
-/// Notes that a round which is about to begin will join the line of this claim at that time.
+/// Records that a run, which is about to be created or retried, will join the queue of this claim at the time `at`.
 pub(crate) async fn announce(
     services: &Services,
     run: RunRound,
@@ -72,7 +73,7 @@ pub(super) async fn join_overdue(
     }
 }
 
-/// Deletes the rows of this node's runs that have ended before their time, or have never come.
+/// Deletes the rows of this node's runs that ended before they were due, or were never created.
 pub(super) async fn sweep(services: &Services) -> Result<(), Error> {
     let mut query = RowQuery::page(THREADS, PREFIX, None, limits::THREAD_PAGE);
     while !services.is_stopping() && services.store.supports(ClusterFeature::LargeTables).await? {
@@ -95,7 +96,8 @@ pub(super) async fn sweep(services: &Services) -> Result<(), Error> {
 }
 
 impl Delayed {
-    /// Whether its run still needs a place in this line. One that cannot be read would never give that back.
+    /// Whether the run still needs a slot in this queue. A run that cannot be read gets none, since it would never
+    /// release it.
     async fn needs(&self, services: &Services, line: RunId) -> Result<bool, Error> {
         let run = match services.load(self.run.0).await.map_err(ReadError::from) {
             Ok(Some(run)) => run,

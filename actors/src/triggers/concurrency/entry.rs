@@ -1,4 +1,8 @@
-//! A run joins its lines before it is created or opened again. That fixes its order, and a refusal leaves no run.
+//! Adds a run to the queues (*lines*) of its concurrency keys before the run is created or retried. That fixes its
+//! position, and a refused request leaves no run behind.
+//!
+//! A `Claim` names a key and its limits, a *place* is one of the key's slots, and a *round* is a run's first execution
+//! or one of its retries.
 
 use crane_core::concurrency::Claim;
 use crane_core::{Round, Run, RunId};
@@ -47,7 +51,8 @@ pub(crate) async fn enter(
             }
         };
         lines.push(line);
-        // It joins the next line when it has this place. Otherwise two runs could wait for each other.
+        // The run joins the next queue only once it has a slot in this one. Otherwise two runs could wait for each
+        // other.
         if !has_place {
             break;
         }
@@ -55,7 +60,7 @@ pub(crate) async fn enter(
     Ok(Ok(lines))
 }
 
-/// Returns whether the line has a place for the run, or the run because of which it is refused.
+/// Joins one queue. Returns whether a slot is free for the run, or, if the queue is full, the run that occupies it.
 async fn join(
     services: &Services,
     run: RunRound,
@@ -63,23 +68,25 @@ async fn join(
     (name, then): (&LineName, Option<&LineName>),
     may_guess: bool,
 ) -> Result<Result<bool, RunId>, Error> {
-    // Read first, since nothing takes the turn of a tenant's line while it has that of the shared one.
+    // Read the tenant's queue first, since no code may lock it while holding the lock of the shared queue.
     let occupied = match then.filter(|_| claim.max_queued == 0) {
         Some(then) => occupant(&mut Line::read(services, then).await?, run, claim).await?,
         None => None,
     };
     let mut line = Line::guess(services, name).await?;
-    // A busy line is read. If one node wrote to it without a pause, no write of another would succeed.
+    // Read a busy queue instead of trusting the cache. If one node wrote to it without a pause, no other node's write
+    // would succeed.
     if !may_guess || occupied.is_some() || line.head.waiting > 0 || line.len() >= claim.limit {
         let ((), state) = try_join(line.refresh(), state_of(services, run)).await?;
-        // A repeated request.
+        // The run exists, so this request is a repeat.
         if state != RoundState::Missing {
             return Ok(Ok(false));
         }
     }
     line.inherit(claim.limit).await?;
     if let Some(holder) = occupied.or(occupant(&mut line, run, claim).await?) {
-        // The run of a repeated request may have come and left between the two reads above.
+        // If the request is a repeat, its run may have been created and have left the queue between the two reads
+        // above.
         let is_new = state_of(services, run).await? == RoundState::Missing;
         return Ok(if is_new { Err(holder) } else { Ok(false) });
     }
@@ -100,7 +107,7 @@ async fn occupant(
     }
     line.remove_ended().await?;
     let first = line.first().await?;
-    // Without either, another node has changed the line, and the next write fails.
+    // If there is neither a holder nor a waiting run, another node has changed the queue, and the next write fails.
     let oldest = line.head.holders.first().copied().or(first);
     Ok(oldest.filter(|_| line.len() >= most).map(|(run, _)| run))
 }

@@ -1,4 +1,9 @@
-//! The task that gets places for this node's runs of one line, and gives them back. It ends when no run waits.
+//! The *keeper* of a concurrency key: a background task that gets slots (*places*) for this node's runs in the key's
+//! queue (its *line*), admits these runs, and releases their slots when they end. It stops when no run of this node
+//! waits.
+//!
+//! A run that has a slot is a *holder*. A *hint* is a message, which may be lost, that tells another node's keeper to
+//! check the queue.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,7 +27,8 @@ use crate::support::supervised::{Supervisor, fail_point};
 use crate::support::term::ShardTerm;
 use crate::triggers::services::Services;
 
-/// Reports a run that is queued or has ended; that must be durable in this term.
+/// Tells the keepers that a run is queued or has ended. That state must already be durable, under the shard ownership
+/// `term`.
 pub(crate) fn report(
     services: &Arc<Services>,
     shards: &Arc<Shards>,
@@ -73,7 +79,7 @@ fn tell(
     queue.changed.notify_one();
 }
 
-/// Removes what crashes have left in lines that no run waits in.
+/// Removes the holders and entries that crashes have left in queues in which no run waits.
 pub(crate) async fn sweep(services: &Services) -> Result<(), Error> {
     for name in line::all(services).await? {
         if !services.is_elsewhere(name.id.shard()) {
@@ -91,11 +97,11 @@ struct LineKeeper {
     services: Arc<Services>,
     shards: Arc<Shards>,
     line: LineName,
-    /// Runs of the line that it has cancelled, and that may take a while to end.
+    /// The runs that this keeper has cancelled, and that may take a while to end.
     cancelled: BTreeSet<RunRound>,
-    /// Whether the next run may be able to start because of a change that was made here.
+    /// Whether a change by this keeper may let the next run start, so that its node needs a hint.
     owes_hint: bool,
-    /// The runs that it has taken from the unchecked ones since the line was last saved.
+    /// The runs that were taken from `unchecked` since the queue was last saved.
     checking: BTreeMap<RunRound, Option<Reported>>,
     backoff: Backoff,
 }
@@ -144,7 +150,7 @@ impl LineKeeper {
         }
     }
 
-    /// Has the runs checked again whose checks were not saved. A newer report prevails.
+    /// Returns the runs whose checks were not saved to `unchecked`. A newer report takes precedence.
     fn put_back(&mut self) {
         for (run, reported) in std::mem::take(&mut self.checking) {
             self.local(|queue| _ = queue.unchecked.entry(run).or_insert(reported));
@@ -159,7 +165,8 @@ impl LineKeeper {
         self.local(|queue| queue.queued.get(&run).map(|need| need.claim.clone()))
     }
 
-    /// Forgets runs that have moved, and the line if no run is left.
+    /// Forgets the runs that have moved to other nodes, and the whole queue if no run is left. Returns whether the
+    /// keeper should stop.
     fn is_done(&self) -> bool {
         let mut queues = self.services.queues.lock();
         let queue = queues.entry(self.line.id).or_default();
@@ -178,7 +185,7 @@ impl LineKeeper {
     async fn advance(&mut self, is_timer: bool, may_guess: bool) -> Result<bool, Error> {
         let services = self.services.clone();
         let mut line = Line::guess(&services, &self.line).await?;
-        // Without a report, the news is in the store.
+        // If no local run has reported anything, whatever changed is in the store.
         if !may_guess || line.len() == 0 || self.local(|queue| queue.unchecked.is_empty()) {
             line.refresh().await?;
         }
@@ -186,7 +193,8 @@ impl LineKeeper {
             line.remove_ended().await?;
             Box::pin(self.remove_stray(&mut line)).await?;
             if line.head.waiting == 0 {
-                // Their entries have expired just before they became durable.
+                // Check all queued runs again, since their entries may have expired just before the runs became
+                // durable.
                 self.local(|it| {
                     it.unchecked
                         .extend(it.queued.keys().map(|run| (*run, None)))
@@ -207,7 +215,8 @@ impl LineKeeper {
         let mut hinted = None;
         if is_timer || !first.as_ref().is_some_and(is_here) {
             line.save().await?;
-            // Its node need not wait until this one has seen that the run is still open.
+            // Send the hint now, so that the run's node need not wait until this node has checked that the run is still
+            // open.
             hinted = first.filter(|_| self.owes_hint && next.is_none());
             self.hint(hinted);
             first = line.first().await?;
@@ -222,7 +231,7 @@ impl LineKeeper {
             line.grant(run).await?;
             next = Some(run);
             if line.head.holders.len() == 1 {
-                // No crash has left a holder for the timer to find.
+                // This run is the only holder, so there is no holder left over from a crash for the timer to find.
                 self.backoff = Backoff::new();
             }
         }
@@ -240,7 +249,8 @@ impl LineKeeper {
         Ok(false)
     }
 
-    /// Whether this run has no key of the line. A request with its id and another key has then made the entry.
+    /// Whether the run has no key that belongs to this queue. Its entry was then made by a request with the same run id
+    /// and another key.
     fn is_stray(&self, image: &RunImage, round: Round) -> bool {
         let run = self.services.fold(image);
         run.is_ok_and(|run| run.round == round && !self.line.is_claimed_by(&self.services, &run))
@@ -277,13 +287,14 @@ impl LineKeeper {
             line.save().await?;
             Box::pin(delayed::join_overdue(&self.services, line, self.line.id)).await?;
         }
-        // A write has only one fence.
+        // A write can carry only one fencing token.
         let fits =
             |it: &Reported| it.is_open || line.fence.is_none_or(|own| own == it.term.fence());
         let is_open = match reported.filter(|it| it.term.may_call() && fits(it)) {
             Some(reported) if reported.is_open => true,
             Some(reported) => {
-                // The store may have been rewound to before that end, unknown to this node.
+                // Fence the write, since the store may have been restored to a time before the run ended without this
+                // node knowing.
                 line.fence = Some(reported.term.fence());
                 false
             }
@@ -316,7 +327,8 @@ impl LineKeeper {
         Ok(is_done)
     }
 
-    /// Leaves a holder to the keeper of its tenant's line, if that line exists. One that is made later inherits it.
+    /// Hands a holder of the shared queue over to the keeper of its tenant's queue, if that queue exists. A tenant's
+    /// queue that is created later copies the holder.
     async fn pass_on(&self, run: RunRound, claim: &Claim, to: &LineName) -> Result<bool, Error> {
         let line = Line::read(&self.services, to).await?;
         if line.len() == 0 {
@@ -324,7 +336,7 @@ impl LineKeeper {
         }
         let mut claim = claim.clone();
         if claim.cancels {
-            // Bound runs may have passed it, and it replaces no newer run.
+            // Runs that are bound to the tenant may have overtaken this one, and it must not replace a newer run.
             let store = &self.services.store;
             let own = store.summary(run.0).await?.map(|it| it.created_at);
             for (other, _) in line.runs().await? {
@@ -358,7 +370,8 @@ impl LineKeeper {
                 None => Some(Tenant::default()),
             });
         }
-        // For each tenant: the place of its newest run that asks, and how many runs before that are too many.
+        // For each tenant: the position of its newest run that replaces others, and how many earlier runs exceed the
+        // limit.
         let mut excess = BTreeMap::new();
         for (position, (run, owner)) in runs.iter().zip(&owners).enumerate() {
             if let Some(claim) = self.claim(*run).filter(|claim| claim.cancels) {

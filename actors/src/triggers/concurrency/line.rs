@@ -1,4 +1,5 @@
-//! The line of a concurrency key, in rows that all nodes share.
+//! The stored queue (the *line*) of a concurrency key, in rows that all nodes share. The *head* row lists the
+//! *holders*, the runs that have one of the key's slots (*places*), and each waiting run has an *entry*.
 //!
 //! ```text
 //!   head/LINE               revision, holders, number of entries; deleted when the line is empty
@@ -47,10 +48,10 @@ pub(super) struct LineEntry {
     epoch: Option<u64>,
 }
 
-/// How far a round of a run is, by its durable events.
+/// The progress of a *round* (a run's first execution, or a retry), according to the run's durable events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::triggers) enum RoundState {
-    /// It has not begun, or the run was removed.
+    /// The round has not begun, or the run was removed.
     Missing,
     Open,
     Ended,
@@ -74,26 +75,27 @@ pub(in crate::triggers) async fn state_of(
     Ok(summary.map_or(RoundState::Missing, |it| RoundState::of(&it, round)))
 }
 
-/// The head of the shared line, as a line of a tenant that does not exist yet has read it.
+/// The head of the key's shared queue, as it was read in order to create a tenant's queue.
 struct SharedHead {
     id: RunId,
     stored: Option<Json>,
     _turn: Option<OwnedMutexGuard<()>>,
 }
 
-/// A line as it was last seen. After an error it has to be read again.
+/// A key's queue as this node last saw it, locked against other changes on this node. After an error it has to be read
+/// again.
 pub(super) struct Line<'a> {
     services: &'a Services,
     name: LineName,
     seen: Seen,
     pub(super) head: Head,
-    /// Whether the store has yet to confirm what was seen.
+    /// Whether `seen` comes from the cache, and the store has not confirmed it yet.
     is_guess: bool,
     /// Whether holders have left since the last write.
     is_changed: bool,
-    /// The next write fails if this has changed.
+    /// If set, the next write fails if this head of the shared queue has changed.
     shared: Option<SharedHead>,
-    /// It also fails if this epoch is over.
+    /// If set, the next write fails if this shard epoch is over.
     pub(super) fence: Option<Fence>,
     turn: OwnedMutexGuard<()>,
 }
@@ -133,7 +135,7 @@ impl<'a> Line<'a> {
         Ok(())
     }
 
-    /// Whether the store has had the line as it is here.
+    /// Whether the store has confirmed this state of the queue, and it has no unwritten changes.
     pub(super) fn is_saved(&self) -> bool {
         !self.is_guess && !self.is_changed
     }
@@ -154,8 +156,8 @@ impl<'a> Line<'a> {
         Ok(())
     }
 
-    /// Lets a new line of a tenant begin with that tenant's runs that hold the shared line, or are about to get one of
-    /// its first `places`. It stores nothing.
+    /// Initializes a tenant's new queue with that tenant's runs that hold a slot of the shared queue, or are about to
+    /// get one of its first `places` slots. This writes nothing.
     pub(super) async fn inherit(&mut self, places: usize) -> Result<(), Error> {
         let is_new = self.seen.head.is_none() && self.shared.is_none();
         let Some((tenant, id)) = self.name.within.clone().filter(|_| is_new) else {
@@ -173,13 +175,15 @@ impl<'a> Line<'a> {
                 let is_own = owner.as_ref() == Some(&tenant);
                 self.head.holders.extend(is_own.then_some(run));
             } else if position >= shared.head.holders.len() {
-                // It may still come, and must not wait here for a run that waits for it there.
+                // That run may still be created. It must not wait in the tenant's queue for a run that waits for it in
+                // the shared one.
                 break;
             }
         }
         self.shared = Some(SharedHead {
             id,
-            // Tenants need not take turns for a line that nobody uses.
+            // Keep the shared queue locked only if it exists, so that tenants do not wait for each other over an unused
+            // one.
             _turn: shared.seen.head.is_some().then_some(shared.turn),
             stored: shared.seen.head,
         });
@@ -250,7 +254,8 @@ impl<'a> Line<'a> {
         self.write(rows).await
     }
 
-    /// Removes a run that is not active, if it is there. A holder goes with the next write, which may give its place away.
+    /// Removes a run that is not active, if it is in the queue. A holder is removed only by the next write, which may
+    /// also give its slot to another run.
     pub(super) async fn remove(&mut self, run: RunRound) -> Result<(), Error> {
         if self.head.holders.contains(&run) {
             self.head.holders.retain(|holder| *holder != run);
@@ -285,7 +290,7 @@ impl<'a> Line<'a> {
         self.seen.front.values().next().map(parse).transpose()
     }
 
-    /// The first run that waits. Entries before it, whose runs have ended or never came, are removed.
+    /// The first waiting run. Earlier entries, whose runs have ended or were never created, are removed.
     pub(super) async fn first(&mut self) -> Result<Option<RunRound>, Error> {
         while let Some(entry) = self.front().await? {
             let may_come = self.services.clock.now().since(entry.since) < limits::LINE_ENTRY_WAIT
@@ -322,7 +327,8 @@ impl<'a> Line<'a> {
                 return Ok(Some(key.clone()));
             }
         }
-        // The front may be older than the head, so a full one may lack entries however few are left.
+        // The cached entries may be older than the head. If the cache was full, it may lack entries however few are
+        // left.
         let has_seen_all = (self.head.waiting..limits::LINE_FRONT).contains(&self.seen.front.len());
         if has_seen_all {
             return Ok(None);
@@ -387,7 +393,7 @@ impl<'a> Line<'a> {
     }
 }
 
-/// All lines, for removing runs from them. The names do not say which are those of tenants.
+/// All queues, for removing runs from them. The returned names do not tell which queues belong to tenants.
 pub(super) async fn all(services: &Services) -> Result<Vec<LineName>, Error> {
     let mut lines = Vec::new();
     for number in 0..TABLES {

@@ -1,4 +1,5 @@
-//! What this node knows of its own queued runs. It can be lost: a run reports again whenever it is loaded.
+//! The in-memory state of this node's runs that wait for concurrency keys. Each key has a queue (a *line*), which a
+//! background task (its *keeper*) serves. This state may be lost, since a run reports again whenever it is loaded.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -11,20 +12,21 @@ use super::scope::LineName;
 use crate::support::recent::Recent;
 use crate::support::term::ShardTerm;
 
-/// A run in one of its rounds: what holds a place, or waits for one.
+/// A run and its round (its first execution, or a retry). This pair is what holds a key's slot, or waits for one.
 pub(crate) type RunRound = (RunId, Round);
 
 /// What a queued run needs.
 #[derive(Clone, Debug)]
 pub(super) struct Need {
     pub(super) claim: Claim,
-    /// The line that it also has to pass once it has its place, if that line exists.
+    /// The tenant's queue, which the run must also pass once it has its slot, if that queue exists.
     pub(super) then: Option<LineName>,
     /// Whether other delayed runs may have to join the line before it.
     pub(super) was_delayed: bool,
 }
 
-/// What the actor of a run has reported as durable. A rewind could take that back, but it also ends the term.
+/// The state that a run's actor has reported as durable. A rewind (a loss of stored data) could undo it, but would also
+/// end `term`.
 #[derive(Clone, Debug)]
 pub(super) struct Reported {
     pub(super) is_open: bool,
@@ -44,7 +46,8 @@ pub(super) struct Seen {
 pub(super) struct LocalQueue {
     /// Runs that are durable and queued.
     pub(super) queued: BTreeMap<RunRound, Need>,
-    /// Runs whose entries have to be compared with their reports, or else their summaries.
+    /// The runs whose entries must be checked against their reports, or against their stored summaries if there is no
+    /// report.
     pub(super) unchecked: BTreeMap<RunRound, Option<Reported>>,
     /// Wakes the keeper of the line.
     pub(super) changed: Arc<Notify>,
@@ -82,7 +85,7 @@ impl LocalQueues {
         }
     }
 
-    /// Waits for the turn to change a line, so that the writes of one node do not make each other fail.
+    /// Locks a queue on this node, so that the node's own conditional writes do not make each other fail.
     pub(in crate::triggers) fn turn(
         &self,
         line: RunId,

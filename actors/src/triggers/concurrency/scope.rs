@@ -1,4 +1,5 @@
-//! The lines in which a claim counts. A key has one that all tenants share, and one for each tenant with bound runs.
+//! Chooses the queues (*lines*) in which a run waits for a concurrency key. A key has one queue that all tenants share,
+//! and one for each tenant with *bound* runs, which have the label `tenant_bound=true`.
 //!
 //! ```text
 //!   a run that is not bound ──> the shared line ──┐ if that line exists
@@ -42,7 +43,8 @@ impl LineName {
         lines.any(|(own, then)| own.id == self.id || then.is_some_and(|it| it.id == self.id))
     }
 
-    /// It is in the table of the shared line, so that one write can depend on both heads.
+    /// The name of a tenant's queue. It is in the same table as the shared queue, so that one write can be conditional
+    /// on both heads.
     fn of_tenant(tenant: &Tenant, claim: &Claim) -> Self {
         let namespace = format!("crane.concurrency.{}", tenant.hash_text());
         Self {
@@ -53,7 +55,7 @@ impl LineName {
     }
 }
 
-/// Whose runs the keys of a run count against.
+/// A run's tenant, and whether the run is bound to it. This decides in which queues its keys count.
 #[derive(Debug)]
 pub(crate) struct Scope {
     pub(super) tenant: Tenant,

@@ -1,4 +1,4 @@
-//! The check of a hook when its plan is stored or its workflow is declared.
+//! Validates the settings of an incoming webhook when its plan is stored or its workflow is declared.
 
 use crane_core::{Plan, ToolName};
 

@@ -1,4 +1,5 @@
-//! Why webhooks are refused. Anybody can cause a refusal, so only a few of each kind reach the log and the store.
+//! The reasons for refusing an incoming webhook, and a rate limit on reporting them. Anybody can cause a refusal, so
+//! only a few of each kind per minute reach the log and the store.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
@@ -64,7 +65,8 @@ impl RefusalReason {
         behind_signature.iter().any(|one| one.as_str() == reason)
     }
 
-    /// Logs a refusal. The default filter hides the warnings of `runtime`, whose path begins like that of `run`.
+    /// Logs a refusal. This is done here because the default log filter for the module `run` also hides the warnings of
+    /// `runtime`.
     pub(crate) fn log(self, hook: &str, detail: &str) {
         let reason = self.as_str();
         tracing::warn!(hook, reason, detail, "a webhook was refused");

@@ -1,4 +1,5 @@
-//! What the bodies of particular senders mean.
+//! Special cases for particular senders of incoming webhooks: GitHub's form-encoded `payload` field, and the pings and
+//! notices of GitHub and Slack that should start no run.
 
 use crane_core::hook::Scheme;
 use serde_json::Value;
@@ -42,7 +43,7 @@ pub(crate) fn allows_string(schema: &Value) -> bool {
 /// Whether the sender reports on the webhook itself, and nothing has happened that a run could be about.
 pub(crate) fn is_notice(scheme: &Scheme, headers: &Headers, event: &Value) -> bool {
     match scheme {
-        // The header is not signed, so the body of a ping is one under any other header, too.
+        // The header is not signed, so a ping is also recognized by its body, whatever the header says.
         Scheme::Github => {
             headers
                 .get("x-github-event")

@@ -30,8 +30,8 @@ const STANDARD_HEADERS: [&str; 3] = ["webhook-id", "webhook-timestamp", "webhook
 /// The headers for the id, the time and the signatures under Svix's names, which preceded Standard Webhooks.
 const SVIX_HEADERS: [&str; 3] = ["svix-id", "svix-timestamp", "svix-signature"];
 
-/// What is taken from the signed bytes themselves. The content type is not signed, so it must not matter here: a copy
-/// with another one would otherwise have another key.
+/// The values that are taken from the signed bytes. They must not depend on the content type, which is not signed:
+/// otherwise a copy with another content type would get another idempotency key.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Signed {
     /// The default key of the webhook.

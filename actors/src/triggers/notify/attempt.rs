@@ -1,4 +1,5 @@
-//! One attempt of a delivery. It reads its subscription anew, so a corrected URL or a new secret holds for the backlog.
+//! One attempt to deliver a notification to a subscriber. Each attempt reads the subscription again, so a corrected URL
+//! or a new secret also applies to the backlog.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -47,7 +48,7 @@ pub(crate) async fn attempt(services: &Services, id: RunId, start: &StartStep) -
         Some(Err(error)) => {
             notifier.failed.increment(1);
             let error = services.secrets.mask_error(error);
-            // Somebody waits for the outcome of a test.
+            // A test message is not retried, because somebody is waiting for its outcome.
             Outcome::Failed(match is_test {
                 true => ToolError::permanent(error.message),
                 false => error,
@@ -112,13 +113,13 @@ async fn current(services: &Services, job: &Job) -> Result<Arc<Subscription>, To
         Some(one) if one.paused.is_some() && !is_test => Err(format!(
             "subscription \"{name}\" is paused; put it again, and retry this delivery"
         )),
-        // Its name may have passed to another customer.
+        // The subscription's name may have been reused for another customer.
         Some(one) if !one.covers(&job.message.data.labels) => Err(format!(
             "the labels of subscription \"{name}\" have changed, and the reported run does not have them"
         )),
         Some(one) => Ok(one),
     };
-    // Another node may have changed it just now. That matters before a refusal, and to somebody who tests the change.
+    // Another node may have just changed the subscription. Reload it before refusing, and for a test message.
     if is_test || find().is_err() {
         rows.refresh().await.map_err(unreadable)?;
     }
@@ -171,7 +172,7 @@ async fn judge(
     if (200..300).contains(&status) {
         return Ok(Json::from_value(&json!({ "status": status })));
     }
-    // It may echo the link, and a part of that would not be recognized.
+    // Mask the response before shortening it. It may echo the link, and a truncated link would not be recognized.
     let text = services.secrets.mask_text(response.text);
     let text = crate::ports::links::hidden(&text).unwrap_or(text);
     let text = Vec::from_iter(text.split_whitespace()).join(" ");
@@ -193,7 +194,7 @@ async fn judge(
     })
 }
 
-/// Pauses a subscription, unless it has got another receiver in the meantime.
+/// Pauses a subscription, unless its receiver was changed in the meantime.
 async fn pause(services: &Services, gone: &Subscription) -> Result<(), ToolError> {
     let now = services.clock.now();
     let change = |stored: Option<&Subscription>| {

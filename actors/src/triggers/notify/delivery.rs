@@ -1,4 +1,5 @@
-//! The run that delivers one message to one subscription: its request, and its creation.
+//! Creates a *delivery*: the run that sends one notification to one subscription. It executes either an internal plan
+//! that posts the message, or the plan that the subscription names.
 
 use std::sync::{Arc, LazyLock};
 
@@ -35,11 +36,12 @@ impl NewDelivery {
         }
     }
 
-    /// The run of a plan has the labels of the reported run, as a child would, so that the same budgets hold.
+    /// Builds the request. A run of the subscription's `plan` gets the labels of the reported run, as a child would, so
+    /// that the same budgets apply.
     fn request_for(&self, services: &Services, plan: Option<&String>) -> Request {
         let data = &self.message.data;
         let mut labels = plan.map_or_else(Labels::new, |_| data.labels.clone());
-        // The subscription starts it, and not the caller of that run, so its keys stay shared.
+        // The subscription starts this run, not the reported run's caller, so it uses the shared concurrency keys.
         labels.remove(BOUND_LABEL);
         let name = self.subscription.name.clone();
         labels.insert(SUBSCRIPTION_LABEL.to_owned(), name.clone());
@@ -93,7 +95,7 @@ impl NewDelivery {
         if matches!(self.subscription.receiver, Receiver::Plan(_)) {
             let marks = services.rewinds().await.map_err(unreadable)?;
             let mut lineage = self.lineage.clone();
-            // The event may be in a backup that lacks its delivery.
+            // A restored backup may contain the event but not its delivery, which may then have run before.
             lineage.add(marks.for_tick(self.message.timestamp));
             hand_on(services, &mut request, lineage)
                 .await

@@ -1,4 +1,5 @@
-//! Limits the slots that the deliveries of one subscription hold, so that a receiver which hangs delays nobody else.
+//! Limits how many notifications are sent to one subscription at once, so that a receiver which hangs cannot take all
+//! run slots and delay others. A *lane* is the semaphore of one subscription.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,7 +10,7 @@ use tokio::sync::Semaphore;
 /// A lane for each subscription that has attempts in progress on this node.
 #[derive(Debug)]
 pub(super) struct Lanes {
-    /// Requests that one lane has in progress.
+    /// The most requests that one lane may have in progress.
     parallel: usize,
     /// The permits of each lane, and how many attempts have or want one.
     lanes: Mutex<HashMap<String, (Arc<Semaphore>, usize)>>,
@@ -22,7 +23,7 @@ struct Place<'a> {
 }
 
 impl Lanes {
-    /// For a node with so many slots.
+    /// Creates the lanes for a node with this many run slots.
     pub(super) fn new(slots: usize) -> Self {
         Self {
             parallel: (slots / limits::SLOTS_PER_DELIVERY).clamp(1, limits::PARALLEL_DELIVERIES),

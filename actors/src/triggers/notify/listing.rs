@@ -1,4 +1,5 @@
-//! Finds the kinds of run that lists leave out by their labels.
+//! Lists runs, including the kinds that lists normally hide, such as the deliveries of notifications. These are shown
+//! when the filter names one of their own labels.
 
 use std::cmp::Reverse;
 
@@ -6,7 +7,8 @@ use crane_core::run::RunKind;
 use crane_core::run::view::Lineage;
 use crane_store::{Error, Filter, Listing, Page, RunStore};
 
-/// A page of runs. A label of such a kind finds both its runs and the runs that users gave this label.
+/// A page of runs. A filter on a label of a hidden kind finds both the runs of that kind and the runs to which users
+/// gave this label.
 pub(crate) async fn list(
     store: &dyn RunStore,
     filter: Filter,

@@ -1,6 +1,7 @@
-//! A mark: the row that announces a turn with notifications, from before its append until its deliveries exist.
+//! The outbox row (`Mark`) for a *turn*, one batch of a run's events, that causes notifications. It is written before
+//! the batch is appended, and deleted once the runs that deliver the notifications exist, so none is lost in a crash.
 //!
-//! It has no content of the run. Whoever finds one reads the turn from the journal.
+//! The row contains no data of the run. Whoever finds one reads the batch from the journal.
 
 use crane_core::{Epoch, Json, Record, RunId, Seq, Timestamp};
 use crane_store::tables::OUTBOX;
@@ -9,13 +10,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::support::term::ShardTerm;
 
-/// The place of a turn in its run.
+/// An outbox row, which locates one batch of events in its run's journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Mark {
     pub(super) run: RunId,
     /// The last event before the turn.
     pub(super) after: Seq,
-    /// Its own last event.
+    /// The last event of the turn.
     pub(super) until: Seq,
     /// The time of all its events.
     pub(super) at: Timestamp,
@@ -26,11 +27,11 @@ pub(super) struct Mark {
 /// What has become of a marked turn.
 #[derive(Debug, PartialEq)]
 pub(super) enum Fate<'a> {
-    /// It is durable: the events before it, and its own.
+    /// The turn is durable. These are the events before it, and its own events.
     Appended(&'a [Record], &'a [Record]),
-    /// It never will be.
+    /// The turn will never become durable.
     Lost,
-    /// The store may still take its append.
+    /// The turn's append may still succeed.
     Open,
 }
 
@@ -47,7 +48,8 @@ impl Mark {
         })
     }
 
-    /// A turn that takes the place of a lost one has another key, so that deleting either mark leaves the other.
+    /// The row's key. A turn that replaces a lost one gets a different key, so that deleting either row leaves the
+    /// other.
     pub(super) fn key(&self) -> String {
         format!("{}/{}/{}/{}", self.run, self.until, self.at.0, self.epoch)
     }

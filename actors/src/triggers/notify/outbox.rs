@@ -1,4 +1,6 @@
-//! The notifications of one turn, from its mark until their deliveries exist. What fails here is left to the sweeper.
+//! Appends a batch of events (a *turn*) that causes notifications, with the outbox pattern. It writes an outbox row
+//! (`Mark`), appends the batch, creates the runs that deliver the notifications, and deletes the row. If any of that
+//! fails, the sweeper finds the row later.
 
 use std::sync::Arc;
 
@@ -37,11 +39,12 @@ impl Outbox {
         let mark = Mark::of(run.id, records, epoch)?;
         let mut deliveries = Vec::new();
         let labels = &run.accepted.as_ref()?.labels;
-        // A run has the labels of its starter. If that was a delivery, another one could start it again without end.
+        // A run inherits the labels of the run that started it. If that was a delivery, notifying the same subscription
+        // could start runs without end.
         let cause = labels.get(EVENT_LABEL).and(labels.get(SUBSCRIPTION_LABEL));
         let covering = services.notifier.covering(labels).into_iter();
         for subscription in covering.filter(|one| Some(&one.name) != cause) {
-            // A mark may have waited for long, and a subscription gets no events from before its time.
+            // The outbox row may be old, and a subscription gets no events from before it was created.
             if subscription.created_at > mark.at.after(limits::MARK_SKEW) {
                 continue;
             }
@@ -63,7 +66,7 @@ impl Outbox {
         let run = self.mark.run;
         let created = stream::iter(self.deliveries).map(|delivery| async move {
             let error = match delivery.ensure(services).await {
-                // One that is gone was erased.
+                // A delivery that is gone was erased, and must not be created again.
                 Err(error) if !error.is_gone => error,
                 Ok(()) | Err(_) => return true,
             };
@@ -83,7 +86,8 @@ impl Outbox {
     }
 }
 
-/// Keeps the sweeper away from a mark, and calls it unless the mark was deleted.
+/// Keeps the sweeper away from an outbox row while a task handles it. When dropped, it wakes the sweeper unless the row
+/// was deleted.
 struct Claim {
     services: Arc<Services>,
     key: String,

@@ -1,4 +1,5 @@
-//! The secrets of subscriptions, and the headers of Standard Webhooks (<https://www.standardwebhooks.com>).
+//! Signs outgoing notifications with their subscription's secret, in the headers of Standard Webhooks
+//! (<https://www.standardwebhooks.com>).
 //!
 //! A secret is an HMAC of a random seed with the key of links, so no row contains it.
 

@@ -1,4 +1,5 @@
-//! What a node keeps in memory for notifications.
+//! A node's in-memory state for outgoing notifications: the subscriptions, an index of them by label, and the metrics.
+//! A *delivery* is a run that sends one notification.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -22,9 +23,9 @@ pub(crate) struct Notifier {
     pub(crate) subscriptions: SharedRows<Subscription>,
     index: Mutex<Arc<Index>>,
     pub(super) lanes: Lanes,
-    /// The keys of the marks that a task is working on.
+    /// The keys of the outbox rows (`Mark`) that a task is handling.
     handed: Mutex<HashSet<String>>,
-    /// Notified when there may be marks that no task is working on.
+    /// Wakes the sweeper when there may be outbox rows that no task is handling.
     pub(crate) leftovers: Arc<Notify>,
     pub(super) delivered: Counter,
     pub(super) failed: Counter,
@@ -83,7 +84,8 @@ impl Notifier {
         }
     }
 
-    /// What must be known of a run before a turn to report that turn; `None` if nobody can be told of it.
+    /// Captures a run's open questions before a batch of events, to tell later what the batch changed. Returns `None`
+    /// if there are no subscriptions, or this kind of run causes no notifications.
     pub(crate) fn watch(&self, run: &Run) -> Option<OpenQuestions> {
         (!self.subscriptions.is_empty() && run.traits().notifies).then(|| OpenQuestions::of(run))
     }
@@ -132,7 +134,7 @@ impl Notifier {
         }
     }
 
-    /// Shows the number of subscriptions to the recorder.
+    /// Updates the gauges of active and paused subscriptions.
     pub(crate) fn show_metrics(&self) {
         let all = self.subscriptions.current();
         let paused = all.values().filter(|one| one.paused.is_some()).count();

@@ -1,4 +1,4 @@
-//! A subscription as it is asked for and as it is stored.
+//! A subscription to notifications about runs: the unchecked request (`Draft`), its validation, and the stored form.
 
 use std::collections::BTreeSet;
 
@@ -132,7 +132,8 @@ impl Subscription {
 }
 
 impl Draft {
-    /// The subscription, without a secret, if its receiver can be told; and all that is wrong with its form.
+    /// Validates the draft. Returns the subscription, still without a secret, if its receiver is valid, and all the
+    /// errors that were found.
     pub(crate) fn read(self, name: &str, now: Timestamp) -> (Option<Subscription>, Vec<Finding>) {
         let mut findings = Vec::new();
         let mut add = |path: &str, message: String| {

@@ -1,4 +1,6 @@
-//! Resolves the marks that a crash, a takeover or a refusal has left behind. It has no timer while there are none.
+//! The background task that recovers undelivered notifications. It finds the outbox rows (*marks*) that a crash, a
+//! takeover or a refused delivery left behind, creates their deliveries, and deletes the rows. While there are none, it
+//! sleeps without a timer.
 
 use std::sync::Arc;
 
@@ -37,7 +39,7 @@ pub(crate) fn start_sweeping(services: &Arc<Services>) {
                         changed = changes.changed() => if changed.is_err() { return },
                     }
                 } else {
-                    // A takeover does not wait for a long pause.
+                    // Only the minimum pause is unconditional, so that a takeover need not wait for a long backoff.
                     tokio::time::sleep(limits::MARK_PAUSE).await;
                     let rest = pause.saturating_sub(limits::MARK_PAUSE);
                     let _ = tokio::time::timeout(rest, leftovers.notified()).await;
@@ -50,7 +52,7 @@ pub(crate) fn start_sweeping(services: &Arc<Services>) {
 
 /// Looks at all marks of this node's shards once. Returns whether none is left that needs another look.
 async fn sweep(services: &Arc<Services>) -> bool {
-    // Connecting the runs calls the sweeper again.
+    // The sweeper is woken again when the runs are connected.
     if services.notifier.subscriptions.is_empty() || services.runs().is_none() {
         return true;
     }

@@ -38,7 +38,7 @@ pub struct ScheduleState {
     created_at: Timestamp,
     /// When a user has last changed it.
     pub(crate) changed_at: Timestamp,
-    /// No tick up to this time is open.
+    /// All ticks up to this time were handled: started or skipped.
     pub(crate) done_until: Timestamp,
 }
 
@@ -71,7 +71,7 @@ impl ScheduleState {
         )
     }
 
-    /// Lets it continue with the first tick after now.
+    /// Makes the schedule continue with the first tick after `now`.
     pub(crate) fn restart(&mut self, now: Timestamp) {
         self.changed_at = now.max(Timestamp(self.changed_at.0 + 1));
         self.done_until = self.done_until.max(now);
@@ -112,7 +112,7 @@ pub(crate) async fn load(
         .transpose()
 }
 
-/// The first schedules behind the name `after`, by name.
+/// Lists schedules in name order, starting after the name `after`.
 pub(crate) async fn list(
     store: &dyn RunStore,
     after: Option<&str>,
@@ -146,7 +146,8 @@ pub(crate) async fn update(
     rows::update(store, PLANS, staged).await
 }
 
-/// Adds to the write of a plan what follows for its schedule: `new` is the rule as written, and the time.
+/// Adds the matching change of a schedule to the write of its plan. `new` is the rule as written and the current time,
+/// or `None` to delete the schedule.
 pub(crate) async fn replace(
     store: &dyn RunStore,
     name: &str,

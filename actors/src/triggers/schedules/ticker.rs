@@ -1,4 +1,5 @@
-//! The tasks that start the runs of schedules. Two of them for one schedule do no harm: a tick has one run id.
+//! The background tasks (*tickers*) that start a run at each tick of a schedule. Two tickers for one schedule do no
+//! harm, because the run's id is derived from the tick.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,14 +22,14 @@ use crate::triggers::submit::Checker;
 
 /// The label that has the name of the schedule in its runs.
 const LABEL: &str = "schedule";
-/// When a ticker continues that has nothing to do; a change of its schedule replaces it.
+/// The wake-up time of a ticker that has nothing to do. A change of its schedule replaces the ticker.
 const NEVER: Timestamp = Timestamp(i64::MAX);
 
 /// Reads a stored plan with those that it uses.
 pub(crate) type PlanReader =
     Arc<dyn Fn(String) -> BoxFuture<'static, Result<NamedPlan, ReadError>> + Send + Sync>;
 
-/// Makes a request one of a schedule.
+/// Adds a schedule's trigger and labels to a request.
 pub(crate) fn mark(request: &mut Request, name: &str, rule: &Schedule, trigger: Trigger) {
     request.trigger = Some(trigger);
     let given = std::mem::replace(&mut request.labels, rule.labels.clone());
@@ -164,7 +165,7 @@ impl Ticker {
 
     /// Handles the next tick if it is due. Returns when to continue.
     async fn step(&mut self) -> Result<Timestamp, ReadError> {
-        // Before the state is read, so that no tick after a pause is due.
+        // Read the time before the state, so that a tick that follows a pause of the schedule is never seen as due.
         let now = self.services.clock.now();
         // The clock may have been set back.
         self.up_since = self.up_since.min(now);
@@ -181,7 +182,7 @@ impl Ticker {
             return Ok(due);
         }
         fail_point("ticker");
-        // A crash came between the run and its record.
+        // The node crashed after it created the tick's run, and before it recorded the tick.
         if self
             .services
             .store

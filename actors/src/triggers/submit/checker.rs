@@ -257,7 +257,7 @@ impl<'a> Checker<'a> {
 /// A finding about a plan as one about the request that contains it.
 fn in_plan(finding: Finding) -> Finding {
     let path = match finding.path.as_str() {
-        // How the plan itself is written.
+        // An error about the plan as a whole needs no prefix.
         "plan" => finding.path,
         path => format!("plan.{path}"),
     };

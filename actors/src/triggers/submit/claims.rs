@@ -1,4 +1,5 @@
-//! The places that a new run needs: that of its schedule, and that of its concurrency key.
+//! Computes a new run's *claims*: the concurrency slots that it needs before it may start. One can come from its
+//! schedule's `overlap` rule, and one from its concurrency key.
 
 use crane_core::concurrency::{Claim, Concurrency};
 use crane_core::{Json, Plan, limits};
@@ -28,7 +29,7 @@ pub(super) fn of(
             let declared = declaration().map(|tool| declared(services, &tool, input, tenant));
             let held = request.order.iter().flat_map(|order| &order.held_lines);
             let is_free = |claim: &Claim| held.clone().all(|line| *line != claim.line());
-            // Under a run that holds the key, it is a part of that run's turn.
+            // If an ancestor already holds the key, this run shares its slot.
             declared.flatten().transpose()?.filter(is_free)
         }
         None => None,
@@ -65,7 +66,8 @@ fn claim(
     concurrency.claim_of(&parameters(workflow, input), tenant)
 }
 
-/// The key of a workflow sees the parameters as its function will. The run's input stays as it was given.
+/// The input with the defaults of the workflow's parameters, so that a key sees the same values as the function. The
+/// run's own input stays as it was given.
 pub(super) fn parameters(workflow: Option<&DeclaredTool>, input: &Json) -> Json {
     let Some((_, schema)) = workflow.and_then(|tool| tool.record.schemas.first()) else {
         return input.clone();
@@ -75,7 +77,7 @@ pub(super) fn parameters(workflow: Option<&DeclaredTool>, input: &Json) -> Json 
     Json::from_value(&parameters)
 }
 
-/// Adds the defaults of `schema`, which is a part of `root`, to an object and to so many levels of those in it.
+/// Adds the defaults of `schema`, which is a part of `root`, to an object and its nested objects, `levels` deep.
 fn add_defaults(value: &mut Value, schema: &Value, root: &Value, levels: usize) {
     let referred = schema["$ref"].as_str();
     let referred = referred.and_then(|place| root.pointer(place.strip_prefix('#')?));

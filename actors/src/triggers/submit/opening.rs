@@ -1,4 +1,5 @@
-//! What a new run has beside its request: its delay, its thread, its people and its lineage.
+//! Computes a new run's `Opening`, the facts that are recorded in addition to its request: its delay, its thread, the
+//! people involved, and its *lineage* (what it inherits to stay safe after the restore of a backup).
 
 use crane_core::concurrency::thread::{Opening, Thread};
 use crane_core::limits;
@@ -57,7 +58,8 @@ pub(crate) fn opening(
     Ok((is_needed || rewound.is_some()).then(|| Box::new(opening)))
 }
 
-/// Puts a lineage into a request, unless a node of an earlier release could get it. No run is rewound beside such a node.
+/// Adds a lineage to a request, unless a node of an earlier release could receive it. A rewound lineage needs no check,
+/// since no run is rewound while such a node is in the cluster.
 pub(crate) async fn hand_on(
     services: &Services,
     request: &mut Request,
@@ -71,7 +73,7 @@ pub(crate) async fn hand_on(
     Ok(())
 }
 
-/// The thread that the run is a message for. Forks, replays and child runs join no line.
+/// The thread for which the run is a message. Forks, replays and child runs join no thread.
 fn thread(
     services: &Services,
     request: &Request,

@@ -1,5 +1,5 @@
-//! Validates a request for a chat pass. So the backend that asks for the pass learns of a mistake at once, instead of
-//! the chat page that later uses it.
+//! Validates a request (`Order`) for a chat pass, the token with which a browser page may chat with one thread. The
+//! backend that asks for the pass thus learns of a mistake at once, instead of the chat page that later uses it.
 
 use crane_core::concurrency::thread::{Thread, ThreadSpec};
 use crane_core::plan::{Finding, nearest};
@@ -68,7 +68,7 @@ fn schema(workflow: &DeclaredTool) -> Option<&Value> {
     Some(referred.unwrap_or(root))
 }
 
-/// Why no page can chat with a workflow.
+/// The reason why a chat page cannot use this workflow, if there is one.
 fn unfit(workflow: &DeclaredTool, name: &str) -> Option<String> {
     let schema = schema(workflow).unwrap_or(&Value::Null);
     let is_among = |list: &Value, word: &str| {
@@ -98,7 +98,8 @@ fn unfit(workflow: &DeclaredTool, name: &str) -> Option<String> {
     Some(format!("\"{name}\" {problem}"))
 }
 
-/// The approvals of an order that the workflow does not leave to pages.
+/// The errors for approvals that the order wants the page to answer, but that the workflow's thread does not list in
+/// `confirm`.
 fn unconfirmable(spec: &ThreadSpec, order: &Order) -> Vec<Finding> {
     let allowed = || spec.confirm().iter().map(|name| &**name);
     let names = order.sight.confirm.iter().enumerate();

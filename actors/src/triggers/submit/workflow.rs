@@ -45,7 +45,8 @@ impl Checker<'_> {
         compiled.map_err(note).ok()
     }
 
-    /// Checks the input against the newest declaration, so that the caller learns of a slip and no run fails of it.
+    /// Checks the input against the newest declaration, so that the caller learns of a mistake at once, instead of
+    /// getting a run that fails.
     fn parameters(&mut self, tool: &DeclaredTool, input: Option<&Value>) {
         let none = Value::Object(Map::new());
         let (schema, input) = (tool.entry.schema(), input.unwrap_or(&none));

@@ -1,4 +1,7 @@
-//! A run gets its place before it is created or opened again. That fixes its order, and a refusal leaves no run.
+//! Gives a run its *place* (an entry) in its thread's queue (the *line*) before the run is created or retried. That
+//! fixes its position, and a refused request leaves no run behind.
+//!
+//! The *holder* is the run whose turn it is. A *round* is a run's first execution or one of its retries.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -17,12 +20,12 @@ use crate::triggers::concurrency::line::{RoundState, state_of};
 use crate::triggers::concurrency::local::RunRound;
 use crate::triggers::services::Services;
 
-/// What a run is to its line.
+/// The ways in which a run can enter a thread's queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// A message that is due.
     Message,
-    /// A message that first needs the places of its claims. It gets its number when it has them.
+    /// A message that first needs the slots of its concurrency keys. It gets its number when it has them.
     Claiming,
     /// A message that gets its number when it is due, whatever `overflow` says.
     Delayed,
@@ -46,30 +49,31 @@ impl Kind {
     }
 }
 
-/// What a line answers.
+/// The result of entering a thread's queue.
 #[derive(Debug)]
 pub(crate) enum Entered {
-    /// The run is the holder, and gets this with its first events.
+    /// The run's turn begins at once. It records this state and these interrupted messages with its first events.
     Admitted(Box<Handover>),
-    /// It has a place, and its keeper will admit it.
+    /// The run is queued, and the thread's background task (its keeper) will admit it.
     Waits,
     /// That round of the run exists already.
     Exists,
-    /// Another request is bringing another run with this id.
+    /// Another request is creating a different run with this id.
     Reused,
     Refused(ThreadRefusal),
 }
 
-/// What an attempt to enter comes to.
+/// The result of one attempt to enter the queue.
 enum Attempt {
     Done(Entered),
-    /// The id has this place for another run.
+    /// The run id already has this place, which belongs to a different run.
     Taken(Place),
-    /// The run is the holder, but its state could not be read.
+    /// The run is the holder, but the thread's state could not be read.
     Unread(Error),
 }
 
-/// A round of a run on its way into a line. Keep it until that round is durable, or refused.
+/// A run that is entering a thread's queue. Keep this value until the run's round is durable or refused, so that the
+/// node does not give its place up.
 #[derive(Debug)]
 pub(crate) struct Entry<'a> {
     services: &'a Services,
@@ -78,7 +82,7 @@ pub(crate) struct Entry<'a> {
     run: RunRound,
     epoch: Epoch,
     kind: Kind,
-    /// Set if a page sends the message.
+    /// Set if a chat page sent the message.
     sent: Option<&'a Sent>,
     due: Option<Timestamp>,
     coming: Option<Coming<'a>>,
@@ -115,7 +119,7 @@ impl<'a> Entry<'a> {
         Self { due, ..self }
     }
 
-    /// Gets the place.
+    /// Gets the run its place in the queue.
     pub(crate) async fn enter(&mut self) -> Result<Entered, ReadError> {
         let is_first = AtomicBool::new(true);
         for _ in 0..2 {
@@ -130,7 +134,7 @@ impl<'a> Entry<'a> {
                     return Err(error.into());
                 }
             };
-            // An earlier request with the same key may have left it.
+            // The place may be left over from an earlier request with the same idempotency key.
             self.coming = None;
             change(|| async {
                 let mut line = Line::read(self.services, other.line).await?;
@@ -142,7 +146,8 @@ impl<'a> Entry<'a> {
         Ok(Entered::Reused)
     }
 
-    /// Gives the place back, when it is certain that this request has not begun the round. If that fails, it expires.
+    /// Gives the place back. Call this only when it is certain that this request has not begun the round. If the write
+    /// fails, the place expires.
     pub(crate) async fn withdraw(mut self) {
         self.give_back().await;
     }
@@ -154,11 +159,11 @@ impl<'a> Entry<'a> {
         }
     }
 
-    /// Reads at once all that an idle line needs, while the last turn may still be settled under the lock. Also returns
-    /// how the run stands, if that is known.
+    /// Reads in parallel everything that entering an idle thread needs. It does so before taking the lock, under which
+    /// the previous turn may still be settling. Also returns the run's state, if that is known.
     ///
-    /// These reads may be older than the head that is read with them, and so miss a whole turn of this very run. They
-    /// count only as far as they follow from the head that the node has known before.
+    /// These reads may be older than the head row that is read with them, and so miss a whole turn of this very run.
+    /// They are therefore trusted only as far as the head that this node knew beforehand rules that out.
     async fn read_ahead(&self) -> Result<(Line<'a>, Option<RoundState>), Error> {
         let (services, id, run) = (self.services, self.line, self.run.0);
         let earlier = services.threads.heads.get(id);
@@ -209,7 +214,8 @@ impl<'a> Entry<'a> {
             Some(old) if !self.is_repeat_of(&old) => return Ok(Attempt::Taken(old)),
             Some(old) => self.renew(&mut line, &old).await?,
             None => {
-                // Requests for other threads expect other heads.
+                // A request for another thread is conditional on another head, so make the write conditional on this
+                // row too.
                 line.expect_absent(key);
                 self.take_place(&mut line).await?
             }
@@ -275,7 +281,7 @@ impl<'a> Entry<'a> {
         Ok(self.put(line, place, is_free && is_new, handover).await?)
     }
 
-    /// What the run gets with this number, if it replaces the turn before.
+    /// The state and interrupted messages that the run gets under this number, if it replaces the previous turn.
     async fn replacing(
         &self,
         line: &Line<'_>,
@@ -288,7 +294,8 @@ impl<'a> Entry<'a> {
         Ok(Box::pin(handover).await?.map(Some))
     }
 
-    /// A holder gets `given`, or else what the line has. The line's state is added with the write.
+    /// Stages the place, as the holder's if `holds`. A holder gets `given`, or else the thread's interrupted messages.
+    /// The thread's state is added when the change is committed.
     async fn put(
         &self,
         line: &mut Line<'_>,
@@ -397,7 +404,7 @@ impl Line<'_> {
         }
     }
 
-    /// The number under which a run may have another round: its own, unless a later turn has been admitted.
+    /// The number under which a run may be retried: its own, or `None` if a later turn has been admitted.
     pub(super) async fn number_to_retry(&self, run: RunId) -> Result<Option<u64>, Error> {
         let holder = self.head.holder.as_ref().and_then(|holder| holder.number);
         let admitted = self.head.admitted.max(holder.unwrap_or(0));

@@ -1,4 +1,6 @@
-//! Removing what a thread keeps, for the job that erases and for the janitor. Each function can be repeated.
+//! Deletes the stored data of a thread, for a job that erases it and for the *janitor*, which removes expired threads.
+//! Every function is idempotent. A `Line` is a thread's rows, and the *head* is its main row. *Clearing* a thread
+//! deletes its state and marks its turns as dead, and their rows (the *remains*) are deleted later.
 //!
 //! ```text
 //!   close: refuse messages ──> the job aborts its runs ──> clear ──> remains, purge: a page at a time ──> the head
@@ -17,10 +19,10 @@ use super::rows::{self, Head, Numbered, Turn};
 use crate::support::error::ReadError;
 use crate::triggers::services::Services;
 
-/// The files that deleted rows have named.
+/// The files to which deleted rows referred.
 pub(crate) type Released = BTreeSet<FileId>;
 
-/// A page of what a thread that was cleared has left.
+/// One page of the dead rows of a cleared thread.
 #[derive(Debug, Default)]
 pub(crate) struct Remains {
     turns: Vec<(u64, RunId)>,
@@ -43,7 +45,7 @@ pub(crate) async fn has_threads(services: &Services) -> Result<bool, Error> {
     Ok(!first_keys(services, rows::LINES, 1).await?.is_empty())
 }
 
-/// The first lines of a tenant.
+/// The ids of the first page of a tenant's threads.
 pub(crate) async fn lines_of(services: &Services, tenant: &str) -> Result<Vec<RunId>, Error> {
     let keys = first_keys(services, &rows::listing(Some(tenant)), limits::THREAD_PAGE).await?;
     Ok(keys.iter().filter_map(|key| rows::id_in(key)).collect())
@@ -58,8 +60,8 @@ async fn first_keys(services: &Services, prefix: &str, limit: usize) -> Result<V
     Ok(rows.into_iter().map(|row| row.key).collect())
 }
 
-/// Lets a thread refuse messages and admit none until `job` has ended. If it is idle, it is cleared. Otherwise this
-/// fails with its open runs, which are none if one is still on its way.
+/// Makes a thread refuse messages and admit none until `job` has ended, and clears it if it is idle. Otherwise the
+/// inner error lists its open runs. That list can be empty if a run has a place but was not created yet.
 pub(crate) async fn close(
     services: &Services,
     line: RunId,
@@ -91,8 +93,9 @@ pub(crate) async fn remains(services: &Services, line: RunId) -> Result<Remains,
     Line::peek(services, line).await?.remains().await
 }
 
-/// Deletes a page of remains. An empty one deletes the head, unless the thread lives on. `job` is the one that erases.
-/// The janitor has none, and keeps the id of each run that exists, for a later job. `None` if it has to wait.
+/// Deletes a page of remains. An empty page deletes the head, unless the thread is still in use. `job` is the erasing
+/// job. The janitor passes none, and then the id of each run that still exists is kept for a later job. Returns `None`
+/// if the caller has to wait.
 pub(crate) async fn purge(
     services: &Services,
     (line, job): (RunId, Option<RunId>),
@@ -100,7 +103,7 @@ pub(crate) async fn purge(
 ) -> Result<Option<Released>, ReadError> {
     change(|| async {
         let mut line = Line::read(services, line).await?;
-        // The job finds the runs by these rows.
+        // Leave the rows to the erasing job, which needs them to find the runs.
         if line.erasing().await?.is_some() && job.is_none() || !line.head.exists() {
             return Ok(None);
         }
@@ -134,7 +137,7 @@ pub(crate) async fn purge(
     .await
 }
 
-/// The line of a run. `None` if it has no thread, is gone or cannot be read.
+/// The id of a run's thread. `None` if the run has no thread, is gone or cannot be read.
 pub(crate) async fn line_of(services: &Services, run: RunId) -> Result<Option<RunId>, ReadError> {
     let run = readable(services, run).await?;
     Ok(run.and_then(|run| Some(run.thread()?.line())))
@@ -214,7 +217,7 @@ pub(crate) async fn forget(
         Ok((!numbers.is_empty()).then_some(line.released))
     });
     match forgotten.await {
-        // It cannot be settled. Once it is erased, its place is given up.
+        // The damaged run cannot be settled. Its place is given up once the run is erased.
         Err(error) if error.is_damage() => Ok(None),
         other => other,
     }
@@ -228,7 +231,7 @@ impl Line<'_> {
             && (head.erasing.is_some() || head.has_expired(self.services.clock.for_expiry()))
     }
 
-    /// Has the janitor come again after a pause, or when the thread expires.
+    /// Schedules the janitor's next visit: when the thread expires, or else after a pause.
     fn look_again(&mut self, pause: Duration) {
         let now = self.services.clock.now();
         let expiry = self.head.expires_at().filter(|at| *at > now);
@@ -269,7 +272,8 @@ impl Line<'_> {
         Ok(numbers)
     }
 
-    /// The numbers and runs of some turns above `after`. This reads all of those, so that no turn needs a second row.
+    /// The numbers and runs of the turns above `after` for which `fits` is true. It scans all those turns, so that no
+    /// index row is needed for each turn.
     async fn turns_that(
         &self,
         after: u64,

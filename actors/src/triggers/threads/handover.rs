@@ -1,4 +1,5 @@
-//! What a line gives a turn when it admits it: the state, and the messages that no completed turn has got.
+//! Builds the `Handover`, which a thread gives a run when its turn begins: the thread's state, and the *interrupted*
+//! messages, which no completed turn has handled. A `Line` is the thread's stored queue.
 
 use std::sync::Arc;
 
@@ -32,7 +33,8 @@ impl Line<'_> {
         }
     }
 
-    /// For the holder, which has this number. Later messages wait for a later turn, which keeps each sender's order.
+    /// The handover for the run whose turn it is, which has the number `holder`. Messages with higher numbers wait for
+    /// a later turn, which preserves each sender's order.
     pub(super) async fn handover(&self, holder: u64) -> Result<Handover, Error> {
         let mut handover = self.interrupted(holder).await?;
         handover.state = self.state().await?;

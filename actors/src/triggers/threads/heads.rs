@@ -1,6 +1,8 @@
-//! The heads that this node has lately read under a line's lock, or written. They save reads in a row.
+//! A cache of the *head* rows (the main row of each thread) that this node recently wrote, or read under the thread's
+//! lock. It saves round trips to the store.
 //!
-//! Any of them may be out of date. Whoever starts from one is like a slow reader: its write expects that head, and fails.
+//! A cached head may be stale, which is safe: every write is conditional on the head from which it started, and then
+//! fails.
 
 use std::sync::Mutex;
 
@@ -11,7 +13,7 @@ use lru::LruCache;
 use super::local::lock;
 use super::rows::{self, Head, parse};
 
-/// A head as the store has had it.
+/// A head as it was stored at some time.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Stored {
     pub(super) row: Option<Json>,
@@ -30,8 +32,8 @@ impl Stored {
         })
     }
 
-    /// Whether a run may have been settled between an earlier head and this one. One write cannot both give it a place
-    /// and settle it.
+    /// Whether a run may have been settled (ended and removed from the queue) between an earlier head and this one. A
+    /// single write cannot both queue a run and settle it.
     pub(super) fn may_have_settled(&self, run: RunId, earlier: &Self) -> bool {
         let head = &earlier.head;
         let had_no_place = !head.holds(run) && head.waiting + head.delayed == 0;
@@ -50,7 +52,7 @@ impl Default for Heads {
 }
 
 impl Heads {
-    /// An unknown line has the head of a thread that does not exist, as each line once had.
+    /// The cached head. An unknown thread gets the head of one that does not exist, which is just another stale value.
     pub(super) fn get(&self, line: RunId) -> Stored {
         lock(&self.0).peek(&line).cloned().unwrap_or_default()
     }

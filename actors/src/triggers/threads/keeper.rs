@@ -1,4 +1,8 @@
-//! The task that acts for this node's runs in one thread. It ends when none of them waits.
+//! The *keeper* of a thread: a background task that admits this node's runs when their turn comes, and *settles* those
+//! that have ended, by saving their turn and the new state. It stops when no run of this node waits.
+//!
+//! A *line* is the thread's stored queue, and the *holder* is the run whose turn it is. A *hint* is a message from
+//! another node that asks the keeper to check the queue.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
@@ -27,7 +31,8 @@ use crate::triggers::concurrency::backoff::Backoff;
 use crate::triggers::concurrency::line::{RoundState, state_of};
 use crate::triggers::services::Services;
 
-/// Reports a run that is queued or has ended to its thread, if it has one; that must be durable.
+/// Tells the keeper of a run's thread, if it has one, that the run is queued or has ended. That state must already be
+/// durable.
 pub(crate) fn report(services: &Arc<Services>, shards: &Arc<Shards>, run: &Run) {
     let Some(thread) = run.thread().filter(|_| run.queued_for().is_none()) else {
         return;
@@ -46,7 +51,8 @@ pub(crate) fn report(services: &Arc<Services>, shards: &Arc<Shards>, run: &Run) 
     }
 }
 
-/// Acts on a hint for a line, also if no run waits here: its sender may wait for a run that will never come.
+/// Handles a hint for a thread, even if no run waits here. The sender may be waiting for a run that will never be
+/// created, which only this node can decide.
 pub(crate) fn take_hint(services: &Arc<Services>, shards: &Arc<Shards>, line: RunId) {
     with_keeper(services, shards, line, |local| local.is_asked = true);
     services.threads.wake(line);
@@ -77,9 +83,9 @@ struct Keeper {
     services: Arc<Services>,
     shards: Arc<Shards>,
     line: RunId,
-    /// Runs of the line that it has cancelled, and that may take a while to end.
+    /// The runs that this keeper has cancelled, and that may take a while to end.
     cancelled: BTreeSet<RunId>,
-    /// The holder that it knows to be a message for this thread.
+    /// The holder that was already verified to be a message for this thread.
     verified: Option<RunId>,
 }
 
@@ -109,7 +115,7 @@ impl Keeper {
         let mut backoff = Backoff::new();
         let mut is_timer = false;
         loop {
-            // What has happened until now is seen by this pass.
+            // Discard a pending wake-up, since this pass sees everything that has happened so far.
             changed.notified().now_or_never();
             match self.pass(is_timer).await {
                 Ok(orders) => self.carry_out(orders).await,
@@ -140,7 +146,8 @@ impl Keeper {
         })
     }
 
-    /// Forgets runs that have moved, and the line if nothing is left to do.
+    /// Forgets the runs that have moved to other nodes, and the thread if nothing is left to do. Returns whether the
+    /// keeper should stop.
     fn is_done(&self) -> bool {
         let mut lines = self.services.threads.lock();
         let local = lines.entry(self.line).or_default();
@@ -154,7 +161,8 @@ impl Keeper {
         is_done
     }
 
-    /// If it fails, whoever looks at the line next settles the ended runs from the store.
+    /// Updates the stored queue once, and returns the commands for runs that follow. If it fails, whoever reads the
+    /// queue next settles the ended runs from the store.
     async fn pass(&mut self, is_timer: bool) -> Result<Orders, ReadError> {
         let (ended, is_asked) =
             self.local(|local| (take(&mut local.ended), take(&mut local.is_asked)));
@@ -174,7 +182,8 @@ impl Keeper {
         (is_timer, is_asked): (bool, bool),
     ) -> Result<Orders, ReadError> {
         let services = self.services.clone();
-        // Before the head is read or verified: the turn of each of these has been the holder by then.
+        // Collect these before the head is read or verified, so that each turn that they joined had become the holder
+        // by then.
         let joined = self.waiters(|_, waiter| waiter.joined.is_some());
         let settles = |head: &Head| {
             let holder = head.holder.as_ref().map(Place::round);
@@ -203,7 +212,7 @@ impl Keeper {
         }
         if !found.is_empty() {
             line.advance().await?;
-            // Its turn may be waiting for messages.
+            // The holder's turn may be waiting for messages, so tell its node.
             let holder = line.head.holder.as_ref().map(|holder| holder.run);
             line.told
                 .extend(holder.filter(|run| services.is_elsewhere(run.shard())));
@@ -238,7 +247,7 @@ impl Keeper {
         Ok(())
     }
 
-    /// The runs here that have to be looked up: new ones, and those that the line has passed.
+    /// The local runs that have to be looked up in the queue: new ones, and those that the queue has moved past.
     async fn unsure(
         &self,
         line: &Line<'_>,
@@ -256,7 +265,7 @@ impl Keeper {
         }))
     }
 
-    /// Notes what was found of a run. `left` is the turn that it has joined, if that has left the line.
+    /// Acts on the result of looking up a run. `left` is the turn that the run joined, if that turn has left the queue.
     fn follow(
         &self,
         (run, waiter): (RunId, Waiter),
@@ -278,7 +287,7 @@ impl Keeper {
             }
             Found::Taken(turn) => {
                 let by = turn.joined.unwrap_or(run);
-                // It may have been released by a late message, and even be joined by a late one.
+                // A delayed command may have released the run, or even have joined it to another turn.
                 let other = waiter.joined.filter(|other| *other != by).map(release);
                 let ending = [Command::Join(by), Command::JoinEnded(by, end_of(*turn))];
                 orders
@@ -292,7 +301,8 @@ impl Keeper {
         }
     }
 
-    /// The admission of the holder, if it waits here. What it gets cannot change while it is the holder.
+    /// The command that admits the holder, if it waits on this node. Its state and interrupted messages cannot change
+    /// while it is the holder.
     async fn admission(&self, line: &Line<'_>) -> Result<Option<(RunId, Vec<Command>)>, ReadError> {
         let waits = |holder: &&Place| {
             let waiter = self.local(|local| local.waiters.get(&holder.run).copied());
@@ -323,7 +333,7 @@ impl Keeper {
         let sent: Vec<_> = sent.map(|(run, inputs)| self.send(run, inputs)).collect();
         for (run, answer) in sent {
             if !matches!(answer.await, Ok(Ok(()))) {
-                // It may have ended. The next pass looks.
+                // The run may have ended. The next pass looks it up.
                 self.local(|local| local.waiters.get_mut(&run).map(|it| it.number = None));
             }
         }
@@ -338,7 +348,7 @@ impl Keeper {
         }
     }
 
-    /// Hands inputs to a run. Its actor notes how it then stands, in order with its own reports.
+    /// Sends commands to a run. Its actor then notes the run's new state, in order with its own reports.
     fn send(&self, run: RunId, mut inputs: Vec<Command>) -> (RunId, Answer) {
         let (services, line) = (self.services.clone(), self.line);
         let (viewer, answer) = Viewer::new(move |run: &Run| {

@@ -1,4 +1,8 @@
-//! A change of one thread: reads that see what it has staged, and one write that expects the head as it was read.
+//! An optimistic transaction on the rows of one thread, whose queue is called a *line*. Changes are staged in memory,
+//! where later reads see them. They are committed in a write that fails if the thread's main row, its *head*, has
+//! changed since it was read.
+//!
+//! The *holder* is the run whose turn it is, and a *place* is a run's entry in the queue.
 
 use std::collections::BTreeSet;
 
@@ -33,18 +37,18 @@ pub(super) struct Line<'a> {
     /// The keys that were read ahead, and have no rows.
     pub(super) absent: Vec<String>,
     staged: Rows,
-    /// What the next write expects beside the head.
+    /// The rows that the next write is conditional on, in addition to the head.
     expected: Rows,
-    /// The runs whose nodes get a hint after the next write.
+    /// The runs whose nodes are told to check the queue after the next write.
     pub(super) told: Vec<RunId>,
     /// The runs that have a place, and were found not to exist yet.
     pub(super) missing: Vec<RunId>,
-    /// The files that deleted rows have named.
+    /// The files to which deleted rows referred.
     pub(super) released: BTreeSet<FileId>,
     turn: Option<OwnedMutexGuard<()>>,
 }
 
-/// Repeats an attempt that reads and changes a line, as long as another node comes first.
+/// Repeats an attempt that reads and changes a thread, for as long as it conflicts with another node's write.
 pub(super) async fn change<T, F>(attempt: impl Fn() -> F) -> Result<T, ReadError>
 where
     F: Future<Output = Result<T, ReadError>>,
@@ -90,7 +94,7 @@ impl<'a> Line<'a> {
         Ok(Self::at(services, id, stored, Some(turn)))
     }
 
-    /// Reads a line without waiting for anybody.
+    /// Reads a thread without taking its lock.
     pub(super) async fn peek(services: &'a Services, id: RunId) -> Result<Self, Error> {
         let stored = Stored::read(services.store.as_ref(), id).await?;
         Ok(Self::at(services, id, stored, None))
@@ -119,7 +123,7 @@ impl<'a> Line<'a> {
         }
     }
 
-    /// Lets others change the line, while this one goes on reading.
+    /// Releases the lock, so that others can change the thread while this value is still used for reads.
     pub(super) fn unlock(&mut self) {
         self.turn = None;
     }
@@ -219,11 +223,12 @@ impl<'a> Line<'a> {
         Ok(())
     }
 
-    /// The value of a state that is about to be set. What its write needs of the old one is read at the same time.
+    /// Resolves the value of a state that is about to be set. If the write needs the old state's rows, they are read in
+    /// parallel.
     pub(super) async fn load_new_state(&mut self, new: &Json) -> Result<Json, ReadError> {
         let services = self.services;
         let whole = services.payloads.whole(new);
-        // A state that may have to wait for memory does so without the old one.
+        // A large state may have to wait for memory, and must not hold the old state meanwhile.
         if new.size() > limits::STATE_AHEAD_BYTES || !state::needs_old(&self.stored.head, Some(new))
         {
             return whole.await;
@@ -252,8 +257,9 @@ impl<'a> Line<'a> {
         Ok(())
     }
 
-    /// Commits a change that seats a holder, and reads its state meanwhile. If the write succeeds, nobody has changed the
-    /// state since the head was read, and only that holder can do so now. The inner error is that of the read.
+    /// Commits a change that makes a run the holder, and reads the thread's state in parallel. If the write succeeds,
+    /// nobody has changed the state since the head was read, and only that holder can do so now. The inner error is
+    /// that of the read.
     pub(super) async fn commit_with_state(&mut self) -> Result<Result<Option<Json>, Error>, Error> {
         let (services, id, has_state) = (self.services, self.id, self.head.has_state);
         let staged = self.staged.get(&self.key("state")).cloned();
@@ -267,7 +273,7 @@ impl<'a> Line<'a> {
         written.map(|()| state)
     }
 
-    /// Writes what is staged if that is much. Call it only where the line is consistent.
+    /// Commits the staged rows if they have grown large. Call it only where the thread's rows are consistent.
     pub(super) async fn make_room(&mut self) -> Result<(), Error> {
         let bytes: usize = self.staged.values().flatten().map(Json::size).sum();
         match self.staged.len() > limits::WRITE_ROWS / 2 || bytes > limits::THREAD_STAGED_BYTES {
@@ -286,7 +292,8 @@ impl<'a> Line<'a> {
             let head = self.head.exists().then(|| row(&self.head)).transpose()?;
             let mut rows = std::mem::take(&mut self.staged);
             rows.insert(self.key("head"), head.clone());
-            // Whoever comes first makes the same change of these claims, so they may go ahead.
+            // Write file references ahead if there are too many rows. That is safe, since a competing node would make
+            // the same change to them.
             while rows.len() + self.expected.len() >= limits::WRITE_ROWS {
                 let claims = rows.extract_if(.., |key, _| key.starts_with(FILE_PREFIX));
                 let claims: Rows = claims.take(limits::WRITE_ROWS / 2).collect();
@@ -331,7 +338,8 @@ impl<'a> Line<'a> {
         result
     }
 
-    /// Lets the rows by which a thread is found follow its head. Most changes touch none of them.
+    /// Stages the changes of the listing and expiry indexes that follow from the new head. Most changes touch none of
+    /// them.
     fn stage_indexes(&mut self) {
         let (old, new) = (&self.stored.head, &mut self.head);
         // The janitor may come too early, but not too late.
@@ -355,7 +363,8 @@ impl<'a> Line<'a> {
     }
 }
 
-/// False in the negative control of the tests of clusters. No build for use has that switch.
+/// Whether writes are conditional. Only the negative control of the cluster tests turns that off, and release builds
+/// ignore the switch.
 #[allow(
     clippy::disallowed_methods,
     reason = "a switch for tests, not a setting of the program"

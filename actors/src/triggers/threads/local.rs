@@ -1,4 +1,5 @@
-//! What this node knows of its own runs in threads. It can be lost: a run reports again whenever it is loaded.
+//! The in-memory state of this node's runs in threads. Each thread has a queue (a *line*), which a background task (its
+//! *keeper*) serves. This state may be lost, since a run reports again whenever it is loaded.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -26,14 +27,15 @@ pub(super) struct Waiter {
 pub(super) struct LocalLine {
     pub(super) waiters: BTreeMap<RunId, Waiter>,
     pub(super) ended: Vec<Ended>,
-    /// Whether a hint has come since the keeper has last looked.
+    /// Whether another node has asked for a check since the keeper's last pass.
     pub(super) is_asked: bool,
     /// Wakes the keeper of the line.
     pub(super) changed: Arc<Notify>,
 }
 
 impl LocalLine {
-    /// Follows a run as it is durable. Returns whether it waits in a new way.
+    /// Updates the waiters from a run's durable state. Returns whether the run has begun to wait, or waits for
+    /// something new.
     pub(super) fn note(&mut self, run: &Run) -> bool {
         let Some(thread) = run.queued_for_thread() else {
             self.waiters.remove(&run.id);
@@ -57,20 +59,20 @@ impl LocalLine {
     }
 }
 
-/// The threads that this node has to do with right now. An idle one has at most its head here, unless a page
+/// The threads that are in use on this node. An idle thread has at most its cached head row here, unless a chat page
 /// watches it.
 #[derive(Debug, Default)]
 pub(crate) struct LocalThreads {
     /// The lines that have a keeper.
     lines: Mutex<HashMap<RunId, LocalLine>>,
-    /// How many requests are bringing a run to a line, by line and run.
+    /// How many requests are currently creating a run for a thread, by thread and run.
     coming: Mutex<HashMap<(RunId, RunId), usize>>,
     arrivals: Mutex<HashMap<RunId, Weak<Notify>>>,
     pub(super) heads: Heads,
     pub(crate) updates: Arc<Updates>,
 }
 
-/// While it lives, this node does not give up the place of a run that does not exist.
+/// A guard for a run that is being created. While it exists, this node does not give up the run's entry in the queue.
 #[derive(Debug)]
 pub(super) struct Coming<'a>(&'a LocalThreads, (RunId, RunId));
 

@@ -1,4 +1,5 @@
-//! Looks up a run that has reported that it waits.
+//! Finds a waiting run in its thread's stored queue (the *line*), after the run has reported that it waits. A run that
+//! has no *place* (an entry in the queue) or no sequence number yet gets one here.
 
 use crane_core::{Round, Run, RunId, limits};
 use crane_store::Error;
@@ -9,11 +10,11 @@ use super::rows::{Place, Turn, parse};
 use crate::support::error::ReadError;
 use crate::triggers::concurrency::line::RoundState;
 
-/// What a line says of a run that waits here.
+/// The result of looking up a run that waits on this node.
 pub(super) enum Found {
-    /// It has this number.
+    /// The run is waiting with this number.
     Waiting(u64),
-    /// It was settled with the turn that took it.
+    /// Another turn took the run's message, and the two were settled together.
     Taken(Box<Turn>),
     /// It is a retry that has lost its place, and would work on an old state.
     Overtaken,
@@ -22,7 +23,7 @@ pub(super) enum Found {
 }
 
 impl Line<'_> {
-    /// A run that has no number gets one.
+    /// Looks up a waiting run, and gives it a number if it has none.
     pub(super) async fn find(&mut self, run: RunId, waiter: Waiter) -> Result<Found, ReadError> {
         self.make_room().await?;
         let mut place = self.place_of(run).await?;
@@ -52,7 +53,8 @@ impl Line<'_> {
         })
     }
 
-    /// Numbers all runs whose time has come, in its order. Their own nodes may wake them in any other.
+    /// Gives numbers to all delayed runs that are due, in the order of their due times. Their own nodes may wake them
+    /// in any other order.
     async fn number_overdue(&mut self) -> Result<(), ReadError> {
         let end = self.time_key((self.services.clock.now(), i64::MAX));
         loop {

@@ -1,8 +1,11 @@
-//! The marks by which erasing a thread or a tenant revokes the chat passes that were made before.
+//! Revokes chat passes (the tokens of chat pages) when their thread or tenant is erased. Erasing writes a *mark*, a row
+//! with the id of the erasing job.
 //!
-//! A pass is not stored, so it carries the marks that it was made under. No clocks are compared to check it.
+//! A pass is not stored, so it carries the marks that existed when it was made, and is refused once there is a newer
+//! one. That needs no comparison of clocks.
 //!
-//! The first row of threads locks older releases out of a store, so erasing leaves no mark before the first pass.
+//! The first row in the table of threads locks older releases out of a store, so erasing writes no mark until the first
+//! pass has been made.
 
 use std::collections::BTreeMap;
 
@@ -113,7 +116,7 @@ fn key(id: RunId) -> String {
     format!("{ERASED}{id}")
 }
 
-/// It has a hash in place of the name, which is to be erased.
+/// The key of a tenant's mark. It contains a hash, since the name itself is to be erased.
 fn key_of_tenant(name: &str) -> String {
     key(RunId::from_key("crane.erased", name))
 }

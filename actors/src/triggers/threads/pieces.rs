@@ -42,7 +42,7 @@ impl Pieces {
         self.rows.contains_key(&self.key_of("order"))
     }
 
-    /// The state that they make up.
+    /// Reassembles the state from its rows.
     pub(super) fn join(&self) -> Result<Option<Json>, Error> {
         let Some(order) = self.rows.get(&self.key_of("order")) else {
             return Ok(self.rows.get(&self.key).cloned());
@@ -56,12 +56,12 @@ impl Pieces {
         Ok(Some(Json::from_string(text)))
     }
 
-    /// The change that deletes them.
+    /// The change that deletes all rows of the state.
     pub(super) fn deletion(&self) -> Rows {
         self.rows.keys().map(|key| (key.clone(), None)).collect()
     }
 
-    /// The change that makes them the pieces of another state; `None` if that is better written whole.
+    /// The change that turns these rows into the pieces of a new state; `None` if that state is better written whole.
     pub(super) fn change_to(&self, state: &Json) -> Result<Option<Rows>, Error> {
         // A state that is damaged can still be replaced.
         let Ok(Some(old)) = self.join() else {

@@ -1,4 +1,8 @@
-//! The places of a thread's runs: giving them, moving up, and giving them up.
+//! The operations on a thread's queue (its *line*): adding a run, advancing to the next one, and removing runs that
+//! have ended or were never created.
+//!
+//! A *place* is a run's entry in the queue, and the *holder* is the run whose turn it is. *Settling* an ended run saves
+//! its turn and the new state, and frees its place.
 
 use crane_core::{Run, RunId, Timestamp, limits};
 use crane_store::Error;
@@ -11,8 +15,8 @@ use crate::triggers::concurrency::line::{RoundState, state_of};
 use crate::triggers::services::Services;
 
 impl<'a> Line<'a> {
-    /// A line for a reader: the turns that have ended are settled, so it has the state of every turn that anybody has
-    /// seen end. It takes the lock only if there may be something to change.
+    /// Reads a thread for a reader. It first settles the turns that have ended, so the state includes every turn that
+    /// anybody has seen end. It takes the lock only if there may be something to change.
     pub(super) async fn current(services: &'a Services, id: RunId) -> Result<Self, ReadError> {
         if let Some(line) = Self::peek(services, id).await?.if_current().await? {
             return Ok(line);
@@ -73,7 +77,7 @@ impl<'a> Line<'a> {
         Ok(places)
     }
 
-    /// The number of a new message.
+    /// Allocates the sequence number of a new message.
     pub(super) fn next_number(&mut self) -> u64 {
         self.head.last += 1;
         self.head.turns += 1;
@@ -81,7 +85,7 @@ impl<'a> Line<'a> {
         self.head.last
     }
 
-    /// Lets a run wait.
+    /// Adds a run to the waiting runs, or to the delayed ones if it has no number.
     pub(super) fn add(&mut self, place: &Place) -> Result<(), Error> {
         match place.number {
             Some(_) => self.head.waiting += 1,
@@ -119,14 +123,14 @@ impl<'a> Line<'a> {
         }
     }
 
-    /// Takes a run out that has never come, so that its message does not count.
+    /// Removes a run that was never created, and takes its message out of the counts.
     pub(super) async fn give_up(&mut self, place: &Place) -> Result<(), Error> {
         self.make_room().await?;
         self.remove(place);
         let Some(number) = place.number else {
             return Ok(());
         };
-        // A retry has the row of its earlier round.
+        // A retry has a row from its earlier round, and then its message still counts.
         let earlier = self.text(&Numbered::Turn.key(self.id, number)).await?;
         if earlier.is_none() && !place.is_taken {
             self.head.turns = self.head.turns.saturating_sub(1);
@@ -161,7 +165,7 @@ impl<'a> Line<'a> {
         Ok(())
     }
 
-    /// Frees the place of a run if that has ended or never comes, and moves up.
+    /// Frees the place of a run if it has ended or will never be created, and advances the queue.
     pub(super) async fn recheck(&mut self, run: RunId) -> Result<(), ReadError> {
         if let Some(place) = self.place_of(run).await? {
             self.check(&place).await?;
@@ -195,7 +199,7 @@ impl<'a> Line<'a> {
     pub(super) async fn check_all(&mut self) -> Result<Vec<Place>, ReadError> {
         let mut open = Vec::new();
         for place in self.places(usize::MAX).await? {
-            // The holder may have taken it along.
+            // Settling the holder may have removed this place too, if the holder took its message.
             if self.place_of(place.run).await?.as_ref() == Some(&place)
                 && self.check(&place).await? == RoundState::Open
                 && !self.give_up_if_foreign(&place).await?
@@ -224,14 +228,14 @@ impl<'a> Line<'a> {
         Ok(run.filter(|run| self.is_own(run)))
     }
 
-    /// Has the nodes of the missing runs look whether those will still come.
+    /// Asks the owners of the missing runs, with the next commit, to check whether those will still be created.
     pub(super) fn ask_for_missing(&mut self) {
         let is_elsewhere = |run: &RunId| self.services.is_elsewhere(run.shard());
         self.told
             .extend(self.missing.drain(..).filter(is_elsewhere));
     }
 
-    /// The job that is erasing the thread. The mark of one that has ended is removed.
+    /// The job that is erasing the thread. A job that has ended is removed from the head.
     pub(super) async fn erasing(&mut self) -> Result<Option<RunId>, Error> {
         if let Some(job) = self.head.erasing {
             let summary = self.services.store.summary(job).await?;
@@ -261,8 +265,8 @@ impl<'a> Line<'a> {
         }
     }
 
-    /// Whether it is certain that a round which is missing will not begin. A holder gets the state before its run
-    /// exists, so a guess is not enough. Only the owner of the run's shard can know.
+    /// Whether it is certain that a missing run or retry will never be created. A holder gets the thread's state before
+    /// its run exists, so a guess is not enough. Only the owner of the run's shard can know.
     async fn never_comes(&self, place: &Place) -> Result<bool, Error> {
         let services = self.services;
         let epoch = services.terms.get(place.run.shard());

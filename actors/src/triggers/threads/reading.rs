@@ -1,4 +1,6 @@
-//! Reading threads. Any node can do that, and needs no worker and no actor.
+//! Reads threads for the API: their state, their turns, and lists of threads. Any node can do that, without a worker or
+//! an actor. A *line* is a thread's stored queue, a *place* is a run's entry in it, and the *holder* is the run whose
+//! turn it is.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +16,7 @@ use super::view::{ThreadPage, ThreadSummary, ThreadView, TurnPage, TurnView};
 use crate::support::error::ReadError;
 use crate::triggers::services::Services;
 
-/// `None` if the thread was never written to, or has expired.
+/// The view of a thread; `None` if it was never written to, or has expired.
 pub(crate) async fn thread(
     services: &Services,
     thread: &Thread,
@@ -22,7 +24,7 @@ pub(crate) async fn thread(
     let line = change(|| async {
         let mut line = Line::read(services, thread.line()).await?;
         line.advance().await?;
-        // Whoever has just cancelled one of these must not find it waiting.
+        // Check the waiting runs, so that a caller who has just cancelled one does not see it still waiting.
         for place in line.places(limits::THREAD_PAGE).await? {
             if !line.head.holds(place.run) {
                 line.check(&place).await?;
@@ -67,7 +69,7 @@ pub(crate) async fn thread(
     Ok(Some(view))
 }
 
-/// The run that holds the line.
+/// The run whose turn it is.
 pub(crate) async fn holder(services: &Services, line: RunId) -> Result<Option<RunId>, ReadError> {
     let line = Line::current(services, line).await?;
     Ok(line.head.holder.map(|holder| holder.run))
@@ -109,7 +111,7 @@ pub(crate) async fn turns(
     Ok(TurnPage { turns, before })
 }
 
-/// The threads of a name and of a tenant, or of all, behind the cursor `after`.
+/// A page of threads after the cursor `after`, optionally filtered by name and tenant.
 pub(crate) async fn list(
     services: &Services,
     (name, tenant): (Option<&str>, Option<&str>),
@@ -184,8 +186,8 @@ async fn add_scores(services: &Services, turns: Vec<&mut TurnView>) -> Result<()
 type Window = BTreeMap<u64, (Option<Place>, Option<Turn>)>;
 
 impl Line<'_> {
-    /// The latest turns below `before` that are wanted, oldest first, and the `before` of the page before them.
-    /// `is_wanted` gets the newest first, and may get a turn without its values.
+    /// The latest wanted turns with numbers below `before`, oldest first, and the cursor for the next older page.
+    /// `is_wanted` sees the newest turn first, and may get a turn without its large values.
     pub(super) async fn latest(
         &self,
         before: Option<u64>,
@@ -228,7 +230,8 @@ impl Line<'_> {
         Ok(Some(view))
     }
 
-    /// It reads in the order in which a message moves, and so misses none.
+    /// Reads the places and turns in a range of numbers. It reads them in the order in which a message moves (waiting,
+    /// holder, settled), so it misses none.
     async fn window(&self, after: u64, upto: u64) -> Result<Window, ReadError> {
         let count = usize::try_from(upto - after).unwrap_or(usize::MAX);
         let mut places = self.entries(after, count).await?;

@@ -1,5 +1,8 @@
-//! A turn that regenerates or edits the latest one. It gets what that turn got, and the line changes only when it is
-//! settled, since until then its run may never come.
+//! Supports regenerating or editing the latest message of a chat thread. The new turn *replaces* the old one, and
+//! starts from the same `Handover`: the state and the interrupted messages that the old turn got.
+//!
+//! The thread's stored data (its `Line`) changes only when the new turn has ended and is saved (*settled*), since until
+//! then its run may never be created.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +14,7 @@ use super::line::Line;
 use super::rows::{Finished, Numbered, Turn, Unknown, Work, parse, row};
 use crate::support::error::{Irreplaceable, ReadError};
 
-/// What a line needs of an item of `interrupted` to open its message again.
+/// The fields of an item of `interrupted` that are needed to mark its message as unhandled again.
 #[derive(Deserialize)]
 struct Interrupted {
     run_id: RunId,
@@ -21,7 +24,8 @@ struct Interrupted {
 }
 
 impl Line<'_> {
-    /// What the message `sent` gets in place of the turn with this number.
+    /// The handover for the message `sent`, which replaces the turn with this number, or the reason why that turn
+    /// cannot be replaced.
     pub(super) async fn handover_of_replaced(
         &self,
         number: u64,
@@ -53,8 +57,8 @@ impl Line<'_> {
         Ok(Ok(got))
     }
 
-    /// Takes back the turn before `number`, which the ended turn `by` replaces. That has `got` what the other one got.
-    /// Nothing may be written between this and the rest of settling.
+    /// Undoes the turn before `number`, which the ended turn `by` replaces. `got` is the handover that both turns got.
+    /// Nothing may be committed between this and the rest of settling.
     pub(super) async fn replace(
         &mut self,
         number: u64,
@@ -85,7 +89,7 @@ impl Line<'_> {
         })
     }
 
-    /// Why a run must not be made again, by its own calls and those of all its child runs.
+    /// The reason why a run must not be repeated, judged by its own calls and those of all its child runs.
     async fn effects_of(&self, mut run: Run) -> Result<Option<Irreplaceable>, ReadError> {
         let mut unread = Vec::new();
         for _ in 0..limits::REGENERATED_RUNS {
@@ -105,8 +109,8 @@ impl Line<'_> {
         Ok(Some(Irreplaceable::Gone))
     }
 
-    /// Opens the interrupted messages of a handover that a completed turn has closed. Their numbers are at most
-    /// `upto`, and mostly close to it.
+    /// Marks the interrupted messages of a handover as unhandled again, if a completed turn had closed them. Their
+    /// numbers are at most `upto`, and usually close to it.
     async fn open_again(&mut self, mut upto: u64, got: &Handover) -> Result<(), ReadError> {
         let mut list = got.interrupted.clone();
         self.make_whole(&mut list).await?;

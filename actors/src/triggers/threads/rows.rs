@@ -1,4 +1,6 @@
-//! The stored form of threads. All rows are in one large table, and `N` is the number of a message.
+//! The stored form of threads. All rows are in one large table. `LINE` is the id of a thread's queue, and `N` is the
+//! number of a message. A *place* is a run's entry in the queue, the *holder* is the run whose turn it is, and an ended
+//! run is *settled* when its turn is saved here.
 //!
 //! ```text
 //!   of/LINE/head                   names, counts and the holder; every write expects it
@@ -41,7 +43,7 @@ pub(super) const PASSES: &str = "passes";
 /// Rows to put or to delete.
 pub(super) type Rows = BTreeMap<String, Option<Json>>;
 
-/// The small row of a thread that says all that a change depends on.
+/// The small main row of a thread. Every write is conditional on it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Head {
@@ -55,7 +57,7 @@ pub(super) struct Head {
     pub(super) keep_us: u64,
     pub(super) created_at: Timestamp,
     pub(super) updated_at: Timestamp,
-    /// The time in its key below [`DUE`].
+    /// When to check whether the thread has expired. It is the time in the thread's key under [`DUE`].
     pub(super) due: i64,
     /// The highest number so far.
     pub(super) last: u64,
@@ -78,7 +80,7 @@ pub(super) struct Head {
     pub(super) has_state: bool,
     #[serde(flatten)]
     pub(super) extras: Extras,
-    /// The job that erases it. This counts until that job has ended.
+    /// The job that is erasing the thread. It is ignored once that job has ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) erasing: Option<RunId>,
 }
@@ -139,21 +141,23 @@ impl Head {
     }
 }
 
-/// Where a round of a run stands in its line. It is written before that round exists.
+/// The entry of a run in its thread's queue. It is written before the run, or its retry, is created.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Place {
     pub(super) line: RunId,
     pub(super) run: RunId,
     pub(super) round: Round,
-    /// `None` until it is due, and has the places of its claims.
+    /// The sequence number; `None` until the run is due and has the slots of its concurrency keys.
     pub(super) number: Option<u64>,
     pub(super) since: Timestamp,
     /// The epoch of the run's shard in which the round is to begin.
     pub(super) epoch: u64,
-    /// Whether it was settled with the turn that took it. It has left the line, and its run has yet to end likewise.
+    /// Whether another turn took this message, and both were settled together. It has left the queue, but its run has
+    /// yet to end with that turn's outcome.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) is_taken: bool,
-    /// While only its time keeps it from a number: that time, and the revision of the head that it has found.
+    /// Set while the run waits only for its due time: that time, and the head's revision when it entered, which breaks
+    /// ties.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) due: Option<(Timestamp, i64)>,
 }
@@ -175,7 +179,7 @@ pub(super) struct Turn {
     pub(super) input: Option<Json>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) result: Option<Json>,
-    /// Whether these two are in rows of their own.
+    /// Whether `input` and `result` are stored in rows of their own.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) is_apart: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -186,7 +190,7 @@ pub(super) struct Turn {
     pub(super) completed_at: Option<Timestamp>,
     /// In billionths of a dollar; `None` if a model had no price.
     pub(super) cost: Option<u64>,
-    /// The id of its message, if a page has sent that.
+    /// The id of the message, if a chat page sent it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) message: Option<Arc<str>>,
     /// The ids of the messages of pages that have answered its questions.
@@ -195,13 +199,13 @@ pub(super) struct Turn {
     /// The turn before it, if it regenerates or edits that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) replaces: Option<RunId>,
-    /// Whether such a turn has been settled behind it.
+    /// Whether a later turn that regenerates or edits this one has been settled.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) is_replaced: bool,
 }
 
 impl Turn {
-    /// Its values may be references.
+    /// The turn of a run. Its values may be payload references.
     pub(super) fn of(run: &Run) -> Self {
         let workflow = run.plan.as_ref().and_then(|plan| plan.only_workflow());
         Self {
@@ -245,19 +249,19 @@ impl Turn {
     }
 }
 
-/// A message that no completed turn has got.
+/// A message that no completed turn has handled.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Open {
     pub(super) run: RunId,
     pub(super) joined: Option<RunId>,
 }
 
-/// What the run of such a message has done.
+/// What the run of an unhandled message did before it ended.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Work {
     pub(super) steps: Vec<Finished>,
     pub(super) unknown: Vec<Unknown>,
-    /// What the agents had that have continued the thread.
+    /// The conversations of the agents that continued the thread in this run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) agents: Option<Json>,
 }

@@ -1,4 +1,6 @@
-//! The messages that pages have sent: finding one by its id, what a line refuses of them, and the files of a thread.
+//! Handles the messages that chat pages send to a thread: finding the turn of a message by its id, refusing duplicates
+//! and too many waiting messages, and checking whether a file belongs to the thread. A `Line` is the thread's stored
+//! queue, and its *holder* is the run whose turn it is.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +17,7 @@ use super::view::SentTurn;
 use crate::support::error::{Irreplaceable, ReadError, ThreadRefusal};
 use crate::triggers::services::Services;
 
-/// The latest turn with a message, or the turn whose question that has answered.
+/// The latest turn that has the message with this id, or whose question that message answered.
 pub(crate) async fn turn(
     services: &Services,
     line: RunId,
@@ -29,7 +31,7 @@ pub(crate) async fn turn(
     Ok(Some(SentTurn::of(number, line.whole_turn(turn).await?)))
 }
 
-/// The latest turns below `before` that were not replaced, and the `before` of the page before them.
+/// The latest turns below `before` that were not replaced, and the cursor for the next older page.
 pub(crate) async fn turns(
     services: &Services,
     line: RunId,
@@ -37,7 +39,7 @@ pub(crate) async fn turns(
     limit: usize,
 ) -> Result<(Vec<SentTurn>, Option<u64>), ReadError> {
     let line = Line::current(services, line).await?;
-    // A turn is not marked while the one that replaces it is open.
+    // A turn is not yet marked as replaced while the turn that replaces it is still open.
     let mut replaced = None;
     if let Some(holder) = &line.head.holder
         && holder.number == before
@@ -76,7 +78,7 @@ pub(crate) async fn has_file(
 }
 
 impl Line<'_> {
-    /// Why the line does not take the message of a page, whatever its `overflow` says.
+    /// The reason why the thread refuses a chat page's message, regardless of its `overflow` setting.
     pub(super) async fn refusal_of(
         &mut self,
         sent: &Sent,
@@ -89,7 +91,7 @@ impl Line<'_> {
             return Ok(Some(ThreadRefusal::KnownMessage));
         }
         if self.head.waiting >= limits::WAITING_MESSAGES {
-            // Whoever has just cancelled one of them must find room.
+            // Check the waiting runs, so that a caller who has just cancelled one finds room.
             for place in self.entries(0, limits::WAITING_MESSAGES).await? {
                 self.check(&place).await?;
             }
@@ -98,7 +100,8 @@ impl Line<'_> {
         Ok(is_full.then_some(ThreadRefusal::TooManyMessages))
     }
 
-    /// Lets the ids of its messages lead to a turn that is being settled. Call it only where the line is consistent.
+    /// Indexes a turn that is being settled by the ids of its messages. Call it only where the thread's rows are
+    /// consistent.
     pub(super) async fn note_sent(&mut self, number: u64, turn: &Turn) -> Result<(), Error> {
         for id in turn.sent() {
             self.make_room().await?;
@@ -108,7 +111,7 @@ impl Line<'_> {
         Ok(())
     }
 
-    /// Takes that back for a turn that is being deleted, unless a later turn has the same id.
+    /// Removes the index rows of a turn that is being deleted, unless a later turn has the same message id.
     pub(super) async fn forget_sent(&mut self, number: u64) -> Result<(), Error> {
         if !self.head.extras.has_sent {
             return Ok(());
@@ -124,7 +127,8 @@ impl Line<'_> {
         Ok(())
     }
 
-    /// The turn with a message, without its large values. It reads in the order in which a message moves.
+    /// The turn that has the message with this id, without its large values. It reads in the order in which a message
+    /// moves, so it cannot miss one.
     async fn find_sent(&self, id: &str) -> Result<Option<(u64, Turn)>, ReadError> {
         // Only the holder can replace a turn, or have asked a question.
         let holder = self.head.holder.clone();
@@ -146,7 +150,8 @@ impl Line<'_> {
         Ok(turn.map(|turn| (number, turn)))
     }
 
-    /// Whether the state names a file, or a message or a result that is not dead. The steps of a turn may be hidden.
+    /// Whether the state, or a message or result that was not cleared, refers to a file. The steps of a turn do not
+    /// count, since they may be hidden from the page.
     async fn keeps_file(&self, file: FileId) -> Result<bool, Error> {
         let (prefix, mut after) = (
             format!("{FILE_PREFIX}{file}/{}", self.key("")),

@@ -1,6 +1,8 @@
-//! Settling: the write that frees the place of an ended run also keeps its turn, and moves the state.
+//! *Settles* a thread's run that has ended: one write removes its entry (its *place*) from the thread's queue (the
+//! *line*), saves its turn, and updates the thread's state. A message that no completed turn has handled stays *open*,
+//! and is given to the next turn as interrupted.
 //!
-//! It follows from the run's durable events alone, so any node can do it, and all would do the same.
+//! All this follows from the run's durable events alone, so any node can do it, with the same result.
 
 use std::collections::BTreeSet;
 
@@ -14,23 +16,24 @@ use super::line::Line;
 use super::rows::{Finished, Numbered, Open, Place, Turn, Unknown, Work, row, spare_key};
 use crate::support::error::ReadError;
 
-/// What a line needs of a run whose round has ended. Its values may be references.
+/// The data of an ended run that settling needs. Its values may be payload references.
 #[derive(Debug)]
 pub(super) struct Ended {
     pub(super) round: Round,
     pub(super) turn: Turn,
     state: Option<Json>,
-    /// What it has done, if its message has reached no completed turn.
+    /// What the run did, if its message was handled by no completed turn.
     work: Option<Work>,
     /// Whether agents have continued the thread in that work.
     has_agents: bool,
     was_due: bool,
     was_admitted: bool,
-    /// The messages that end with it. A completed turn releases those that it has not delivered.
+    /// The other messages that the turn took, and that end with it. A completed turn releases those that were not
+    /// delivered to it.
     taken: Vec<RunId>,
-    /// The messages that have reached it, if it has completed.
+    /// The messages that the turn handled, if it completed.
     reached: BTreeSet<RunId>,
-    /// What it has got, if it replaces a turn.
+    /// The state and interrupted messages that the turn got, if it replaces another turn.
     inherited: Option<Box<Handover>>,
 }
 
@@ -38,7 +41,7 @@ impl Ended {
     pub(super) fn of(run: &Run) -> Self {
         let mut turn = Turn::of(run);
         if !turn.status.is_ended() {
-            // A later round repeats its undos.
+            // The run is open again only to repeat its undos, so its turn counts as failed.
             turn.status = RunStatus::Failed;
         }
         let is_completed = turn.status == RunStatus::Completed;
@@ -172,7 +175,8 @@ impl Line<'_> {
         Ok(self.keep_turn(number, turn, place.round).await?)
     }
 
-    /// What the agents of a run had. It is left out if a value is lost, so that this does not stop the line.
+    /// The conversations of an interrupted run's agents. They are left out if a value is lost, so that the thread can
+    /// continue.
     async fn cut_off_agents(&self, run: RunId) -> Result<Option<Json>, ReadError> {
         let Some(mut run) = self.load(run).await? else {
             return Ok(None);
@@ -192,7 +196,8 @@ impl Line<'_> {
         }
     }
 
-    /// Settles a message that a turn has taken, as that turn has ended. Its own node then ends its run likewise.
+    /// Settles a message that the turn `by` took, with that turn's outcome. The message's own node then ends its run in
+    /// the same way.
     async fn settle_taken(
         &mut self,
         run: RunId,
@@ -219,7 +224,8 @@ impl Line<'_> {
         Ok(self.put(spare_key(run), &place)?)
     }
 
-    /// Gives the new end of a turn to the messages that it has taken in earlier rounds. Their runs keep the first.
+    /// Gives a retried turn's new outcome to the messages that it took in earlier rounds. Their runs keep the first
+    /// outcome.
     async fn follow_retry(&mut self, by: &Turn, ended: &Ended) -> Result<(), Error> {
         for (number, open) in self.open(usize::MAX).await? {
             if open.joined == Some(by.run)
@@ -234,7 +240,7 @@ impl Line<'_> {
         Ok(())
     }
 
-    /// The first messages that no completed turn has got.
+    /// The first messages that no completed turn has handled.
     pub(super) async fn open(&self, limit: usize) -> Result<Vec<(u64, Open)>, Error> {
         match self.head.open {
             0 => Ok(Vec::new()),
@@ -250,7 +256,7 @@ impl Line<'_> {
         }
     }
 
-    /// Adds the values to the row of a turn that has them apart.
+    /// Loads a turn's input and result if they are stored in rows of their own.
     pub(super) async fn with_values(&self, number: u64, mut turn: Turn) -> Result<Turn, Error> {
         if std::mem::take(&mut turn.is_apart) {
             turn.input = self.text(&Numbered::Input.key(self.id, number)).await?;
@@ -259,7 +265,7 @@ impl Line<'_> {
         Ok(turn)
     }
 
-    /// Replaces the references in the turn of a run.
+    /// Replaces the payload references in a turn by their values.
     pub(super) async fn whole_turn(&self, mut turn: Turn) -> Result<Turn, ReadError> {
         self.make_whole(&mut turn.input).await?;
         self.make_whole(&mut turn.result).await?;
@@ -291,7 +297,7 @@ impl Line<'_> {
         self.set(key, Some(row(&turn)?)).await
     }
 
-    /// Notes that the message of a turn has reached no completed one.
+    /// Records that no completed turn has handled this turn's message, together with the work that its run did.
     pub(super) async fn keep_open(
         &mut self,
         number: u64,
@@ -342,7 +348,8 @@ impl Line<'_> {
         self.set(Numbered::Work.key(self.id, number), None).await
     }
 
-    /// A value that is lost is left out, so that it does not stop the line. The state is another matter.
+    /// Replaces a payload reference by its value. A lost value is left out, so that the thread can continue. The
+    /// thread's state is never dropped in this way.
     pub(super) async fn make_whole(&self, value: &mut Option<Json>) -> Result<(), ReadError> {
         if let Some(reference) = value.take_if(|value| value.reference().is_some()) {
             match self.services.payloads.whole(&reference).await {

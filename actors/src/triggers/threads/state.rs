@@ -1,4 +1,5 @@
-//! Reading and writing a thread's state. A line stages it as one row, whatever its [pieces](super::pieces) will be.
+//! Reads and writes the state that a thread passes from turn to turn. A change of the thread stages the state as a
+//! single row. A large state is split into [pieces](super::pieces) only when the change is committed.
 
 use crane_core::{Json, RunId};
 use crane_store::chunks::SMALLEST_VALUE;
@@ -10,7 +11,7 @@ use crate::support::background::blocking;
 use crate::support::memory::{clients, is_large};
 use crate::triggers::services::Services;
 
-/// The state that the store has.
+/// Reads a thread's stored state.
 pub(super) async fn read(services: &Services, line: RunId) -> Result<Option<Json>, Error> {
     let read = || async {
         let pieces = Pieces::read(services, line).await?;
@@ -20,12 +21,13 @@ pub(super) async fn read(services: &Services, line: RunId) -> Result<Option<Json
     Ok(state.inspect(|state| services.memory.count(state)))
 }
 
-/// Whether the stored rows must be known to give the thread with this head another state. A small one just overwrites.
+/// Whether the old state's rows must be read in order to write the `new` state. A small state simply overwrites an old
+/// one that is not in pieces.
 pub(super) fn needs_old(head: &Head, new: Option<&Json>) -> bool {
     head.extras.has_pieces || head.has_state && new.is_some_and(|new| new.size() >= SMALLEST_VALUE)
 }
 
-/// The change from the rows `old` to another state, and whether that is then in pieces.
+/// The row changes that replace the state `old` by `new`, and whether the new state is stored in pieces.
 pub(super) async fn change(
     services: &Services,
     line: RunId,
@@ -41,13 +43,13 @@ pub(super) async fn change(
     let cut = compute(services, bytes, move || old.change_to(&new)).await?;
     Ok(match cut {
         Some(change) if change.is_empty() => (change, had_pieces),
-        // An older release would find no state.
+        // Use pieces only if all nodes support them, since an older release would find no state.
         Some(change) if begin_chunks(services).await => (change, true),
         Some(_) | None => (whole, false),
     })
 }
 
-/// Does work that copies so many bytes, on another thread if they are many.
+/// Runs work that copies this many bytes, on a blocking thread if that is a large amount.
 async fn compute<T: Send + 'static>(
     services: &Services,
     bytes: usize,

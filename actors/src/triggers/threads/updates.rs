@@ -1,4 +1,6 @@
-//! Tells open pages that their thread has changed, without reading the store while it has not.
+//! Notifies open chat pages when their thread changes, without polling the store. Each node logs the ids of the threads
+//! (*lines*) that it changes, and other nodes fetch that log. A page's task then reads the thread's *stamp*, which
+//! serves as its version, and notifies the page if that is new.
 //!
 //! ```text
 //!   a write to a line or to one of its runs ──> this node's log ──> the listeners of other nodes ask
@@ -7,7 +9,7 @@
 //!                                                             reads the thread's stamp, and tells if that is new
 //! ```
 //!
-//! The logs only say when to read. Whenever a part of one may be lost, all pages read.
+//! The logs only tell the tasks when to read. If part of a log may have been lost, the tasks of all pages read.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -26,11 +28,11 @@ use crate::support::background::background;
 use crate::support::supervised::supervised;
 use crate::triggers::services::Services;
 
-/// The lines that this node has changed, and those that its pages watch.
+/// The threads that this node has changed, and those that its chat pages watch.
 #[derive(Debug)]
 pub(crate) struct Updates {
     log: ChangeLog,
-    /// The lines whose writes have had no clear outcome, and when to note them again.
+    /// The threads with a write whose outcome is unknown, and when to log them again in case it succeeds late.
     doubted: Mutex<VecDeque<(Instant, RunId)>>,
     /// The listener runs while this is not empty, and only it removes entries.
     watched: Mutex<BTreeMap<RunId, watch::Sender<()>>>,
@@ -48,7 +50,7 @@ impl Default for Updates {
     }
 }
 
-/// The id that stands for all lines.
+/// A special id that stands for all threads.
 pub(super) fn all_lines() -> RunId {
     RunId::from_time(0, [0; 10])
 }
@@ -89,7 +91,7 @@ impl Updates {
     }
 }
 
-/// A write that changes a thread. It is noted when this is dropped, also if its writer has failed or given up.
+/// A guard for a write that changes a thread. Dropping it logs the change, even if the write failed or was abandoned.
 pub(crate) struct Writing {
     updates: Arc<Updates>,
     line: RunId,
@@ -112,7 +114,7 @@ impl Writing {
         Some(Self::to_line(services, run.thread()?.line()))
     }
 
-    /// The store has responded.
+    /// Records the store's response to the write.
     pub(crate) fn end(mut self, result: &Result<(), Error>) {
         self.is_decided = matches!(
             result,
@@ -177,7 +179,7 @@ pub(crate) fn subscribe(
 /// The revision of a thread's head, and the last events of its first open runs.
 type Stamp = (i64, Vec<Option<Seq>>);
 
-/// `None` if an erasure has revoked the pass with the marks `then`.
+/// Reads a thread's stamp; `None` if an erasure has revoked the page's pass, which was made under the marks `then`.
 async fn stamp(
     services: &Services,
     thread: &Thread,
@@ -212,7 +214,7 @@ async fn listen(services: Arc<Services>) {
         owes_sweep |= !is_complete;
         if owes_sweep && sweep_at <= Instant::now() {
             updates.wake(all_lines());
-            // The last sweep comes when all nodes are heard again.
+            // Keep waking all pages regularly, and once more after all nodes have responded again.
             (owes_sweep, sweep_at) = (!is_complete, Instant::now() + limits::UPDATE_SWEEP);
         }
         if lines.len() < limits::CHANGE_BATCH {

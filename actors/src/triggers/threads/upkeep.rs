@@ -1,6 +1,7 @@
-//! What nobody asks for: settling what crashes have left, and removing threads whose `keep` is over.
+//! Background maintenance of threads. It finishes the bookkeeping of runs that a crash left in a thread's queue (its
+//! *line*), and deletes threads that were idle for longer than their `keep` setting.
 //!
-//! Each reads an index, so neither ever looks at a thread that is merely idle.
+//! Both tasks read an index, so neither ever visits a thread that is merely idle.
 
 use crane_core::{RunId, limits};
 use crane_store::tables::{SPARE_PREFIX, THREADS};
@@ -14,7 +15,7 @@ use crate::support::error::ReadError;
 use crate::triggers::concurrency::line::{RoundState, state_of};
 use crate::triggers::services::Services;
 
-/// Frees the places of this node's runs that have ended, or have never come.
+/// Frees the queue entries (*places*) of this node's runs that have ended, or were never created.
 pub(crate) async fn sweep(services: &Services) -> Result<(), Error> {
     let mut pages = Pages::of(services, SPARE_PREFIX);
     while let Some(page) = pages.next().await? {
@@ -31,7 +32,8 @@ pub(crate) async fn sweep(services: &Services) -> Result<(), Error> {
     Ok(())
 }
 
-/// Deletes the erase marks that no chat pass can be older than, of those whose ids are in this node's shards.
+/// Deletes the rows that revoke chat passes after an erasure, once all older passes have expired. It handles only ids
+/// in this node's shards.
 pub(crate) async fn remove_marks(services: &Services) -> Result<(), Error> {
     let mut pages = Pages::of(services, ERASED);
     while let Some(page) = pages.next().await? {
@@ -81,7 +83,7 @@ async fn tidy(services: &Services, line: RunId) -> Result<(), ReadError> {
     }
 }
 
-/// The rows with a prefix, until the node stops.
+/// Pages through the rows with a prefix. It ends early if the node stops.
 struct Pages<'a> {
     services: &'a Services,
     query: RowQuery,

@@ -1,4 +1,4 @@
-//! Threads as users see them.
+//! The public, read-only views of threads and their turns. A turn is the run that handles one message of a thread.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ pub struct ThreadView {
     pub state: Option<Json>,
     /// How many messages it has, without delayed ones.
     pub turns: u64,
-    /// The turn that holds its line.
+    /// The turn that is currently running.
     pub running: Option<TurnView>,
     /// The first messages that wait.
     pub waiting: Vec<TurnView>,
@@ -69,7 +69,7 @@ pub struct ThreadSummary {
     pub tenant: Option<Arc<str>>,
     /// How many messages it has, without delayed ones.
     pub turns: u64,
-    /// The turn that holds its line.
+    /// The run whose turn it is.
     pub running: Option<RunId>,
     /// How many messages wait.
     pub waiting: usize,

@@ -1,4 +1,5 @@
-//! The messages that the holder of a line may take.
+//! Lists the waiting messages of a thread that its running turn may *take*, that is, handle itself instead of leaving
+//! each to a turn of its own.
 
 use crane_core::concurrency::thread::Thread;
 use crane_core::{Json, RunId, Timestamp, limits};
@@ -15,17 +16,17 @@ pub(crate) struct Message {
     pub(crate) created_at: Timestamp,
 }
 
-/// What waits behind a turn, oldest first.
+/// The messages that are available to a running turn, oldest first.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Waiting {
-    /// The messages that it has taken in earlier rounds.
+    /// The messages that the turn took before it was retried.
     pub(crate) again: Vec<Message>,
-    /// The runs that wait, also those that have joined it, up to the first message that was cancelled. Stop at one that
-    /// does not exist yet, or has just ended.
+    /// The waiting runs, including those that have joined the turn, up to the first message that was cancelled. The
+    /// caller must stop at a run that does not exist yet, or has just ended.
     pub(crate) runs: Vec<RunId>,
 }
 
-/// Nothing waits unless `turn` holds the line.
+/// The messages that `turn` may take. There are none unless it is the thread's running turn.
 pub(crate) async fn waiting_messages(
     services: &Services,
     thread: &Thread,
@@ -39,7 +40,8 @@ pub(crate) async fn waiting_messages(
         return Ok(waiting);
     };
     let entries = line.entries(0, limits::QUEUED_RUNS).await?;
-    // After the entries, so that a message which is being cancelled is seen as one or the other.
+    // Read these after the queue's entries, so that a message which is being cancelled appears in at least one of the
+    // two.
     let open = Line::peek(services, line.id)
         .await?
         .open(usize::MAX)
@@ -56,7 +58,7 @@ pub(crate) async fn waiting_messages(
             });
         }
     }
-    // There a new message replaces the turn.
+    // In such a thread, a new message cancels the turn instead of joining it.
     if thread.claim().cancels {
         return Ok(waiting);
     }

@@ -1,4 +1,5 @@
-//! How the runs of a declared workflow start: the check of its settings, and its schedule.
+//! Validates the settings in a workflow's declaration that govern how its runs start (schedule, hook, thread,
+//! concurrency and budget), and keeps its stored schedule up to date.
 
 use crane_core::concurrency::thread::ThreadSpec;
 use crane_core::plan::Finding;
@@ -79,8 +80,8 @@ pub(super) async fn check(
     }
 }
 
-/// Refuses a misspelled expression that would give all callers one thread. A worker that only finishes its open runs is
-/// not asked.
+/// Refuses a misspelled key expression that would put all callers into one thread. The check is skipped for a worker
+/// that only finishes its open runs.
 pub(super) fn check_thread_key(
     workflow: Option<&Workflow>,
     schema: &Value,

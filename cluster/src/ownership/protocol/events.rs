@@ -1,4 +1,5 @@
-//! What happens to the machine, and what it wants done.
+//! The inputs (`Event`) and outputs (`Action`) of the shard ownership state machine. A *life* of a node is one
+//! generation of its lease, and the *table* is the store's record of who owns each shard.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,19 +8,19 @@ use crane_core::{Epoch, Generation, RunId, ShardId};
 
 use super::{Call, Death, Elapsed, Handover, How, Owner, Peer, Phase, Reason, ShardTable};
 
-/// What happened.
+/// An input of the ownership machine.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Event {
     /// Time has passed. At least every sixteenth of a TTL.
     Tick,
-    /// The store began a new life of this node; the request left at `sent`.
+    /// The store granted this node a new lease; the request was sent at `sent`.
     Registered {
-        /// The new life.
+        /// The generation of the new lease.
         generation: Generation,
         /// As in the action.
         sent: Elapsed,
     },
-    /// The store prolonged the lease; the request left at `sent`.
+    /// The store renewed the lease; the request was sent at `sent`.
     Renewed {
         /// As in the action.
         by: Generation,
@@ -33,14 +34,14 @@ pub enum Event {
     },
     /// A call did not succeed, or nobody knows whether it did.
     StoreFailed {
-        /// Which.
+        /// The call that failed.
         call: Call,
     },
     /// The store's table.
     TableRead(Arc<ShardTable>),
     /// Whether the store declared `owner` dead (or found it to be so already).
     DeclaredDead {
-        /// Who.
+        /// The node in question.
         owner: Owner,
         /// Whether it is dead.
         dead: bool,
@@ -61,9 +62,9 @@ pub enum Event {
     },
     /// The store has forgotten this node.
     LeftStore,
-    /// A shard that was to be handed over rests now.
+    /// A shard that is being handed over has stopped all its work.
     Closed {
-        /// Which.
+        /// The shard.
         shard: ShardId,
         /// In which epoch it was open.
         epoch: Epoch,
@@ -79,12 +80,12 @@ pub enum Event {
     },
     /// Whether this node can write to its store and carry out a step.
     SelfTested {
-        /// Whether.
+        /// Whether the test passed.
         ok: bool,
     },
     /// The journal wrote something, or failed to.
     JournalWrite {
-        /// Whether it did.
+        /// Whether the write succeeded.
         ok: bool,
     },
     /// Runs in progress, by shard.
@@ -94,16 +95,16 @@ pub enum Event {
     /// This life of a node is gone: its address refuses connections, or it has announced that it
     /// leaves.
     Gone {
-        /// Who.
+        /// The node that is gone.
         owner: Owner,
     },
     /// Some node has seen this version of the table.
     TableVersion(u64),
     /// Another node should own these shards by now, and asks for some of them.
     Asked {
-        /// Who.
+        /// The node that asks.
         by: Owner,
-        /// Which.
+        /// The shards that it wants.
         shards: Vec<ShardId>,
         /// How many at most, the quietest first.
         at_most: usize,
@@ -112,18 +113,18 @@ pub enum Event {
     Assigned {
         /// The new owner.
         owner: Owner,
-        /// Which.
+        /// The shard.
         shard: ShardId,
         /// Its new epoch.
         epoch: Epoch,
-        /// Runs to take up first.
+        /// The runs to load first.
         hot: Vec<RunId>,
     },
-    /// This node is to go.
+    /// This node is to hand over its shards and leave.
     Drain,
 }
 
-/// What to do.
+/// An output of the ownership machine, which the driver carries out.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Action {
     /// Ask the store for a new life of this node, with a lease.
@@ -133,7 +134,7 @@ pub enum Action {
     },
     /// Ask the store to prolong the lease, if it still lasts.
     Renew {
-        /// Whose.
+        /// The generation of the lease.
         by: Generation,
         /// When the request was made; to be returned in the event.
         sent: Elapsed,
@@ -142,50 +143,50 @@ pub enum Action {
     ReadTable,
     /// Have the store declare a node dead.
     DeclareDead {
-        /// Who.
+        /// The node in question.
         owner: Owner,
-        /// On what ground.
+        /// The reason.
         ground: Death,
     },
     /// Take shards that are in this epoch, and whose owner is dead or nobody.
     Take {
-        /// For this life.
+        /// The generation of this node's lease.
         by: Generation,
         /// With the epochs seen.
         rows: Vec<(ShardId, Epoch)>,
     },
     /// Hand shards that this node owns in this epoch to another life, or to nobody.
     Hand {
-        /// For this life.
+        /// The generation of this node's lease.
         by: Generation,
         /// With their epochs.
         rows: Vec<Handover>,
     },
     /// Have the store forget this node.
     Leave {
-        /// Which life.
+        /// The generation of this node's lease.
         by: Generation,
     },
     /// Steps may start until then, and never later.
     LeaseUntil(Elapsed),
     /// Restore the runs of a shard and resume them.
     OpenShard {
-        /// Which.
+        /// The shard.
         shard: ShardId,
         /// In which epoch.
         epoch: Epoch,
-        /// Runs to take up first.
+        /// The runs to load first.
         hot: Vec<RunId>,
         /// Why it comes here.
         reason: Reason,
     },
     /// Stop the runs of a shard.
     CloseShard {
-        /// Which.
+        /// The shard.
         shard: ShardId,
         /// In which epoch it was opened.
         epoch: Epoch,
-        /// How.
+        /// Whether to stop at once or to hand the shard over.
         how: How,
     },
     /// Test the store and the executor; the outcome comes as [`Event::SelfTested`].
@@ -194,9 +195,9 @@ pub enum Action {
     Ask {
         /// The owner that is asked.
         from: Owner,
-        /// For this life.
+        /// This node, which asks.
         by: Owner,
-        /// Which.
+        /// The shards that it wants.
         shards: Vec<ShardId>,
         /// How many at most.
         at_most: usize,
@@ -205,16 +206,16 @@ pub enum Action {
     Assign {
         /// The new owner.
         to: Owner,
-        /// Which.
+        /// The shard.
         shard: ShardId,
         /// Its new epoch.
         epoch: Epoch,
-        /// Runs to take up first.
+        /// The runs to load first.
         hot: Vec<RunId>,
     },
-    /// Tell all others.
+    /// Publish this node's state through gossip.
     Publish {
-        /// Where this node is in its life.
+        /// This node's lifecycle phase.
         phase: Phase,
         /// Its lease's generation.
         generation: Option<Generation>,

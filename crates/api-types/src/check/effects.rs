@@ -1,4 +1,4 @@
-//! Calls of which nobody knows whether they have had their effect.
+//! API types for calls whose outcome is unknown, so that they may or may not have taken effect.
 
 use crane_core::{Address, RunId, Timestamp};
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,5 @@
-//! The members of every view of a run that [`Run`](super::Run) and [`RunSummary`](super::RunSummary) have no field for.
+//! Additional members of a run's JSON, such as its workflow and its counts of calls, for which [`Run`](super::Run) and
+//! [`RunSummary`](super::RunSummary) have no fields.
 
 use crane_core::RunId;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! Chat passes, with which a page talks to one thread.
+//! Chat passes: expiring tokens with which a browser page may chat with one thread.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Threads: lines of runs that hand on a state.
+//! Threads: series of runs that execute one at a time and pass a state from each to the next.
 
 use std::collections::BTreeMap;
 

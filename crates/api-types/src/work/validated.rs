@@ -1,4 +1,4 @@
-//! The question of a worker whether a call may run with its input as validation has changed it.
+//! The request with which a worker asks whether a call may still run after its own validation changed the input.
 
 use crane_core::Json;
 use serde::{Deserialize, Serialize};

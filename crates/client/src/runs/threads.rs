@@ -1,4 +1,5 @@
-//! Threads: list and read them, stop their turns, replace their state, erase them. A message is a run.
+//! Client methods for threads: list and read them, stop their turns, replace their state, and erase them. A *turn* is
+//! one run of a thread. To send a message to a thread, submit a run.
 
 use std::time::Duration;
 
@@ -82,8 +83,9 @@ impl ThreadHandle<'_> {
         self.client.get(url).await
     }
 
-    /// Cancels its running turn, unless that is another than `turn`, and with `all` the waiting and delayed ones.
-    /// Returns their runs. The request is sent once, since a repeat could cancel later messages.
+    /// Cancels the thread's running turn; if `turn` is given, only when that is the one running. With `all`, also
+    /// cancels the waiting and delayed turns. Returns the ids of their runs. The request is sent once, since a repeat
+    /// could cancel later messages.
     ///
     /// # Errors
     /// As [`ThreadHandle::get`].
@@ -95,8 +97,8 @@ impl ThreadHandle<'_> {
         Ok(response.stopped)
     }
 
-    /// Submits the turn that replaces its state. Returns that run when it has ended, or as it is after `wait`, which
-    /// may be from 1 ms to 30 s.
+    /// Submits a turn that replaces the thread's state. Returns that run when it has ended, or as it is after `wait`,
+    /// which may be from 1 ms to 30 s.
     ///
     /// # Errors
     /// As [`Client::submit`].
@@ -107,7 +109,7 @@ impl ThreadHandle<'_> {
         client.read(&client.repeat(client.with_key(request, None)?).await?.body)
     }
 
-    /// Starts the run that erases it, or only its `turn`, and returns that at once.
+    /// Starts a run that erases the thread, or only the given `turn`, and returns that run without waiting for it.
     ///
     /// # Errors
     /// As [`ThreadHandle::get`].

@@ -32,7 +32,8 @@ impl TokenFile {
         })
     }
 
-    /// The header with the present token. While the file is being replaced, that is the one before.
+    /// The authorization header with the file's current token. While the file is being replaced, the previous token is
+    /// used.
     fn header(&self) -> HeaderValue {
         let found = read(&self.path);
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
@@ -67,8 +68,8 @@ impl Client {
         self.0.token_file.as_deref().map(TokenFile::header)
     }
 
-    /// Whether `error` refuses a token that the next one in the file may replace. A file whose tokens have never been
-    /// accepted is more likely the wrong one.
+    /// Whether `error` rejects the token, and the client should wait for the file to get a new one. If no token from
+    /// the file was ever accepted, it is more likely the wrong file, so the client does not wait.
     pub(crate) fn awaits_token(&self, error: &Error) -> bool {
         let file = self.0.token_file.as_deref();
         matches!(error, Error::Refused(refusal) if refusal.status == StatusCode::UNAUTHORIZED)

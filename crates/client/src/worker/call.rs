@@ -1,4 +1,5 @@
-//! One task from its input to its result.
+//! Executes one task in a worker: downloads its input if necessary, and runs the handler with a timeout, catching
+//! panics.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ type Handler = Box<dyn Fn(Task) -> BoxFuture<'static, TaskOutcome> + Send + Sync
 /// How a call has ended, by this worker's clock.
 pub(super) enum Ending {
     InTime(TaskOutcome),
-    /// A handler that blocks its thread may still have returned.
+    /// The timeout passed. A handler that blocks its thread may still have returned an outcome, too late.
     TimedOut(Option<TaskOutcome>),
 }
 
@@ -30,7 +31,8 @@ pub(super) enum Ending {
 pub(super) struct Calls {
     nodes: Arc<Nodes>,
     handler: Handler,
-    /// A report of free slots may cross an answer with tasks, so that too many arrive.
+    /// Limits how many handlers run at once. Too many tasks can arrive if a report of free slots crosses a response
+    /// that carries tasks.
     places: Semaphore,
 }
 
@@ -44,7 +46,7 @@ impl Calls {
         })
     }
 
-    /// Carries out a task. Its time begins when it has its input.
+    /// Executes a task. Its timeout starts once the input is available.
     pub(super) async fn carry_out(self: Arc<Self>, mut task: Task) -> Ending {
         if task.input.is_none() && task.input_bytes.is_some() {
             match self.download(&task.task).await {
@@ -84,7 +86,8 @@ impl Calls {
     }
 }
 
-/// Only its size tells an input from a foreign answer.
+/// Parses a downloaded input. An input can be any JSON, so only its large size distinguishes it from a response that
+/// did not come from Crane.
 fn read_input(node: &Client, answer: &BufferedResponse) -> Result<Json, Error> {
     match answer.body.len() > limits::TASK_INPUT_BYTES / 8 {
         true => node.read(&answer.body),
@@ -92,7 +95,7 @@ fn read_input(node: &Client, answer: &BufferedResponse) -> Result<Json, Error> {
     }
 }
 
-/// An error with a message that the node takes.
+/// A task error whose message is cut to the length that the node accepts.
 pub(super) fn failure(kind: TaskErrorKind, message: String) -> TaskError {
     shortened(TaskError {
         kind: Some(kind),

@@ -1,4 +1,6 @@
-//! What a worker sends about one task in requests of its own, so that it holds up no other. Each outlasts any outage.
+//! Deliveries: requests in which a worker reports on a single task, so that the task cannot hold up the results of
+//! others. They carry large or previously refused results, timeouts and late results. Each is retried for as long as an
+//! outage lasts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +18,7 @@ use crate::{Client, Error};
 
 /// How long one node may take, before the next one is asked.
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
-/// A large body gets the time for a network of this speed on top.
+/// The assumed network speed, which extends the timeout of a request with a large body.
 const BYTES_PER_SECOND: u64 = 100_000;
 
 /// The end of a delivery.
@@ -25,7 +27,7 @@ pub(super) enum Delivered {
     Result(Box<TaskResult>, Result<WorkResponse, Error>),
     /// The node has recorded the timeout of this task.
     Timeout(String),
-    /// Nothing follows from it.
+    /// The session has nothing more to do for this delivery.
     Done,
 }
 
@@ -86,7 +88,7 @@ pub(super) async fn result(
     Delivered::Result(Box::new(result), response)
 }
 
-/// Says that a call has exceeded its timeout. An older node refuses that, and times it itself.
+/// Reports that a call exceeded its timeout. An older node refuses the report, and enforces the timeout itself.
 pub(super) async fn timeout(nodes: Arc<Nodes>, task: String) -> Delivered {
     let request = |node: &Client| {
         let url = node.route(&["work", &task, "timeout"]);
@@ -99,7 +101,8 @@ pub(super) async fn timeout(nodes: Arc<Nodes>, task: String) -> Delivered {
     }
 }
 
-/// Without a body, only a header marks the answer as Crane's. Otherwise the task is held until its `stop`.
+/// Whether Crane acknowledged the timeout. The response has no body, so only a header shows that it came from Crane.
+/// Without that header, the worker holds the task until a response lists it in `stop`.
 fn is_acknowledgment(node: &Client, answer: &BufferedResponse) -> Result<bool, Error> {
     match answer.status == StatusCode::NO_CONTENT {
         true => Ok(answer.headers.contains_key("x-request-id")),
@@ -107,7 +110,7 @@ fn is_acknowledgment(node: &Client, answer: &BufferedResponse) -> Result<bool, E
     }
 }
 
-/// Has the node keep a result that its run has not taken.
+/// Sends a result that came too late for its run, so that the node keeps it.
 pub(super) async fn late(nodes: Arc<Nodes>, task: String, outcome: TaskOutcome) -> Delivered {
     let (limit, body) = match outcome {
         Ok(output) => (patience(&output), Late::Output(output)),

@@ -1,4 +1,7 @@
-//! The nodes that a worker may ask, and the repeats of its requests.
+//! Failover for a worker's requests: keeps the list of nodes, and retries a failed request on the next one.
+//!
+//! A *named* node is one that the user configured; the others were advertised in responses. A *foreign* answer comes
+//! from something other than Crane, such as a proxy or a load balancer.
 
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,21 +25,22 @@ const PAUSES: ExponentialBuilder = ExponentialBuilder::new()
     .with_max_delay(limits::WORKER_PAUSE_MAX)
     .without_max_times()
     .with_jitter();
-/// How long an advertised address may take to show that it leads anywhere. A firewall may drop all that is sent there.
+/// The timeout for probing an advertised address. A firewall may silently drop everything that is sent there.
 const PROBE: Duration = Duration::from_secs(1);
-/// No usual proxy refuses a smaller body for its size.
+/// The body size above which a 413 is taken to be about the request. No common proxy refuses a smaller body.
 const LARGE_BYTES: usize = 8 << 10;
 
-/// Reads a successful response, unless it does not have the form of Crane's.
+/// Decodes a successful response, and fails if it does not look like one of Crane's.
 pub(super) type Reader<T> = fn(&Client, &BufferedResponse) -> Result<T, Error>;
 
 /// The servers that the user has named, and the other nodes of their cluster.
 pub(super) struct Nodes {
     named: Client,
-    /// The first one is asked; one that fails goes to the end.
+    /// The nodes in the order in which they are tried. Requests go to the first; a node that fails moves to the end.
     order: Mutex<Vec<Client>>,
     is_away: AtomicBool,
-    /// Until then, a foreign answer more likely means a wrong address than an outage.
+    /// Whether the worker has begun serving. Before that, a foreign answer more likely means a wrong address than an
+    /// outage.
     has_served: AtomicBool,
 }
 
@@ -56,7 +60,8 @@ impl Nodes {
         self.order.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes the nodes that a response names. A token that was sent encrypted is never sent otherwise.
+    /// Updates the list with the nodes that a response advertises. Addresses with another scheme are ignored, so that a
+    /// token meant for HTTPS is never sent in the clear.
     pub(super) fn learn(&self, urls: &[String]) {
         let named = &self.named.0.servers;
         let urls = urls.iter().filter_map(|url| url.parse::<Url>().ok());
@@ -72,7 +77,7 @@ impl Nodes {
         }
     }
 
-    /// From now on, only Crane's own answers are final.
+    /// Marks the worker as serving. From now on, a foreign answer counts as an outage, and the request is retried.
     pub(super) fn begin_serving(&self) {
         self.has_served.store(true, Ordering::Relaxed);
     }
@@ -154,7 +159,7 @@ impl Nodes {
         ControlFlow::Continue(next)
     }
 
-    /// The next node in turn that is named or answers.
+    /// The node to try after `node`: the next one that is either named or answers a probe.
     async fn following(&self, node: &Client) -> Client {
         let mut turns = self.order().clone();
         let after = place(&turns, node).map_or(0, |place| place + 1);
@@ -203,7 +208,8 @@ fn size(request: &RequestBuilder) -> Option<usize> {
     request.body()?.as_bytes().map(<[u8]>::len)
 }
 
-/// Whether something else than Crane has answered, and not about the size of the request.
+/// Whether something other than Crane answered. A 413 for a large request does not count, since it is about the
+/// request.
 fn is_foreign(error: &Error, sent_bytes: usize) -> bool {
     match error {
         Error::Refused(refusal) if refusal.status.as_u16() == 413 && sent_bytes > LARGE_BYTES => {
@@ -214,7 +220,8 @@ fn is_foreign(error: &Error, sent_bytes: usize) -> bool {
     }
 }
 
-/// Whether a repeat may help. Other nodes than the named ones may have other tokens and certificates.
+/// Whether a retry may help. An advertised node may require another token or certificate, so its refusal of those is
+/// not final.
 fn is_retryable(error: &Error, is_named: bool) -> bool {
     match error {
         Error::Refused(refusal) => match refusal.status.as_u16() {

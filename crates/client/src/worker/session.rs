@@ -1,6 +1,7 @@
-//! The session of a worker: what it holds, its open poll, and its reports beside that.
+//! The main loop of a worker. It tracks the tasks that the worker holds, keeps one long poll open for new tasks, and
+//! sends results and free slots in separate requests (*reports*).
 //!
-//! A poll is only sent when the one before has ended, so its `holding` names every task that has arrived.
+//! A poll is only sent after the previous one has ended, so its `holding` lists every task that has arrived.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::pin::pin;
@@ -24,24 +25,26 @@ type Exchange = BoxFuture<'static, Result<WorkResponse, Error>>;
 /// Run, step and tool of a task.
 type Names = (RunId, String, String);
 
-/// One start of a worker. A task moves from `running` over `finished` to `sent`, and if that fails, to `offered`.
+/// The state of a worker from its start to its exit. A task moves from `running` through `finished` to `sent`. If that
+/// report fails, the task moves to `offered`, and its result is sent in a request of its own.
 pub(super) struct Session {
     nodes: Arc<Nodes>,
     calls: Arc<Calls>,
-    /// What each request contains.
+    /// The fields that every request carries.
     identity: WorkRequest,
-    /// 0 once it leaves.
+    /// How many tasks may run at once; 0 once the worker is shutting down.
     parallel: usize,
     heartbeat: Duration,
     tasks: JoinSet<(String, Names, Ending)>,
     running: HashMap<String, AbortHandle>,
     finished: VecDeque<TaskResult>,
     sent: Vec<TaskResult>,
-    /// Each takes a slot, which bounds them.
+    /// The requests in progress about single tasks. Each occupies a task slot, which bounds their number.
     deliveries: JoinSet<Delivered>,
     /// The tasks whose results are among the deliveries, and whether each has succeeded.
     offered: HashMap<String, bool>,
-    /// Held until the node has ended them, or it would hand them out again.
+    /// Tasks that timed out. The worker lists them as held until the node ends them, or the node would hand them out
+    /// again.
     timed_out: HashSet<String>,
     /// When to report the free slots, also without a result.
     report_at: Option<Instant>,
@@ -138,7 +141,7 @@ impl Session {
                 .chain(&self.timed_out)
                 .cloned()
                 .collect(),
-            // As a poll it also gives back the tasks of an answer that was on its way.
+            // `wait` makes this a poll, which also gives back the tasks of a response that was still in flight.
             wait: Some("1ms".to_owned()),
             closing: true,
             ..self.request()
@@ -148,7 +151,7 @@ impl Session {
         Ok(())
     }
 
-    /// Passes on the results that no node has acknowledged by the end.
+    /// Calls `on_late_result` for each result that no node acknowledged before the shutdown.
     pub(super) fn note_unsent(&self) {
         for (task, has_succeeded) in &self.offered {
             if let Some(names) = self.names.get(task) {
@@ -201,7 +204,7 @@ impl Session {
         let asking = self.post(request, wait + self.heartbeat);
         Box::pin(async move {
             let response = asking.await?;
-            // A node that stops answers at once.
+            // A node that is shutting down answers at once, so pause to avoid a busy loop.
             if response.tasks.is_empty() && response.stop.is_empty() {
                 sleep_until(earliest).await;
             }
@@ -329,7 +332,8 @@ impl Session {
         self.stop(&response);
     }
 
-    /// The result of a stopped task is still sent, since the node keeps one that it refuses.
+    /// Aborts the tasks that the node wants stopped. A result that already exists is still sent, since the node keeps
+    /// even a result that it refuses.
     fn stop(&mut self, response: &WorkResponse) {
         for notice in &response.stop {
             self.timed_out.remove(&notice.task);

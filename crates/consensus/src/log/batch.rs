@@ -1,4 +1,5 @@
-//! The body of a frame, and what a sequence of them adds up to.
+//! Encodes a batch, which is the body of one frame of the log, and rebuilds the log's contents by applying batches in
+//! order.
 //!
 //! ```text
 //!   version u8 | term u64 | vote u64 | commit u64 | previous index u64
@@ -6,9 +7,9 @@
 //!   count u32 | entries
 //! ```
 //!
-//! Entries are numbered from `previous index + 1`, and replace those with the same or a higher index:
-//! nothing on disk is ever cut off. Each batch has the whole hard state and each snapshot the whole
-//! identity, so a replay does not need the segments that have been recycled.
+//! Entries are numbered from `previous index + 1`, and replace those with the same or a higher index: nothing on disk
+//! is ever cut off. Each batch has the whole hard state and each snapshot the whole identity, so a replay does not need
+//! the segments that have been recycled.
 
 use bytes::{BufMut as _, Bytes};
 use raft::eraftpb::{Entry, HardState};

@@ -103,7 +103,7 @@ impl<D: Disk> Segments<D> {
         let mut segments = Self {
             disk,
             segment_bytes: options.segment_bytes,
-            // A snapshot frees at once what is written until the next one: entries and their frames.
+            // Each snapshot frees at once all that was written since the previous one: the entries and their frames.
             spare_bytes: (options.snapshot_after_bytes)
                 .saturating_add(options.segment_bytes)
                 .saturating_mul(2),
@@ -211,7 +211,7 @@ impl<D: Disk> Segments<D> {
         Ok(())
     }
 
-    /// Has the next frame begin a segment that was never used, and keeps no spare segments from here on.
+    /// Makes the next frame start a segment that was never used, and stops keeping spare segments.
     pub(super) fn start_afresh(&mut self) -> Result<(), Error> {
         self.spare_bytes = 0;
         // The last one first, so that a power loss leaves no gap between the ids.

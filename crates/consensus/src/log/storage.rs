@@ -1,4 +1,4 @@
-//! How raft-rs reads the log.
+//! Implements the `Storage` trait of raft-rs, through which it reads the log.
 
 use raft::eraftpb::{self, Entry};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};

@@ -1,4 +1,5 @@
-//! Reads that see all acknowledged commands and write nothing (Ongaro's dissertation, section 6.4).
+//! Linearizable reads with Raft's read index: they see all acknowledged commands and write nothing (Ongaro's
+//! dissertation, section 6.4).
 //!
 //! ```text
 //!   member ── request ──> leader: notes its commit index ── heartbeat ──> a majority
@@ -29,7 +30,7 @@ const UNCONFIRMED_REQUESTS: usize = 1024;
 /// The reads of one member, and at the leader the requests of all.
 #[derive(Debug, Default)]
 pub(super) struct Reads {
-    /// Distinguishes the requests of this start from those of earlier ones.
+    /// A random number that distinguishes the requests of this process from those sent before a restart.
     start: u64,
     /// The number of the last request.
     request: u64,
@@ -37,13 +38,14 @@ pub(super) struct Reads {
     requested_in: Option<u64>,
     /// The ids of `unconfirmed` and `confirmed`.
     ids: BTreeSet<u64>,
-    /// Ids, each with the number of the first request after its begin.
+    /// The ids of unconfirmed reads, each with the number of the first request sent after the read began.
     unconfirmed: VecDeque<(u64, u64)>,
-    /// Ids, each with the index that must be applied.
+    /// The ids of confirmed reads, each with the index that must be applied before it is served.
     confirmed: Vec<(u64, u64)>,
     /// At the leader: the newest request of each member that raft-rs has not accepted yet.
     received: BTreeMap<u64, ReadContext>,
-    /// At the leader: how many requests raft-rs has accepted. No two starts lead the same term.
+    /// At the leader: how many requests raft-rs has accepted. The count may restart with the process, since a member
+    /// never leads the same term again after a restart.
     round: u64,
 }
 

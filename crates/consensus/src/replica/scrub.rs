@@ -1,4 +1,4 @@
-//! Removes the commands that a stopped member has applied from the files of its log.
+//! Rewrites the log of a stopped member, so that its files no longer contain the bytes of commands that were applied.
 
 use super::Replica;
 use super::flush::state_of;
@@ -8,7 +8,8 @@ use crate::{Disk, Error, Options, StateMachine};
 
 impl<D: Disk, M: StateMachine> Replica<D, M> {
     /// Applies all committed entries of a stopped member, and rewrites its log so that no file has their bytes. The
-    /// caller knows that the entries up to `committed` are; the log itself learns of a commit only with a later write.
+    /// caller passes the highest index that it knows to be `committed`, because the log records a commit only with a
+    /// later write.
     ///
     /// Returns the machine, and the number of entries that stay. A crash leaves the log as it was, or rewritten.
     pub fn scrub(disk: D, machine: M, options: Options, committed: u64) -> Result<(M, u64), Error> {

@@ -1,4 +1,5 @@
-//! The people who have asked for a run, and whom `not_submitter` therefore excludes.
+//! Tracks the people who requested a run, directly or through the runs that led to it. An approval with `not_submitter`
+//! may not be decided by any of them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,21 +11,22 @@ use crate::ids::RunId;
 use crate::limits::PERSON_CHARS;
 use crate::payload::PayloadHash;
 
-/// People who have asked for a run. It is stored as it stands here.
+/// The people who requested a run. This struct is also the stored format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct People {
     /// The person for whom an application has started this very run.
     pub on_behalf_of: Option<Arc<str>>,
-    /// The run whose code has started this very run with a key. A label would keep others from repeating that request.
+    /// The run whose code started this run with a key. This is not a label, because a label would keep others from
+    /// repeating that request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub started_by: Option<RunId>,
-    /// Callers, each in the form of `by`.
+    /// The callers that submitted the runs, each named as in the `by` of an event.
     submitters: BTreeSet<Arc<str>>,
     /// The values of `on_behalf_of` in the runs that have led to this one.
     persons: BTreeSet<Arc<str>>,
-    /// The hashes of such callers and persons in another tenant, whose names this one must not read.
+    /// Hashes of the submitters and persons that belong to another tenant, whose names this tenant must not see.
     hidden: BTreeSet<Arc<str>>,
 }
 
@@ -111,7 +113,7 @@ impl People {
         self.hashes().any(|hash| own.contains(&hash))
     }
 
-    /// Their names, for a page.
+    /// The people's names, for display.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         let mut seen = BTreeSet::new();
         let others = (!self.hidden.is_empty()).then_some("people of another tenant");

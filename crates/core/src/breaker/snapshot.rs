@@ -1,4 +1,4 @@
-//! What of a breaker survives a restart of its tool's actor, or of the node.
+//! Saves and restores a circuit breaker's state, so that it survives a restart of its tool's actor or of the node.
 
 use serde::{Deserialize, Serialize};
 
@@ -22,7 +22,7 @@ pub struct Snapshot {
     pub asked_until: Option<Timestamp>,
     /// Whether it had opened because calls were slow.
     pub was_slow: bool,
-    /// Number of the state, over its whole life.
+    /// The generation of the current state, counted over the breaker's whole life.
     pub generation: u64,
     /// Half-open permits given, over its whole life.
     pub permits: u64,
@@ -53,9 +53,9 @@ impl Breaker {
         }
     }
 
-    /// The breaker of `snapshot` under `policy`, which may be another than before. The permits that
-    /// were out are void: their owners died, or report to a generation that is over. It stays open
-    /// no longer than the policy allows from `now`, even if the clock was changed meanwhile.
+    /// Restores a breaker from `snapshot` under `policy`, which may have changed since. Outstanding permits are void:
+    /// their holders died, or will report to an old generation. The breaker stays open no longer than the policy allows
+    /// from `now`, even if the clock was changed meanwhile.
     pub fn restore(policy: BreakerPolicy, seed: u64, snapshot: &Snapshot, now: Timestamp) -> Self {
         let mut breaker = Self::new(policy, seed);
         breaker.mode = snapshot.mode;

@@ -140,7 +140,7 @@ pub enum Reason {
     ProbeOverdue,
     /// An operator forced it.
     Forced,
-    /// An operator gave it back to itself.
+    /// An operator returned the breaker to automatic mode.
     Reset,
     /// The breaker of a peer is open.
     Advised,

@@ -1,7 +1,7 @@
-//! The calls of the last while, in buckets of a tenth of the window.
+//! The sliding window in which a circuit breaker counts recent calls, in ten buckets of equal length.
 //!
-//! A window that is full of one bucket's calls forgets them all at once; so it spans between nine
-//! and ten tenths of its length, and counting is one comparison and two additions.
+//! The oldest bucket's calls are forgotten all at once. So the window covers between nine and ten tenths of its nominal
+//! length, and counting a call takes one comparison and two additions.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ const BUCKETS: usize = 10;
 /// What was counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counts {
-    /// Calls that ended, but for callers' mistakes.
+    /// Calls that ended, except those that failed through the caller's mistake.
     pub calls: u32,
     /// Calls that failed.
     pub failed: u32,
@@ -39,7 +39,7 @@ pub(super) struct Window {
     length: i64,
     /// End of the newest bucket.
     end: Timestamp,
-    /// Place of the newest bucket.
+    /// The index of the newest bucket.
     newest: usize,
     buckets: [Counts; BUCKETS],
     total: Counts,
@@ -74,7 +74,7 @@ impl Window {
         if now < self.end {
             return;
         }
-        // i128: the first call comes an age after the beginning of time.
+        // Use i128, because before the first call `end` lies so far in the past that the difference could overflow.
         let passed = (i128::from(now.0) - i128::from(self.end.0)) / i128::from(self.length) + 1;
         let steps = usize::try_from(passed).unwrap_or(BUCKETS).min(BUCKETS);
         for _ in 0..steps {

@@ -1,4 +1,8 @@
-//! What the owner knows of one cap, or of one tenant's part of it: what is in use, and who waits.
+//! An *account* holds the usage and the wait queue of one cap (a cluster-wide limit), or of one tenant's part of a cap.
+//! The node that owns the caps keeps all accounts.
+//!
+//! A *place* is a concurrency slot, and a *grant* is a permit for one call. A *claim* stands for one tenant's calls of
+//! one resource on one node.
 
 use std::sync::Arc;
 
@@ -9,20 +13,20 @@ use crate::Timestamp;
 use crate::fair::FairQueue;
 use crate::tenant::Tenant;
 
-/// Names an account. Those of tenants sort first, and a call passes its accounts in this order.
+/// Identifies an account. Per-tenant accounts sort first, and a call is checked against its accounts in this order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct AccountKey {
     /// Whether it is for the whole cluster.
     is_shared: bool,
     pub(super) cap: Arc<str>,
     tenant: Tenant,
-    /// False for the queue of the calls that were lent a place. They must not wait behind those that need one, and pass
-    /// the buckets of the account proper before them.
+    /// False for the separate queue of calls that borrowed their caller's place. They must not wait behind calls that
+    /// need a place, so they are checked against the main account's buckets first.
     pub(super) takes_places: bool,
 }
 
 impl AccountKey {
-    /// The account proper, or the queue beside it.
+    /// The key of the main account if `takes_places`, or else of its queue for calls with a borrowed place.
     pub(super) fn taking_places(&self, takes_places: bool) -> Self {
         Self {
             takes_places,
@@ -45,7 +49,7 @@ impl AccountKey {
     }
 }
 
-/// What an account lacks, and until when if only time changes that.
+/// Why an account cannot admit a call, and until when, if only time has to pass.
 pub(super) type Lack = (Shortage, Option<Timestamp>);
 
 #[derive(Debug, Default)]
@@ -53,21 +57,21 @@ pub(super) struct Account {
     parallel: Option<u64>,
     calls: Option<Bucket>,
     tokens: Option<Bucket>,
-    /// Calls that run, and grants that may become such.
+    /// The places in use: running calls, plus grants that may still become calls.
     places: u64,
-    /// Grants that may still be used. They stay in the bucket of calls until it is known that they were, so that it
-    /// cannot fill up behind them and allow a second burst.
+    /// Grants that may still be used. They are only taken out of the `calls` bucket once they are known to be used.
+    /// Otherwise the bucket could refill in the meantime and allow a second burst.
     open: u64,
     /// How many claims refer to it.
     pub(super) claims: usize,
     /// The claims that wait here, by the number of their arrival.
     pub(super) queue: FairQueue<(), u64, ClaimKey>,
-    /// What the first of them lacked when it was last tried.
+    /// Why the first claim in the queue could not be granted at the last try.
     pub(super) lack: Option<Lack>,
 }
 
 impl Account {
-    /// Sets its limits. A bucket that it does not have yet was empty at `empty_at`, or else is full.
+    /// Sets the account's limits. A newly added bucket starts empty at `empty_at`, or full if that is `None`.
     pub(super) fn limit(&mut self, to: &Settings, empty_at: Option<Timestamp>, now: Timestamp) {
         let bucket = |old: Option<Bucket>, rate: Option<&Rate>, capacity: Option<u64>| {
             let new = Bucket::new(rate?, capacity?, empty_at);
@@ -81,7 +85,7 @@ impl Account {
         self.tokens = bucket(self.tokens.take(), to.tokens.as_ref(), to.token_capacity());
     }
 
-    /// What keeps one more call with so many tokens from starting.
+    /// Checks whether one more call with `tokens` can start, and returns what is lacking if not.
     pub(super) fn check(&mut self, tokens: u64, now: Timestamp) -> Result<(), Lack> {
         if self.parallel.is_some_and(|most| self.places >= most) {
             return Err((Shortage::Places, None));
@@ -128,12 +132,12 @@ impl Account {
         }
     }
 
-    /// What a call with so many tokens counts in the fair order.
+    /// The cost of a call in the fair queue: its tokens if the cap limits tokens, and otherwise 1.
     pub(super) fn cost(&self, tokens: u64) -> u64 {
         if self.tokens.is_some() { tokens } else { 1 }
     }
 
-    /// Whether a new account would be the same.
+    /// Whether the account has no claims and full buckets, so that it can be dropped without losing anything.
     pub(super) fn is_idle(&mut self, now: Timestamp) -> bool {
         let mut buckets = [&mut self.calls, &mut self.tokens].into_iter().flatten();
         self.claims == 0 && buckets.all(|bucket| bucket.is_full(now))

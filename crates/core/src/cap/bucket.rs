@@ -5,21 +5,21 @@ use std::time::Duration;
 use super::Rate;
 use crate::Timestamp;
 
-/// Fills at a rate, up to its capacity. It may be in debt.
+/// A bucket that refills at a fixed rate, up to its capacity. Its level may be negative.
 #[derive(Debug)]
 pub(super) struct Bucket {
-    /// What one call or token is in the scale of `level`: the microseconds of the period.
+    /// The size of one call or token in the units of `level`. It equals the rate's period in microseconds.
     unit: i128,
-    /// What a microsecond adds: the amount of the period.
+    /// How much `level` rises each microsecond. It equals the rate's amount per period.
     gain: i128,
     capacity: i128,
     level: i128,
-    /// It may be in the future; nothing is added until then.
+    /// The time of the last refill. It may be in the future, and then nothing is added until that time.
     filled_at: Timestamp,
 }
 
 impl Bucket {
-    /// A bucket that was empty at `empty_at`, or else is full.
+    /// Creates a bucket that starts empty at `empty_at`, or full if that is `None`.
     pub(super) fn new(rate: &Rate, capacity: u64, empty_at: Option<Timestamp>) -> Self {
         let unit = i128::try_from(rate.period.as_micros()).unwrap_or(i128::MAX);
         let capacity = unit.saturating_mul(capacity.into());
@@ -42,18 +42,18 @@ impl Bucket {
         self
     }
 
-    /// Takes out `amount`, or puts it back if it is negative. What exceeds the capacity then is there only for this
-    /// moment, for the calls that have been waiting for it.
+    /// Takes out `amount`, or puts it back if it is negative. A refund may exceed the capacity, but the excess lasts
+    /// only for this instant, for the calls that were waiting for it.
     pub(super) fn take(&mut self, amount: i64, now: Timestamp) {
         self.fill(now);
         let amount = self.unit.saturating_mul(amount.into());
         self.level = self.level.saturating_sub(amount);
     }
 
-    /// Checks that it holds `amount`.
+    /// Checks that the bucket holds at least `amount`.
     ///
     /// # Errors
-    /// When it will, unless that is more than its capacity.
+    /// The time at which it will hold that much, or `None` if `amount` exceeds its capacity.
     pub(super) fn holds(&mut self, amount: u64, now: Timestamp) -> Result<(), Option<Timestamp>> {
         self.fill(now);
         let needed = self.unit.saturating_mul(amount.into());

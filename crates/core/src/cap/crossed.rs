@@ -1,4 +1,6 @@
-//! Crossed caps: all places of each are held by callers that wait for a place of another.
+//! Detects deadlocks between caps (cluster-wide limits). Caps are *crossed* when all concurrency slots of each are held
+//! by callers whose nested calls wait for a slot of another. A slot is called a *place*, and a `Seat` names the pool
+//! that it belongs to.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -8,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{Per, Settings};
 use crate::tenant::Tenant;
 
-/// A place under a cap, or under one tenant's part of it.
+/// Identifies the concurrency slots of a cap, or of one tenant's part of it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Seat {
@@ -19,7 +21,7 @@ pub struct Seat {
 }
 
 impl Seat {
-    /// The one that a tenant needs under this cap; `None` if the cap has no `parallel`.
+    /// The seat that `tenant` needs under this cap; `None` if the cap has no `parallel`.
     pub fn of(cap: &Arc<str>, settings: &Settings, tenant: &Tenant) -> Option<Self> {
         Some(Self {
             cap: cap.clone(),
@@ -57,7 +59,8 @@ impl Stalled {
         }
     }
 
-    /// The caps of the shortest circle that leads from its calls back to its own place, which comes last.
+    /// The caps along the shortest wait cycle from this caller's calls back to a place that it holds. The cap of that
+    /// place comes last.
     pub fn circle(&self, deadlocked: &BTreeSet<Self>) -> Option<Vec<Arc<str>>> {
         let is_full = |seat: &&Seat| deadlocked.iter().any(|one| one.wants.contains(seat));
         let mut paths = VecDeque::from_iter(

@@ -1,4 +1,8 @@
-//! One node's side of the caps: the grants that it has, the calls that run on them, and what it has yet to report.
+//! Each node's side of the caps (cluster-wide limits). The `Holder` asks the node that owns the caps for *grants*,
+//! which are short-lived permits for one call each. It hands them to local calls, and reports what was used.
+//!
+//! A *claim* holds the grants, running calls and requests of one tenant for one resource on this node. A *place* is a
+//! concurrency slot under a cap.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -8,7 +12,7 @@ use super::messages::{ClaimId, ClaimState, Grant, Obstacle, Reply, Report, Want,
 use crate::tenant::{Priority, Tenant};
 use crate::{Epoch, ShardId, Timestamp, limits};
 
-/// Whose calls a claim is for. The owner takes turns between claims, so one resource cannot starve another.
+/// The resource and tenant that a claim is for. The owner serves claims in turn, so one resource cannot starve another.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Subject {
     /// The [key](super::Resource::key) of the resource.
@@ -19,10 +23,10 @@ pub struct Subject {
     pub caps: Vec<Arc<str>>,
 }
 
-/// A call that has found no grant.
+/// The request of a call for which no grant was available.
 #[derive(Clone, Copy, Debug)]
 pub struct Demand {
-    /// Its estimate; 0 if none of its caps limits tokens.
+    /// The call's estimated tokens; 0 if none of its caps limits tokens.
     pub tokens: u64,
     /// Its priority.
     pub priority: Priority,
@@ -36,11 +40,11 @@ pub struct Demand {
 #[derive(Clone, Copy, Debug)]
 pub struct Taken {
     claim: ClaimId,
-    /// What its grant has taken out of buckets.
+    /// The tokens that the call's grant took out of the buckets.
     tokens: u64,
     /// The epoch of the owner that has granted it.
     epoch: Option<u64>,
-    /// The last report before it.
+    /// The sequence number of the last report before the call took its place.
     seq: u64,
 }
 
@@ -60,7 +64,7 @@ struct Claim {
     unused: u32,
     extra_tokens: i64,
     want: Option<Want>,
-    /// What the owner has last said, if anything.
+    /// The owner's latest reason for making the claim wait, if any.
     obstacle: Option<Obstacle>,
     /// Since when it has wanted a grant.
     since: Timestamp,
@@ -97,7 +101,7 @@ pub struct Holder {
     sent_at: Option<Timestamp>,
     /// The epoch of the owner, unless the last report has failed.
     epoch: Option<u64>,
-    /// Whether the owner knows all claims but the changed ones.
+    /// Whether the owner is up to date on all claims except those in `changed`.
     is_known: bool,
     ids: BTreeMap<Subject, ClaimId>,
     claims: BTreeMap<ClaimId, Claim>,
@@ -108,9 +112,10 @@ pub struct Holder {
     woken: BTreeSet<ClaimId>,
     /// How many grants have expired.
     expired: u64,
-    /// The shards whose tasks its claims count, with their epochs; `None` if it does not tell.
+    /// The shards whose worker tasks are counted in this node's claims, with their epochs; `None` if this holder does
+    /// not report shards.
     shards: Option<BTreeMap<ShardId, u64>>,
-    /// Whether those have changed since the last report.
+    /// Whether `shards` changed since the last report.
     has_other_shards: bool,
     /// The shards that this node has lost, each with the time until which its reports still name the shard.
     lost_shards: VecDeque<(Timestamp, ShardId, u64)>,
@@ -134,13 +139,14 @@ impl Holder {
         }
     }
 
-    /// It has adopted all tasks that workers hold in a shard.
+    /// Records that this node has adopted all tasks that workers hold in `shard`, so that its reports name the shard.
     pub fn count_shard(&mut self, shard: ShardId, epoch: Epoch) {
         self.shards.get_or_insert_default().insert(shard, epoch.0);
         self.has_other_shards = true;
     }
 
-    /// It has lost a shard. It stops naming that shortly before it gives up the places that it has handed over.
+    /// Records that this node lost `shard`. Reports stop naming the shard shortly before the places that were handed
+    /// over are released.
     pub fn lose_shard(&mut self, shard: ShardId, now: Timestamp) {
         self.advance(now);
         if let Some(epoch) = self.shards.as_ref().and_then(|all| all.get(&shard)) {
@@ -174,8 +180,8 @@ impl Holder {
         id
     }
 
-    /// The subject of those calls of another that were lent places under these caps, and so only have to pass their
-    /// rates. Its claim is made as by [`Self::claim`].
+    /// Derives the subject for those calls of `subject` that borrowed places under the caps in `lent`, and so are only
+    /// subject to the rates of these caps. Its claim is created as by [`Self::claim`].
     pub fn borrowing(&mut self, mut subject: Subject, lent: &[Arc<str>]) -> Subject {
         if !lent.is_empty() {
             subject.resource = format!("{} {lent:?}", subject.resource).into();
@@ -242,11 +248,11 @@ impl Holder {
         }
     }
 
-    /// Ends a call that has used so many tokens. With `None` it was not made.
+    /// Ends a call that used `tokens`. `None` means that the call was never made.
     pub fn release(&mut self, taken: Taken, tokens: Option<u64>) {
-        // Another owner's buckets have not paid for it, and get nothing back.
+        // Only the owner that granted the call charged its buckets, so a later owner gets no refund.
         let has_paid = taken.epoch.is_some() && taken.epoch == self.epoch;
-        // Once it was reported as started, the bucket may have filled up again.
+        // A call that was already reported as started is not refunded, since the bucket may have refilled.
         let is_unused = tokens.is_none() && has_paid && taken.seq == self.seq;
         let extra = signed(tokens.unwrap_or(0)) - signed(taken.tokens);
         self.change(taken.claim, |claim| {
@@ -303,7 +309,7 @@ impl Holder {
         }
     }
 
-    /// The owner was not reached, or is another one. What it knows is uncertain, so all grants count as used.
+    /// Handles an owner that was unreachable or has changed. Its state is uncertain, so all grants count as used.
     pub fn disconnect(&mut self) {
         (self.epoch, self.sent_at, self.is_known) = (None, None, false);
         for (id, claim) in &mut self.claims {
@@ -429,7 +435,7 @@ impl Holder {
         claim.want.map(|_| claim.obstacle())
     }
 
-    /// Of each claim that waits: what for, and since when.
+    /// For each waiting claim, what it waits for and since when.
     pub fn waiting(&self) -> impl Iterator<Item = (Shortage, Timestamp)> {
         let waiting = self.claims.values().filter(|claim| claim.want.is_some());
         waiting.map(|claim| (claim.obstacle().shortage, claim.since))

@@ -1,7 +1,9 @@
-//! What a node and the owner of the caps tell each other. A node has one report under way at a time.
+//! The messages between a node and the owner of the caps (cluster-wide limits). The node sends a `Report`, one at a
+//! time, and the owner's `Reply` contains *grants*: short-lived permits for calls.
 //!
-//! Places are reported as totals, so a lost message leaks none. Only what goes back into a bucket is a difference, and
-//! losing one errs toward fewer calls. Clocks differ, so times travel as durations.
+//! Concurrency slots in use (*places*) are reported as totals, so a lost message cannot leak one. Only refunds to a
+//! token bucket are sent as differences, and losing one errs toward fewer calls. Clocks differ, so times are sent as
+//! durations.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +14,8 @@ use super::Shortage;
 use crate::tenant::{Priority, Tenant};
 use crate::{NodeName, ShardId, Timestamp};
 
-/// Names a claim on its node. A claim is all that one tenant has and wants of one resource there.
+/// Identifies a claim on its node. A claim covers one tenant's running calls, grants and requests for one resource
+/// there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ClaimId(pub(super) u64);
 
@@ -26,15 +29,15 @@ pub struct Report {
     pub node: Option<NodeName>,
     /// How long ago it last saw a node fail.
     pub lost_ago: Option<Duration>,
-    /// A number that no other process has.
+    /// Identifies the reporting process; no other process has the same number.
     pub(super) session: u64,
     /// Grows with each report.
     pub(super) seq: u64,
     /// Whether it has all claims, and not only those that have changed.
     pub(super) is_complete: bool,
     pub(super) claims: Vec<ClaimState>,
-    /// The shards whose tasks its claims count, with their epochs, if those have changed or it is complete.
-    /// Earlier releases name none.
+    /// The shards whose worker tasks are counted in the claims, with their epochs. It is set if they changed or the
+    /// report is complete. Earlier releases never set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) shards: Option<Vec<(ShardId, u64)>>,
 }
@@ -71,10 +74,10 @@ impl ClaimState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Want {
     pub(super) count: u32,
-    /// Of each call.
+    /// The tokens needed by each call.
     pub(super) tokens: u64,
     pub(super) priority: Priority,
-    /// Of the tenant.
+    /// The tenant's weight in the fair queue.
     pub(super) weight: u32,
 }
 
@@ -103,7 +106,7 @@ impl Reply {
 pub(super) struct Grant {
     pub(super) claim: ClaimId,
     pub(super) count: u32,
-    /// Of all these calls together.
+    /// The total tokens of all these calls.
     pub(super) tokens: u64,
 }
 
@@ -139,7 +142,7 @@ impl std::fmt::Display for Obstacle {
     }
 }
 
-/// A number of tokens for sums with a sign.
+/// Converts a number of tokens for signed arithmetic.
 pub(super) fn signed(tokens: u64) -> i64 {
     i64::try_from(tokens).unwrap_or(i64::MAX)
 }

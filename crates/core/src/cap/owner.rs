@@ -1,10 +1,16 @@
-//! The one node that counts for all caps. It keeps everything in memory, for one epoch of [`super::SHARD`].
+//! The owner of the caps (cluster-wide limits): the one node that counts their usage and issues *grants*, which are
+//! short-lived permits for one call each. It keeps everything in memory, for one epoch of [`super::SHARD`].
 //!
-//! * A grant passes all caps of a call at once, or none.
-//! * A grant counts as a place and stays in its buckets until its node says what became of it, or it has surely expired.
-//! * What an earlier owner has granted is unknown. So the buckets of its caps start empty, and their places are granted
-//!   only when every living node has reported, and the calls of nodes that have just failed are over.
-//! * A task outlives its node. So no place is granted while a shard has no node that counts its tasks, up to a limit.
+//! A *place* is a concurrency slot. An *account* holds the usage of one cap, or of one tenant's part of it. A *claim*
+//! stands for one tenant's calls of one resource on one node.
+//!
+//! * A grant covers all caps of a call at once, or none.
+//! * A grant occupies a place and stays reserved in its buckets until its node reports what became of it, or it has
+//!   surely expired.
+//! * A new owner does not know what its predecessor granted. So the buckets of inherited caps start empty, and their
+//!   places are granted only when every living node has reported, and the calls of recently failed nodes are over.
+//! * A worker's task outlives its node. So while no node counts the tasks of some shard, no place is granted, up to a
+//!   time limit.
 
 mod coverage;
 mod granting;
@@ -29,7 +35,7 @@ use sessions::Session;
 pub struct Rule {
     /// The cap.
     pub cap: Arc<Cap>,
-    /// Whether it is older than this owner.
+    /// Whether the cap existed before this owner took over, so that an earlier owner may have issued grants for it.
     pub is_inherited: bool,
 }
 
@@ -61,37 +67,38 @@ pub struct Usage {
     pub waiting_tenants: u64,
 }
 
-/// What one tenant has and wants of one resource on one node.
+/// The running calls, grants and requests of one tenant for one resource on one node.
 #[derive(Debug, Default)]
 struct Claim {
     caps: Vec<Arc<str>>,
     /// The caps under which the claim's calls run in places that were lent to them.
     lent: Vec<Arc<str>>,
     tenant: Tenant,
-    /// The accounts that it passes, sorted.
+    /// The accounts that must all admit the claim's calls, sorted.
     accounts: Vec<AccountKey>,
     running: u32,
-    /// Grants that its node has got and not accounted for.
+    /// Grants that were sent to the node, and that it has not yet reported as used or unused.
     sent: u32,
     /// Grants that wait for the next report of its node, and their tokens.
     ready: (u32, u64),
     want: Option<Want>,
-    /// The account in whose queue it waits, and its key there.
+    /// The index in `accounts` of the account in whose queue the claim waits, and its key in that queue.
     queued: Option<(usize, u64)>,
-    /// How often it has had its turn at one account and found another one full.
+    /// How often the claim reached the front of one account's queue, only to find another account full.
     misses: u32,
-    /// In how many of its first accounts it keeps room while it waits, and until when.
+    /// How many of its first accounts hold a reservation for the claim while it waits, and until when.
     reserved: Option<(usize, Timestamp)>,
 }
 
 impl Claim {
-    /// Its places, and its open grants.
+    /// The number of places that the claim occupies, and the number of its grants that may still be used.
     fn counts(&self) -> (i64, i64) {
         let open = i64::from(self.sent) + i64::from(self.ready.0);
         (i64::from(self.running) + open, open)
     }
 
-    /// All accounts in which it counts, each with whether its places do. A lent place counts for its lender.
+    /// All accounts in which the claim is counted, each with whether its places count there. A borrowed place is
+    /// counted for the lender instead.
     fn counted_in(&self) -> impl Iterator<Item = (AccountKey, bool)> {
         let borrowed = self.accounts.iter().filter(|at| !at.takes_places);
         let passed = self.accounts.iter().map(|at| (at.clone(), true));
@@ -103,18 +110,18 @@ impl Claim {
 #[derive(Debug, Default)]
 pub struct Owner {
     epoch: u64,
-    /// When the last grant of an earlier owner has expired.
+    /// The time by which all grants of an earlier owner have expired. The buckets of inherited caps start empty then.
     empty_at: Timestamp,
     rules: BTreeMap<Arc<str>, Rule>,
     /// `None` until the cluster is known.
     surroundings: Option<Surroundings>,
     /// Whether all living nodes have reported since the epoch began.
     is_counted: bool,
-    /// The last failure of a node before that.
+    /// The time of the last node failure before all living nodes had reported.
     lost_at: Option<Timestamp>,
     sessions: BTreeMap<u64, Session>,
     coverage: Coverage,
-    /// Nodes that know no caps, and so have nothing to report.
+    /// Nodes of a release without caps, which have nothing to report.
     exempt: BTreeSet<NodeName>,
     /// Nodes that should be asked for a report.
     nudges: BTreeSet<NodeName>,
@@ -126,7 +133,7 @@ pub struct Owner {
     arrivals: u64,
     /// Accounts that may have room for the first in their queue.
     to_serve: BTreeSet<AccountKey>,
-    /// Accounts that time will give room.
+    /// Accounts that will have room at a known time, by that time.
     due: BTreeSet<(Timestamp, AccountKey)>,
     reservations: BTreeSet<(Timestamp, ClaimKey)>,
 }
@@ -142,7 +149,7 @@ impl Owner {
         }
     }
 
-    /// Its epoch. Give it only reports that were sent to the owner of this one.
+    /// The owner's epoch. Pass it only reports that were addressed to the owner of this epoch.
     pub fn epoch(&self) -> Epoch {
         Epoch(self.epoch)
     }
@@ -170,7 +177,7 @@ impl Owner {
         }
     }
 
-    /// Tells it who else is there.
+    /// Updates the owner's view of the other nodes.
     pub fn observe(&mut self, surroundings: Surroundings) {
         self.note_loss(surroundings.lost_at);
         self.exempt
@@ -178,7 +185,7 @@ impl Owner {
         self.surroundings = Some(surroundings);
     }
 
-    /// Does what time and the last changes allow.
+    /// Handles the deadlines of sessions, and issues all grants that are possible now.
     pub fn advance(&mut self, now: Timestamp) {
         self.check_sessions(now);
         self.grant(now);
@@ -210,7 +217,7 @@ impl Owner {
         usage
     }
 
-    /// Enters a claim in the accounts of its caps. One that this node does not know has been deleted.
+    /// Enters a claim in the accounts of its caps. A cap that the owner does not know was deleted, and is skipped.
     fn attach(&mut self, key: ClaimKey, now: Timestamp) {
         let Some(claim) = self.claims.get_mut(&key) else {
             return;

@@ -1,4 +1,4 @@
-//! An amount in a period, as people write it: `500/1m`.
+//! The rate of a cap: an amount per period, written as in `500/1m`.
 
 use std::fmt;
 use std::str::FromStr;

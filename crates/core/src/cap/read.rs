@@ -1,4 +1,4 @@
-//! Reads the settings of a cap from what an operator has sent, and says all that is wrong with it.
+//! Parses the settings of a cap (a cluster-wide limit) from an operator's request, and reports all problems at once.
 
 use serde_json::{Map, Value};
 

@@ -1,4 +1,4 @@
-//! What a parent tells a new child through the child's plan, which nodes of every release read.
+//! Encodes extra information for a new child run inside the child's plan, which nodes of every release can read.
 //!
 //! | fact | packed form |
 //! |---|---|
@@ -17,9 +17,9 @@ use crate::run::NewChild;
 use crate::workflow::Caller;
 
 const BY: &str = "called by ";
-/// Left out, with the version, if the caller has none.
+/// Precedes the code version. Both are omitted if the caller has no version.
 const IN: &str = " in the code version ";
-/// Left out, with the number, if the call was made only once.
+/// Precedes the event number. Both are omitted if the call was made only once.
 const AGAIN: &str = " again at event ";
 
 impl Caller {
@@ -48,7 +48,7 @@ impl Caller {
 }
 
 impl NewChild {
-    /// The plan of a child with the function that has called it, and with the options of a parent that is a replay.
+    /// Packs the calling workflow, and the options of a parent that is a replay, into a child's plan.
     pub(crate) fn pack_plan(
         mut plan: Value,
         caller: Option<&Caller>,

@@ -1,4 +1,6 @@
-//! The [`Order`] of a parent and the [`Report`] of its child, in the released types that nodes send and journals hold.
+//! Encodes the messages between a parent run and its child, the parent's [`Order`] and the child's [`Report`], in the
+//! released types that nodes send and journals hold. Those types cannot grow, so newer facts reuse existing fields. One
+//! is `held_lines`, which normally lists the ids of concurrency keys (*lines*) that the child's ancestors hold.
 //!
 //! | fact | packed form |
 //! |---|---|
@@ -60,7 +62,7 @@ impl Order {
             is_planned: packed.is_planned,
             is_at_most_once: packed.is_at_most_once,
             confirms_reconcile: packed.held_lines.contains(&child),
-            // The id stays in the list, since every release hands the whole list down. It is the line of no key.
+            // The id stays in the list, since every release hands the whole list down. It matches no concurrency key.
             held_lines: packed.held_lines,
         }
     }
@@ -78,8 +80,8 @@ impl Event {
 }
 
 impl HeldFor {
-    /// What a held call waits for, unless that is a person. The hold does not tell, so the fold remembers whether
-    /// the call `was_unconfirmed` when its wait began.
+    /// What a held call waits for, or `None` if it waits for a person. `Hold::Room` has two meanings, so the fold
+    /// remembers whether the call `was_unconfirmed` when its wait began.
     pub(crate) fn unpack(hold: Hold, was_unconfirmed: bool) -> Option<Self> {
         match hold {
             Hold::Room if was_unconfirmed => Some(Self::Confirmation),

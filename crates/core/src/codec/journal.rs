@@ -1,4 +1,5 @@
-//! Added events and notes in the journal. [`Event`] cannot get a variant, so both are stored as a `value_recorded`.
+//! Stores newer kinds of events (*added events*) and the run machine's internal *notes* in the journal. The released
+//! [`Event`] cannot get a variant, so both are stored as a `value_recorded` with a reserved id.
 //!
 //! | fact | id | value |
 //! |---|---|---|
@@ -66,7 +67,8 @@ impl Event {
         }
     }
 
-    /// The added event or the note in this `value_recorded`. It is apart, so that [`Event::unpack`] stays small.
+    /// Decodes the added event or the note in a `value_recorded`. This is a separate function so that [`Event::unpack`]
+    /// stays small.
     fn unpack_value(
         &self,
         id: &Arc<str>,
@@ -105,7 +107,8 @@ impl Event {
         Some((known, value))
     }
 
-    /// Whether the event has a note, or a fork's copy of one. The fold reads those, so they are never stored apart.
+    /// Whether the event holds a note, or a fork's copy of one. The fold reads notes, so they are never moved to a
+    /// separate payload.
     #[inline]
     pub(crate) fn has_note(&self) -> bool {
         match self {

@@ -1,5 +1,6 @@
-//! The look-up of a call in doubt as a task. Workers, their tokens and other nodes know only attempts of tools, so a
-//! look-up travels as one:
+//! Encodes a look-up as a worker's task. A *look-up* runs the user's `reconcile` function to find out whether a call
+//! with an unknown outcome took effect. Workers, their tokens and other nodes know only attempts of tools, so a look-up
+//! is sent as such an attempt:
 //!
 //! | fact | packed form |
 //! |---|---|
@@ -13,7 +14,7 @@ use crate::run::{Execution, LookUpNumber, Run};
 const LAST_ATTEMPT: u32 = u32::MAX / 2;
 
 impl Execution {
-    /// The number that its task has as its attempt.
+    /// The attempt number that represents the look-up in its task.
     pub(crate) fn pack(self) -> Attempt {
         match self {
             Self::Attempt(attempt) => attempt,

@@ -1,4 +1,5 @@
-//! A [`RunMessage`] between nodes. Every release reads a [`Signal`], so each message travels as one.
+//! Encodes a [`RunMessage`] for another node. Every release can read a [`Signal`], so each message is sent as a signal
+//! with a reserved key.
 //!
 //! | message | key | receiver | data |
 //! |---|---|---|---|
@@ -33,7 +34,7 @@ struct Assumption {
 }
 
 impl Streamed {
-    /// The data of a stop that has these texts.
+    /// Encodes the texts that were streamed so far as the data of a stop signal.
     pub(crate) fn pack_all(texts: Vec<Self>) -> Json {
         let pack = |text: Self| json!([text.step, text.attempt, text.addition]);
         Json::from_value(&texts.into_iter().map(pack).collect())
@@ -90,7 +91,7 @@ impl RunMessage {
         }
     }
 
-    /// The message that a signal carries. Most signals are only themselves.
+    /// Decodes the message that a signal carries. Most signals are ordinary ones, and are passed on unchanged.
     pub fn unpack(signal: Box<Signal>) -> Self {
         match (signal.key, &signal.to) {
             (Some(LATE_KEY), SignalTo::Step(step))

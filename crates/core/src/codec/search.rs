@@ -1,4 +1,5 @@
-//! [`Criteria`] in the form of a [`Search`], which released functions take and which nodes send each other.
+//! Encodes the [`Criteria`] for finding runs as a [`Search`], the type that released functions take and nodes send each
+//! other.
 //!
 //! Two conditions have no field in a `Search`, and stand among its labels. No real label has `=` in its key.
 //!

@@ -1,7 +1,7 @@
-//! An [`IdentifiedSender`] in the form of a [`Sender`], which a signal has on its way to the owner of its run.
+//! Encodes an [`IdentifiedSender`] as a [`Sender`], the type that a signal carries to the node that owns its run.
 //!
-//! Behind the real groups stand `alias:NAME` for each alias, and `owner:` for the owner of an embedded node. No real
-//! group has a colon, so a node that does not know these finds no approvers for them.
+//! The real groups are followed by `alias:NAME` for each alias, and by `owner:` for the owner of an embedded node. No
+//! real group has a colon, so an older node matches no approvers to these entries.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! The ids of the values through which an SDK and the node tell each other more than the protocol has members for.
+//! Encodes and parses the reserved ids of recorded workflow values. SDKs and the node use such ids to exchange
+//! information for which the protocol has no field.
 //!
 //! Released SDKs send and expect these texts, and records hold them. `sdks/workflow-replay.md` and
 //! `sdks/workflow-protocol.md` describe them for the authors of SDKs.
@@ -12,7 +13,7 @@ const PASSED_WAITS: &str = ":passed";
 const INTERRUPTED_TURNS: &str = ":interrupted";
 const RULES: &str = "rules";
 
-// The rest of the id follows each of these.
+// The prefixes of reserved ids.
 const CLOCK: &str = ":clock.";
 const PARAMETERS: &str = "parameters:";
 const START_TERMS: &str = ":start.";

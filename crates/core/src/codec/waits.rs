@@ -1,4 +1,5 @@
-//! Waits in journals, in stores and in the API, where every release must be able to read them.
+//! Maps the reasons for which a step waits onto the fixed set of wait kinds that every release can read in journals, in
+//! stores and in the API.
 //!
 //! **A call in doubt** has no [`WaitKind`] of its own, and appears as `retry`. Its step is shown with that kind. Stores
 //! count, and notifications carry, the question about its outcome under that kind too. A real wait for a retry is never

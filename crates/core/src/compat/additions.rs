@@ -1,4 +1,5 @@
-//! The released [`Addition`]. It has the JSON of the added event of the same name, so it converts through that.
+//! Converts between the released [`Addition`] and the internal `AddedEvent`. Variants of the same name have the same
+//! JSON, so the conversion goes through JSON.
 
 use crate::event::{Addition, Event, Fact, read_variant};
 

@@ -1,4 +1,5 @@
-//! The released functions that take a [`ParentOrder`] or return a [`ChildReport`].
+//! Adapters for the released functions that take a parent run's request to its child ([`ParentOrder`]) or return the
+//! child's response ([`ChildReport`]).
 
 use crate::event::ParentOrder;
 use crate::run::{ChildOrder, ChildReport, Order, Report, Run};

@@ -1,4 +1,5 @@
-//! The released [`Input`], and the functions that take or return one.
+//! Converts between the released [`Input`] and the run machine's own commands, and adapts the released functions that
+//! take or return an `Input`.
 
 use std::sync::Arc;
 
@@ -140,12 +141,11 @@ impl From<RunCommand> for Input {
 }
 
 impl Run {
-    /// Decides and applies `inputs` in order, starts what may start, and numbers what came of it.
-    /// The answers are those to the inputs, in order; a refused input changes nothing.
+    /// Decides and applies `inputs` in order, starts the steps that can start, and numbers the resulting events. There
+    /// is one answer for each input, in order; a refused input changes nothing.
     ///
-    /// The run is then ahead of the store: the records are to be appended in order, and nothing of
-    /// them may leave the node before they are durable ([`Run::saved`]). When that fails, this value
-    /// is to be dropped.
+    /// The run is then ahead of the store. The caller must append the records in order, and let nothing about them
+    /// leave the node before they are durable ([`Run::saved`]). If the append fails, the caller must drop this value.
     pub fn turn(
         &mut self,
         inputs: impl IntoIterator<Item = Input>,
@@ -186,8 +186,8 @@ impl Run {
         self.renewed_call(order).map(Input::VersionsServed)
     }
 
-    /// Gives a stop the texts and the reasoning of the running attempts, as far as there is room. `text_of` is asked
-    /// for reasoning with the [`reasoning_index`] of a step.
+    /// Adds the text and reasoning that running attempts have streamed to a stop command, up to a size limit. For
+    /// reasoning, `text_of` is called with the [`reasoning_index`] of the step.
     pub fn add_streamed(
         &self,
         stop: &mut Signal,
@@ -232,7 +232,7 @@ impl Signal {
         )
     }
 
-    /// The signal with which a page stops a turn. It is accepted and refused as a cancel is.
+    /// The signal with which a chat page stops a turn. It is accepted or refused under the same conditions as a cancel.
     pub fn stop_turn(by: Arc<str>) -> Self {
         RunMessage::StopTurn {
             by: Some(by),

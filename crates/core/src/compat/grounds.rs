@@ -1,4 +1,5 @@
-//! Grounds in the released [`Reply`], which cannot get a field.
+//! Carries a model's *grounds* (its reasoning and the sources that it cites) inside the released [`Reply`], which
+//! cannot get a field.
 //!
 //! Released traits, callbacks and [`Outcome::Answered`] pass them in the reply's `opaque`: its source gets the prefix
 //! `grounds `, and its parts become `[grounds, own parts]`. No reply is stored or sent in that form.
@@ -27,7 +28,7 @@ impl Reply {
         }
     }
 
-    /// The grounds that the reply carries. Reasoning is cut off where live text is.
+    /// The grounds that the reply carries. Their reasoning is truncated at the same limit as streamed text.
     pub fn grounds(&self) -> Option<Grounds> {
         self.carried_grounds().map(Grounds::truncated)
     }

@@ -1,4 +1,5 @@
-//! Streamed reasoning in the released types and functions, which know no [`Channel`].
+//! Passes a model's streamed reasoning through the released types and functions, which have no [`Channel`] to tell it
+//! from the text of the answer.
 //!
 //! There, the reasoning of a step is the text of a step that does not exist. Its index has all bits flipped, and its
 //! address has the prefix `reasoning of `.

@@ -1,5 +1,5 @@
-//! A [`ReplayedAnswer`] in the released [`ProxyAnswer::Recorded`](crate::proxy::ProxyAnswer::Recorded), which has only
-//! the JSON of a [`StoredAnswer`].
+//! Passes a [`ReplayedAnswer`], a recorded model response that the proxy serves again, through the released
+//! [`ProxyAnswer::Recorded`](crate::proxy::ProxyAnswer::Recorded), which holds only the JSON of a [`StoredAnswer`].
 //!
 //! A response that broke off has the further member `"broken_off": true` there. That form is neither stored nor sent.
 

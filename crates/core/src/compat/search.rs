@@ -1,4 +1,4 @@
-//! The released methods of a [`Search`], each of which asks its [`Criteria`].
+//! The released methods of [`Search`], a filter for runs. Each converts the search to [`Criteria`] and delegates.
 
 use crate::codec;
 use crate::run::Run;

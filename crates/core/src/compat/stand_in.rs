@@ -1,4 +1,5 @@
-//! The stand-in of a testing kit in the released [`Models`], which cannot get a field. It is the entry `*`.
+//! Stores a testing kit's *stand-in*, the model that answers for every unconfigured name, in the released [`Models`].
+//! That type cannot get a field, so the stand-in is the entry `*`.
 
 use crate::model::{ModelSpec, Models};
 

@@ -1,4 +1,5 @@
-//! Keys that name an input without an expression, and so are the same for all runs.
+//! Detects a likely mistake in a concurrency key: it mentions an input without using an expression, as in `{name}`, and
+//! so is the same for all runs.
 
 /// A key that was probably meant as an expression.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,4 +1,8 @@
-//! Threads: lines of runs that hand on a state. Here are a thread's name and settings, and what its line tells a run.
+//! The data types of threads. A thread is a series of runs that execute one at a time and share a state, such as a
+//! chat. Each run is a *message* to the thread, and a *turn* once it executes. The thread's *line* is the queue in
+//! which its messages wait.
+//!
+//! A *page* is a chat page in a browser. It authenticates with a *chat pass*, a token that is limited to one thread.
 
 use std::sync::Arc;
 
@@ -12,11 +16,12 @@ use crate::time::{Timestamp, as_milliseconds};
 
 pub use crate::plan::thread::ThreadSpec;
 
-/// A thread, with the settings of the workflow that a message is for. It is stored as it stands here.
+/// A thread's identity, with the settings of the workflow that a message is addressed to. This struct is also the
+/// stored format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Thread {
-    /// Workflows with the same name of their thread share its line and its state.
+    /// The thread's name. Workflows that declare the same name share one queue and one state.
     pub name: Arc<str>,
     /// Its key, which comes from the input of a message.
     pub key: Arc<str>,
@@ -27,7 +32,7 @@ pub struct Thread {
     pub keep_us: u64,
     /// The approvals that a page may be allowed to answer.
     pub confirm: Vec<Arc<str>>,
-    /// What a message does while a turn runs.
+    /// What happens to a message that arrives while a turn is running.
     pub(crate) overflow: Overflow,
 }
 
@@ -82,7 +87,7 @@ impl Thread {
         }
     }
 
-    /// Identifies its line.
+    /// The id of the thread's queue.
     pub fn line(&self) -> RunId {
         let tenant = self.tenant.as_deref().unwrap_or_default();
         RunId::from_key(
@@ -91,19 +96,20 @@ impl Thread {
         )
     }
 
-    /// The run of the message that a page sends with this id, or of the one that `replaces` an earlier turn with it. No
-    /// idempotency key leads to it, since it has a namespace of its own.
+    /// The run id for the message that a page sends with this `id`, optionally to replace an earlier turn. These ids
+    /// have their own namespace, so no idempotency key can produce one.
     pub fn run_of_message(&self, id: &str, replaces: Option<RunId>) -> RunId {
         Sent::run_in(self.line(), id, replaces)
     }
 
-    /// The terms on which a message gets its place. [`Claim::line`] of these is not [`Thread::line`].
+    /// The concurrency claim with which a message waits for its turn. Its [`Claim::line`] differs from
+    /// [`Thread::line`].
     pub fn claim(&self) -> Claim {
         self.overflow.claim(self.key.clone(), 1)
     }
 }
 
-/// What is known of a message that a page has sent with a chat pass. It is stored as it stands here.
+/// The metadata of a message that a page sent with a chat pass. This struct is also the stored format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Sent {
@@ -141,7 +147,7 @@ impl Sent {
     }
 }
 
-/// A message of a page that has answered a question of a turn.
+/// A message from a page that answered a question asked by a turn.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SentAnswer {
@@ -155,7 +161,7 @@ pub struct SentAnswer {
     pub data: Json,
 }
 
-/// What a new run has beside its request.
+/// The optional properties of a new run, in addition to its request.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Opening {
@@ -173,7 +179,7 @@ pub struct Opening {
     pub rewound: Option<crate::event::rewind::Rewound>,
 }
 
-/// What a line gives the turn that it admits. The values are whole, and never references.
+/// What a thread hands to a turn when the turn is admitted. The values are complete, never references to payloads.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Handover {
@@ -185,7 +191,7 @@ pub struct Handover {
     pub seen: Vec<RunId>,
 }
 
-/// What becomes of a joined run when its turn has ended.
+/// What happens to a joined run, a message that a running turn took over, when that turn ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum JoinEnd {

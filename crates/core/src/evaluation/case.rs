@@ -1,4 +1,5 @@
-//! One case: how a replay compares with its source, and what scorers get and return.
+//! One case of an evaluation: compares a replay with the recorded run that it repeats (its *source*), and defines the
+//! input and output of scorers.
 
 use std::collections::BTreeMap;
 
@@ -153,7 +154,7 @@ pub fn add_scores(scores: &mut Scores, result: &Value) -> Result<(), String> {
     Ok(())
 }
 
-/// The figures of one run of a case.
+/// The scores, model usage and cost of one run in a case: the source, the replay or the baseline.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Side {
     /// What the scorers gave it; nothing unless it has completed.
@@ -165,7 +166,7 @@ pub struct Side {
 }
 
 impl Side {
-    /// The figures of this run, before it is scored.
+    /// The usage and cost of this run, without scores yet.
     pub fn of(record: &Record) -> Self {
         Self {
             scores: Scores::new(),
@@ -185,7 +186,7 @@ impl Side {
     }
 }
 
-/// A source, and what has come of replaying it.
+/// A source run, and the outcome of replaying it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Case {
     /// The recorded run.
@@ -242,10 +243,10 @@ impl Case {
     }
 }
 
-/// What has come of a [`Task`](super::Task).
+/// The result of a [`Task`](super::Task).
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Finished {
-    /// The place of its source in the order.
+    /// The index of its source run in `Order::cases`.
     pub index: usize,
     /// What the runs that it has started have paid.
     pub spent: Usd,

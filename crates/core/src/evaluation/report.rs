@@ -92,7 +92,7 @@ pub struct Threshold {
 }
 
 impl Report {
-    /// Judges an evaluation by what has come of all its tasks.
+    /// Builds the report from the results of all tasks, and checks the thresholds.
     pub fn of(order: &Order, finished: &[Finished]) -> Self {
         let judged = finished
             .iter()
@@ -264,7 +264,7 @@ fn problems(finished: &[Finished]) -> Vec<String> {
     first.map(line).collect()
 }
 
-/// The settings that had nothing to work on. A slip in one of them would let the evaluation pass.
+/// Errors for settings that matched nothing. Otherwise a typo in one of them would let the evaluation pass.
 fn idle_settings(
     order: &Order,
     finished: &[Finished],

@@ -1,9 +1,9 @@
 //! Divides the budget of an evaluation among its cases.
 //!
-//! Cases run in waves. A wave divides all that is left evenly, and the next one begins when it has ended, so the
-//! shares in use never add up to more than the budget. The first wave has one case, and later ones are as wide as
-//! leaves each case several times what the costliest has needed. A case for which its share is too small runs again,
-//! alone and with all that is left. If that is too little as well, the evaluation stops.
+//! Cases run in batches called *waves*. A wave splits the remaining budget evenly, and the next wave begins only after
+//! it has ended, so the shares in use never exceed the budget. The first wave has one case. Later waves are sized so
+//! that each case gets several times what the most expensive case has cost so far. A case whose share was too small
+//! runs again, alone and with the whole remaining budget. If that is not enough either, the evaluation stops.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +18,7 @@ const MARGIN: u64 = 4;
 /// The work on one case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Task {
-    /// The place of its source in the order.
+    /// The index of its source run in `Order::cases`.
     pub index: usize,
     /// Whether an earlier task of this case had too little money.
     pub is_repeat: bool,
@@ -26,7 +26,7 @@ pub struct Task {
     pub usd: Option<Usd>,
 }
 
-/// How far an evaluation is. It is stored as JSON, in the outputs of its steps.
+/// The progress of an evaluation. It is stored as JSON, in the outputs of the evaluation's steps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Waves {
@@ -65,7 +65,7 @@ impl Waves {
         cases.map(|index| task(index, false, self.width)).collect()
     }
 
-    /// Ends the wave with what has come of its tasks.
+    /// Ends the wave with the results of its tasks.
     pub fn settle(&mut self, order: &Order, finished: &[Finished]) {
         let left = order
             .usd

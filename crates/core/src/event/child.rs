@@ -1,4 +1,5 @@
-//! What parents and children record of each other.
+//! The data in events about child runs: what a parent records about its child, and what the child records about its
+//! parent's requests (*orders*).
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! What an event ends. Readers that only need to know that much ask for its class, and do not list the events.
+//! Classifies events by what they end: a round of the run, a step, an attempt or a wait. Code that only needs to know
+//! this matches on the class instead of listing events.
 
 use super::{AddedEvent, Event};
 

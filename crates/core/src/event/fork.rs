@@ -1,4 +1,5 @@
-//! What a fork stores of its source.
+//! The results that a fork copies from its source run, so that it can keep steps instead of executing them again. A
+//! *slice* is the part of a loop's items that one child run executes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

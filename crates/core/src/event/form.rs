@@ -1,5 +1,5 @@
-//! The two forms of an event that serde's derives do not give on their own: its content without its
-//! type, and an event made of both.
+//! Serializes an event's data without its type, and deserializes an event from a separate type and data. serde's
+//! derives provide neither.
 //!
 //! A derived enum is `{"step_completed": {..}}` in JSON. Users see the type beside the data instead,
 //! and the store reads the number of the type first, to recognize one that it does not know.

@@ -1,4 +1,5 @@
-//! The events of a journal as the run machine checks and folds them.
+//! `JournalEvent`, the decoded form of a stored event, which the run machine checks and folds. It is an ordinary event,
+//! an event of a kind that was added after the release, or an internal note.
 
 use super::{AddedEvent, Event, Note};
 use crate::workflow::RecordedValue;

@@ -1,4 +1,5 @@
-//! What the next owner of a run has to know of an attempt that a worker holds.
+//! The lease that is recorded when a worker takes a task. After a crash or a takeover, it tells the run's next owner
+//! which worker session holds the attempt, and how long that session may stay silent.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! What the node itself notes in the record of a workflow. No function gets a note.
+//! Notes: the node's own bookkeeping entries in the record of a workflow, such as which calls were made again or which
+//! approvals and questions were asked again. Workflow functions never see them.
 //!
 //! Unlike an added event, a note does not keep a node of an earlier release from loading the run. `codec/journal.rs`
 //! stores it.

@@ -1,4 +1,8 @@
-//! What events record of the model proxy: the key of a function, and the terms by which requests are matched.
+//! What events record for the model proxy: the key with which a workflow function sends model requests, and the hashes
+//! (*terms*) by which a repeated request is matched to its recorded answer.
+//!
+//! A request's *head* is everything except its messages. The *clock rule* lets two requests match although they mention
+//! different current dates or times.
 
 use std::sync::Arc;
 

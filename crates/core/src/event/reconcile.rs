@@ -1,4 +1,5 @@
-//! The terms of reconciling: who settles a call in doubt, and what has settled it.
+//! Types for settling a *call in doubt*, a call that may or may not have taken effect: who finds out, and how the doubt
+//! was resolved. A *look-up* runs the user's `reconcile` function to find out.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,5 @@
-//! What a replay stores beside the memory of a fork. All of it is stored as it stands here, and cannot get new fields.
+//! What a replay stores in addition to the results that every fork copies from its source run. These types are stored
+//! formats, and cannot get new fields.
 
 use std::sync::Arc;
 

@@ -1,4 +1,6 @@
-//! The marks of a store that has lost what it had acknowledged, and what a run knows of them.
+//! Types for *rewinds*. A store is rewound when it loses writes that it had acknowledged, for example when a backup is
+//! restored. The store then records a *mark*, which tells the affected runs that they may already have made calls that
+//! their events no longer show.
 
 use std::ops::Not;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What a worker tells people about a failed attempt.
+//! The traceback and log lines that a worker reports for a failed attempt. They are only shown to people.
 
 use std::sync::Arc;
 

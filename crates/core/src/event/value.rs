@@ -1,4 +1,5 @@
-//! The value that an event carries, and the size of the event. A value may be stored apart.
+//! Accessors for the input or output that an event carries, and for the event's size. A large value may be stored
+//! separately, as a payload.
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use std::sync::Arc;
@@ -102,7 +103,7 @@ impl Event {
 
     /// As [`Event::value`], to exchange a value for its reference or the reverse.
     pub fn value_mut(&mut self) -> Option<&mut Json> {
-        // The fold reads an added event, so that is never stored apart.
+        // The fold reads added events, so they are never moved to a separate payload.
         if self.added_name_and_data().is_some() {
             return None;
         }

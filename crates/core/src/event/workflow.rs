@@ -1,4 +1,9 @@
-//! What events record of the function of a workflow: its calls, its errors, and where it has left its record.
+//! What events record about a workflow's function: its calls, its errors, and *divergences*, where a replayed function
+//! no longer makes the recorded calls.
+//!
+//! The *guard* is the check that holds such a function for a person, instead of letting it repeat an effect. A *local
+//! call* is a step that runs in the function's own process, and a call's *form* is its action and options without its
+//! input.
 
 use std::sync::Arc;
 

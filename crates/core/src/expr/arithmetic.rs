@@ -1,6 +1,8 @@
-//! Notices numbers that are text. The engine's `*` repeats a text and its `+` joins two, while all other arithmetic fails.
+//! Detects arithmetic on numbers that are actually strings. The engine's `*` repeats a string and its `+` concatenates
+//! two, so these mistakes go unnoticed, whereas all other arithmetic on strings fails.
 //!
-//! The operands pass through filters that change nothing. A text that the expression spells out itself is meant as one.
+//! The operands are wrapped in filters that observe them without changing them. String literals in the expression are
+//! assumed to be intended.
 
 use minijinja::machinery::ast::{BinOpKind, Expr};
 use minijinja::value::Value;
@@ -12,11 +14,11 @@ const FACTOR: &str = "__factor";
 const LEFT: &str = "__left";
 const RIGHT: &str = "__right";
 
-/// What one evaluation has met.
+/// What the filters observed during one evaluation.
 #[derive(Default)]
 struct Seen {
     has_used_text: bool,
-    /// For each open sum, whether its left side is a number in a text.
+    /// For each `+` that is being evaluated, whether its left operand is a numeric string.
     sums: Vec<bool>,
 }
 
@@ -38,7 +40,7 @@ pub(super) fn install(engine: &mut Environment<'static>) {
     });
 }
 
-/// The operands of an operator, with the filters that look at them.
+/// Wraps the operands of an operator in the observing filters.
 pub(super) fn watched(
     op: BinOpKind,
     left: Expr<'static>,
@@ -58,7 +60,7 @@ pub(super) fn watched(
     }
 }
 
-/// Whether the evaluation that has ended in this state has repeated or joined such texts.
+/// Whether the finished evaluation repeated or concatenated numeric strings.
 pub(super) fn has_used_text(state: &State<'_, '_>) -> bool {
     state
         .get_extension::<Seen>()

@@ -1,4 +1,5 @@
-//! Compiling the templates and conditions of one plan, and noting which steps they name.
+//! Compiles the templates and conditions of one plan, and collects the steps that they refer to, from which
+//! dependencies follow. A *computed* reference names its step by a subscript instead of a dot.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,14 +18,14 @@ use crate::json::Json;
 use crate::limits;
 use crate::plan::findings::{Findings, Place};
 
-/// Compiles the expressions of one place of a plan; equal ones are compiled once.
+/// Compiles the expressions at one location in a plan. Identical expressions are compiled once.
 pub(crate) struct Compiler<'a> {
     here: &'a dyn Known,
     compiled: HashMap<Box<str>, Arc<Expression>>,
     expressions: usize,
-    /// What the expressions take of the run's input.
+    /// The members of the run's input that the expressions read.
     pub(crate) inputs: InputNames,
-    /// What they take of steps.
+    /// The data of other steps that the expressions read.
     pub(crate) reads: StepReads,
 }
 
@@ -35,9 +36,10 @@ pub(crate) struct Uses {
     pub(crate) myself: Option<StepIndex>,
     /// Steps named as `steps.X`: they imply a dependency.
     pub(crate) implied: Vec<StepIndex>,
-    /// Steps of the lists around, and where they are named: those around it wait for them.
+    /// Referenced steps of enclosing lists, with the location of each reference. The enclosing step has to wait for
+    /// them.
     pub(crate) outer: Vec<(StepName, String)>,
-    /// Steps named as `steps['X']`, and where: they need a written dependency.
+    /// Steps named as `steps['X']`, with the location of each reference. They need an explicit dependency.
     pub(crate) computed: Vec<(StepName, String)>,
     /// Where the first reference is whose step is known only at run time.
     pub(crate) dynamic: Option<String>,
@@ -96,7 +98,7 @@ impl Draft {
 type Found = Option<Arc<Expression>>;
 
 impl<'a> Compiler<'a> {
-    /// A compiler for a place where this is known.
+    /// Creates a compiler for a location at which the names in `here` are in scope.
     pub(crate) fn new(here: &'a dyn Known) -> Self {
         Self {
             here,

@@ -1,16 +1,16 @@
-//! Guards against expressions that describe far more than they are charged for.
+//! Keeps an expression from building a huge value for very little *fuel*, the engine's unit of evaluation cost.
 //!
-//! The engine charges for the items that an operation makes, not for what they hold. Lists that hold
-//! the same list again and again are cheap to make, and take for ever to compare, to sort or to
-//! print: `([[[1]*999]*999]*99) == ([[[1]*999]*999]*99)` ran 53 s within its cost limit, and one
-//! more level would be hours. So every value that becomes a part of another one, leaves a filter, or is
-//! the product of a `*`, is weighed first, with all that it holds:
+//! The engine charges for the items that an operation creates, not for what those items contain. Lists that contain the
+//! same list many times are cheap to create, but take forever to compare, sort or print: `([[[1]*999]*999]*99) ==
+//! ([[[1]*999]*999]*99)` ran for 53 s within its cost limit, and one more level would take hours. So every value that
+//! becomes part of another one, leaves a filter, or results from a `*` is first *weighed*, that is, charged for its
+//! whole nested size:
 //!
 //! ```text
 //!   [[1]*999] == x|map('f', y)   ──syntax──>   [([1]*999)|__guard] == x|map('f', y|__guard)|__guard
 //! ```
 //!
-//! The weight is paid in fuel. Here is what a value weighs; [`super::syntax`] places the guards.
+//! This module computes the weight and charges it as fuel; [`super::syntax`] inserts the guards.
 
 use minijinja::value::{Value, ValueKind};
 use minijinja::{Error, State};

@@ -1,5 +1,5 @@
-//! Lists and objects of long documents as values of the engine. They stay text, and only what an expression touches is
-//! parsed. An expression cannot tell them from parsed values.
+//! Exposes the lists and objects of large JSON documents to the expression engine lazily. They remain text, and only
+//! the parts that an expression touches are parsed. To the expression, they behave exactly like parsed values.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -78,10 +78,11 @@ impl Object for Excerpt {
     }
 }
 
-/// The items of a long list. From the front each follows the one before, which is much faster than the index.
+/// An iterator over the items of a long list. Going forward, it continues from the previous item, which is much faster
+/// than using the index.
 struct Items {
     list: Arc<Excerpt>,
-    /// The numbers of those that are still to come.
+    /// The indexes of the remaining items.
     left: Range<usize>,
     /// The offset behind the last one that was taken from the front.
     at: usize,

@@ -1,4 +1,4 @@
-//! Members and slices of computed values, as filters.
+//! Replaces the engine's member access and slicing of computed values with our own filters.
 //!
 //! A member of something undefined is undefined, so that `default` helps at every depth.
 //!

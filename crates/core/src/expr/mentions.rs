@@ -1,4 +1,5 @@
-//! What an expression names, read from its characters: for expressions that do not compile, or are not compiled yet.
+//! Finds the names that an expression mentions by scanning its text. This is for expressions that do not compile, or
+//! are not compiled yet.
 
 use super::split::{Part, split};
 

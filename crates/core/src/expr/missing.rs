@@ -1,4 +1,4 @@
-//! What an error adds about a name that leads nowhere: what is there instead.
+//! Builds the hint for an error about an undefined path, such as a list of the members that do exist at that point.
 
 use super::expression::kind_of;
 use super::path::{Path, Segment};
@@ -10,7 +10,7 @@ const MEMBERS: usize = 8;
 /// Members with longer names are not listed.
 const NAME_BYTES: usize = 64;
 
-/// A path that leads nowhere.
+/// A path that does not exist in its document.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Missing {
     /// The path up to its first segment that does not exist, with the reason where it is known.
@@ -20,7 +20,7 @@ pub(super) struct Missing {
 }
 
 impl Missing {
-    /// `path` leads into `document` up to its segment of this position.
+    /// Describes a `path` that exists in `document` only up to the segment at `position`.
     pub(super) fn at(path: &Path, position: usize, document: &str) -> Self {
         let before = &path.segments[..position];
         let hint = match (follow(document, before), path.segments.get(position)) {

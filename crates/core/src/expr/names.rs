@@ -1,4 +1,5 @@
-//! The words that an expression may use: filters, tests, functions, arguments and roots.
+//! The allowlists of names that an expression may use: filters, tests, functions, arguments, and the variables with
+//! which a path begins (*roots*).
 
 use minijinja::machinery::ast::{CallArg, Expr};
 
@@ -136,7 +137,7 @@ const PATH_BYTES: usize = 100;
 /// Largest index as an attribute.
 const PATH_INDEX: usize = 99;
 
-/// What an expression may name at one place of a plan.
+/// The names that are in scope for an expression at one location in a plan.
 pub(crate) trait Known {
     /// Where the step `id` is.
     fn find(&self, id: &str) -> Option<StepRef>;

@@ -1,7 +1,9 @@
-//! The comparisons in the condition of an approval, where a wrong `false` lets a call pass unasked.
+//! Strict comparisons for the condition of an approval, where a wrong `false` would let a call through without
+//! approval.
 //!
-//! Decimals and long integers travel as text, so a text that spells a number counts as that number. Where there is no
-//! right answer, as for NaN or for a word beside a number, the comparison fails, and a condition that fails asks.
+//! Decimals and long integers are sent as strings, so a numeric string counts as its number. A comparison that has no
+//! right answer, such as one with NaN or between a word and a number, fails. If the condition fails, approval is
+//! required.
 
 use std::cmp::Ordering;
 use std::sync::LazyLock;

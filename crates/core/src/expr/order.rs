@@ -1,4 +1,5 @@
-//! What may be put in an order: numbers, strings, booleans, and lists of these, each with its like.
+//! Restricts ordering comparisons in expressions to values of the same type: numbers, strings, booleans, and lists of
+//! these.
 //!
 //! The engine orders any two values, so that `"3" > 1000` is true there. Here that is an error which
 //! names both types and the filter that helps, in every operator, test and filter that compares.
@@ -50,7 +51,7 @@ pub(super) fn install(engine: &mut Environment<'static>) {
     engine.add_filter("groupby", groupby);
 }
 
-/// The order of two values after paying for a look at all of them.
+/// Compares two values, after charging fuel for their whole size.
 fn charged(state: &State<'_, '_>, a: &Value, b: &Value) -> Result<Ordering, Error> {
     if a.as_object().is_some() && b.as_object().is_some() {
         guard::charge(state, a)?;

@@ -1,4 +1,5 @@
-//! The index of a long document: where its items and members are.
+//! An index (*outline*) of the offsets of items and members in a large JSON document, so that expressions can read a
+//! part without parsing the whole.
 //!
 //! A list or object is scanned once, when something first looks into it. The index belongs to the [`Json`], so all
 //! expressions of all steps share it, and an item of a loop pays only for the part that it reads.
@@ -12,10 +13,10 @@ use super::walk::{self, Found};
 use crate::json::{self, Json};
 use crate::limits::INDEXED_BYTES;
 
-/// Bytes of a list between two items whose places are kept, at least.
+/// The minimum distance in bytes between two list items whose offsets are indexed.
 const MARK_BYTES: usize = 64;
 
-/// What is known of a long part of a document. All offsets are those in the document.
+/// The index of one large value in a document. All offsets are relative to the whole document.
 #[derive(Debug)]
 pub(crate) struct Outline {
     range: Range<usize>,

@@ -63,7 +63,7 @@ pub(crate) enum Root {
     SignalUrl(Box<str>),
 }
 
-/// A name that only some places of a plan know.
+/// A variable that is in scope only in some parts of a plan, such as `item` in a loop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Word {
     /// `item`: the item of a `for_each`.
@@ -201,7 +201,7 @@ impl fmt::Display for Segment {
     }
 }
 
-/// A root and the way from there.
+/// A root, and the keys and indexes that follow it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Path {
     /// Where it begins.

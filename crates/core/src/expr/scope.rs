@@ -1,4 +1,5 @@
-//! What an expression sees of a run, built only as far as it looks.
+//! Provides the variables that an expression reads from its run (`input`, `steps`, `run` and so on). Values are built
+//! lazily, only for the parts that the expression uses.
 
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
@@ -72,8 +73,8 @@ pub trait ScopeSource {
     }
 }
 
-/// What expressions are evaluated in. Making one costs nothing; short documents that an expression looks
-/// into are parsed when it does, and kept for the other expressions of the same scope. Long ones have an index.
+/// The context in which expressions are evaluated. Creating one is free. Short documents are parsed on first use, and
+/// cached for the other expressions of the same scope. Long documents are read through an index.
 pub struct Scope<'a> {
     source: &'a dyn ScopeSource,
     /// Whole documents that were parsed: the input (`None`) and outputs of steps.

@@ -1,9 +1,9 @@
-//! References to secrets: `secret://NAME` in the text of a plan.
+//! Finds references to secrets, written as `secret://NAME`, in the input of a step.
 //!
-//! Only what the plan's author wrote counts. A template knows which of its text that is: the pieces
-//! between its expressions. What an expression gives, from the input of the run, an answer or a
-//! string of its own, is never searched for references. So a reference is a place in a resolved
-//! input, and the same characters at another place of that input are nothing but characters.
+//! Only references that the plan's author wrote count, which are those in the literal text between a template's
+//! expressions. The result of an expression is never searched, whether it comes from the run's input, an answer or a
+//! string in the expression. So a reference is a byte range in the resolved input, and the same characters elsewhere in
+//! that input are ordinary text.
 //!
 //! ```text
 //!   written    {"a": "Bearer secret://KEY", "b": "${input.x}"}
@@ -62,7 +62,7 @@ impl Template {
         self.literals().any(|text| text.contains(SCHEME))
     }
 
-    /// The text of the plan in it.
+    /// The literal pieces of the template, which the plan's author wrote.
     fn literals(&self) -> impl Iterator<Item = &str> {
         let (whole, parts) = match &self.body {
             Body::Literal(json) => (Some(json.as_str()), &[][..]),

@@ -1,4 +1,4 @@
-//! Builds syntax trees of the engine.
+//! Helpers that build nodes of minijinja's syntax tree, with which `syntax.rs` rewrites an expression.
 
 use minijinja::machinery::Span;
 use minijinja::machinery::ast::{self, BinOpKind, CallArg, Expr, Spanned, UnaryOpKind};
@@ -6,7 +6,8 @@ use minijinja::value::Value;
 
 use super::{guard, names};
 
-/// Puts a guard around a value that may hold more than was paid for.
+/// Wraps a value in the filter that charges fuel for its whole size, if it may be much larger than the engine has
+/// charged for.
 pub(super) fn weighed(value: Expr<'static>) -> Expr<'static> {
     let light = match &value {
         Expr::BinOp(operation) => !matches!(

@@ -1,4 +1,4 @@
-//! What the expressions of a plan, or of a part of it, read.
+//! Collects which members of the input, and which steps, are read by the expressions of a plan or of a part of it.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -48,7 +48,7 @@ impl InputNames {
     }
 }
 
-/// The steps of lists around that expressions name, by id.
+/// The steps of enclosing lists that expressions refer to, by id.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StepReads {
     /// All of them.

@@ -1,5 +1,5 @@
-//! Values as JSON text, within bounds: what an expression gives may be lazy, and far larger than
-//! the fuel that it took to describe it.
+//! Serializes the result of an expression as JSON, within limits on size and depth. The limits are needed because a
+//! result may be lazy, and far larger than its evaluation cost suggests.
 
 use minijinja::value::{Value, ValueKind};
 use serde_json::Number;

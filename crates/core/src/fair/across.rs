@@ -1,5 +1,6 @@
-//! The choice between the first entries of several lanes, by what their tenants have in those lanes together. Other
-//! lanes do not count, or a tenant that is busy elsewhere would never get a turn here.
+//! Chooses which of several lanes (sub-queues of the fair queue) is served next, by comparing the tenants of their
+//! first entries. Only usage in the competing lanes counts; otherwise a tenant that is busy elsewhere would never be
+//! served here.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +18,7 @@ pub(super) struct First<'a, L, K, V> {
     pub(super) key: &'a K,
 }
 
-/// How the tenants stand in a whole queue.
+/// Each tenant's usage over all lanes of a queue.
 #[derive(Debug, Default)]
 pub(super) struct Across {
     accounts: BTreeMap<Tenant, Account>,
@@ -76,7 +77,8 @@ impl Across {
         self.get(tenant).standing.in_use
     }
 
-    /// The one that goes first, by the rules that hold within a lane that is short of places.
+    /// Picks the entry to serve first, by the same rules as within a lane that is short of concurrency slots
+    /// (*places*).
     pub(super) fn choose<'a, L, K: Ord + Clone, V>(
         &self,
         firsts: impl Iterator<Item = First<'a, L, K, V>>,

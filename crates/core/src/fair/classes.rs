@@ -1,8 +1,9 @@
-//! The turns of the three priorities within one tenant.
+//! Stride scheduling between the three priorities within one tenant of the fair queue. Higher priorities are served
+//! more often, but none starves.
 
 use crate::tenant::Priority;
 
-/// When each priority is due, in a time that only the tenant's turns move.
+/// When each priority is due next, in a virtual time that advances only when the tenant is served.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Classes {
     now: u64,
@@ -19,7 +20,7 @@ impl Default for Classes {
 }
 
 impl Classes {
-    /// The lowest goes first.
+    /// The sort key of a priority. The lowest is served first.
     pub(super) fn rank(&self, priority: Priority) -> (u64, Priority) {
         (self.due[priority as usize].max(self.now), priority)
     }
@@ -31,7 +32,7 @@ impl Classes {
         order
     }
 
-    /// Counts a turn. A priority that has nothing `waiting` earns none meanwhile.
+    /// Records that an entry was served. A priority with nothing `waiting` builds up no credit meanwhile.
     pub(super) fn charge(&mut self, served: Priority, waiting: [usize; 3]) {
         self.now = self.rank(served).0;
         for priority in Priority::ALL {

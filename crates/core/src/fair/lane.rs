@@ -1,4 +1,5 @@
-//! The entries of one lane, with their tenants in the order of their turns.
+//! One lane (sub-queue) of the fair queue. Each tenant has a `Line` with its entries. The tenants are kept sorted by
+//! the concurrency slots (*places*) that they hold and by their recent usage, so that the next one is found quickly.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,10 +23,10 @@ pub(super) struct Lane<K, V> {
     in_use: usize,
 }
 
-/// The use of a tenant, and its lowest key.
+/// A tenant's sort key: its recent usage, then the lowest key of its entries.
 type Position<K> = (u128, K, Tenant);
 
-/// What one tenant has in a lane.
+/// One tenant's entries and usage in a lane.
 #[derive(Debug)]
 struct Line<K, V> {
     /// By priority.
@@ -33,7 +34,7 @@ struct Line<K, V> {
     standing: Standing,
     classes: Classes,
     is_parked: bool,
-    /// The tenant's use of the whole queue at its last turn in this lane.
+    /// The tenant's usage over the whole queue when it was last served in this lane.
     mark: u128,
 }
 
@@ -72,7 +73,7 @@ impl<K: Ord + Clone, V> Line<K, V> {
         firsts.min()
     }
 
-    /// Where it is in the orders of its lane, if it is in them.
+    /// The tenant's keys in `by_places` and `by_use`; `None` if it is parked or has no entries.
     fn position(&self, tenant: &Tenant) -> Option<(u128, Position<K>)> {
         let first = self.first().filter(|_| !self.is_parked)?;
         let position = (self.standing.used, first.clone(), tenant.clone());

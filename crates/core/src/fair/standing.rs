@@ -1,16 +1,17 @@
-//! What decides between two tenants: their places in use and their recent use, each for its weight.
+//! The measures by which the fair queue compares tenants: the concurrency slots (*places*) that each holds, and its
+//! recent usage. Both are divided by the tenant's weight. A *turn* is the serving of one entry.
 
 use std::collections::BTreeMap;
 
-/// The use that a cost of 1 is for a weight of 1. Larger weights divide it.
+/// The fixed-point scale of usage: what a cost of 1 adds at weight 1. It is divided by larger weights.
 const UNIT: u128 = 1 << 32;
 
-/// How a tenant stands.
+/// A tenant's weight, places in use and recent usage.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Standing {
     weight: u32,
     pub(super) in_use: usize,
-    /// The time of the queue's [`Clock`] until which its turns have paid.
+    /// The tenant's weighted usage, as a virtual time on the queue's [`Clock`]. Each turn moves it forward.
     pub(super) used: u128,
 }
 
@@ -29,13 +30,13 @@ impl Standing {
         self.weight = weight.max(1);
     }
 
-    /// Its places in use for its weight.
+    /// The tenant's places in use, divided by its weight.
     pub(super) fn places(&self) -> u128 {
         self.weighted(self.in_use as u64)
     }
 
-    /// Whether it has fewer places for its weight than `other` would have with one more. Places are whole, so between
-    /// such tenants recent use decides: otherwise, weights of 3:1 would divide two places evenly.
+    /// Whether this tenant has fewer weighted places than `other` would have with one more. Places cannot be split, so
+    /// recent usage decides between such tenants. Otherwise, weights of 3:1 would divide two places evenly.
     pub(super) fn is_close_to(&self, other: &Self) -> bool {
         self.places() < other.weighted(other.in_use as u64 + 1)
     }
@@ -45,7 +46,8 @@ impl Standing {
     }
 }
 
-/// The time of a queue, which only turns move. A tenant that begins to wait starts from it, so idle time earns nothing.
+/// The virtual time of a queue, which advances only when entries are served. A tenant that begins to wait starts from
+/// this time, so being idle earns no credit.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Clock {
     pub(super) now: u128,
@@ -54,8 +56,8 @@ pub(super) struct Clock {
 }
 
 impl Clock {
-    /// How many turns a tenant can make up for that it has missed while it waited, and one more for each place in use,
-    /// since places may become free in bursts.
+    /// How many missed turns a waiting tenant may catch up on. It gets one more for each place in use, since places may
+    /// become free in bursts.
     const CREDIT: u128 = 16;
 
     /// Counts a turn. If nobody waits after it, all use is forgiven.

@@ -1,4 +1,5 @@
-//! JSON text that is long enough to be worth an index, with what lives exactly as long as the text.
+//! The storage behind a large `Json` value: its text, together with its lazily built index and a guard for memory
+//! accounting, which live exactly as long as the text.
 
 use std::any::Any;
 use std::hash::{Hash, Hasher};

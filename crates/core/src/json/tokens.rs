@@ -10,7 +10,8 @@ use serde_json::Value;
 use super::Json;
 use crate::number;
 
-/// About what a parsed value takes for each item or member, and for the name of a member on top, in bytes.
+/// The approximate memory that a parsed value needs for each item or member, and again for each member's name, in
+/// bytes.
 const PARSED_VALUE_BYTES: usize = 100;
 const PARSED_NAME_BYTES: usize = 140;
 /// The depth at which the parser refuses a value.

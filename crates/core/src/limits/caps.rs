@@ -1,4 +1,5 @@
-//! Bounds of caps, and the times of the protocol between their owner and the other nodes.
+//! Limits on caps (cluster-wide limits on calls), and the timings of the protocol between the node that owns them and
+//! the other nodes.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The bounds of scores, previews, and the figures of a selection of runs.
+//! Limits on scores, previews, and the statistics (*figures*) over a selection of runs.
 
 /// Limit: the name of a score.
 pub const SCORE_NAME_CHARS: usize = 64;

@@ -1,4 +1,5 @@
-//! Bounds of the way between the clients of the model proxy and the owners of their runs.
+//! Limits and timeouts for relaying a request to the model proxy, and its response, between the node that receives it
+//! and the node that owns the run.
 
 use std::time::Duration;
 

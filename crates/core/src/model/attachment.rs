@@ -15,7 +15,8 @@ use super::{Message, ModelRequest};
 use crate::file::{FileId, FileKind, FileRef, essence};
 use crate::limits;
 
-/// The ends of the names of texts whose type often says otherwise: browsers on Windows give a CSV file that of Excel.
+/// File extensions that count as text when the media type is of no kind that models read. For example, browsers on
+/// Windows give CSV files the type of Excel.
 const TEXT_EXTENSIONS: [&str; 8] = ["csv", "json", "jsonl", "log", "md", "tsv", "txt", "yaml"];
 
 /// A part of a user's message that has files.
@@ -100,7 +101,7 @@ impl Attachment {
         }
     }
 
-    /// The bytes of text that are reserved as many tokens as this file.
+    /// The file's size for token estimates, as the number of bytes of text that would reserve as many tokens.
     pub(crate) fn weight(&self) -> usize {
         let tokens = match self.kind() {
             FileKind::Text => return self.bytes.min(limits::MESSAGE_FILES_BYTES) as usize,

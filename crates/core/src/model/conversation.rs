@@ -1,4 +1,5 @@
-//! Conversations: their size, how they are shortened, and how users see them.
+//! The conversation of an `llm` or `agent` step: estimates its size, shortens it, and converts it for providers and for
+//! display.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -7,9 +8,9 @@ use super::grant::wire_name;
 use super::{Attachment, ContentPart, EarlierStep, FileContent, Message, ModelRequest};
 use crate::tenant::Tenant;
 
-/// What a wire adds to each message, call and tool, in bytes.
+/// The overhead that a provider's format adds to each message, call and tool, in bytes.
 const FRAME_BYTES: usize = 48;
-/// Bytes of text for each token, on the safe side: for reservations.
+/// A deliberately low estimate of the bytes of text per token, used for budget reservations.
 pub const SMALL_TOKEN_BYTES: u64 = 2;
 
 /// The conversation of an `llm` or `agent` step.
@@ -34,7 +35,7 @@ pub struct Conversation {
 /// The messages that an agent continues.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct History {
-    /// As far as they are left.
+    /// The messages that are still available.
     pub messages: Vec<Message>,
     /// Whether earlier ones are missing.
     pub is_lost: bool,
@@ -46,7 +47,8 @@ impl Conversation {
         bytes(&self.messages)
     }
 
-    /// Keeps the newest files whose contents are in its messages and fit into `room`, and takes that from it.
+    /// Keeps the newest inline files that fit into `room` bytes, and subtracts their sizes from `room`. The other
+    /// inline files are replaced by notes.
     pub fn limit_contents(&mut self, room: &mut usize) {
         for message in self.messages.iter_mut().rev() {
             message.retain_files(|file| match &file.content {

@@ -1,4 +1,5 @@
-//! The arguments of an agent's tool that the plan sets, such as the customer whom the agent serves.
+//! Fixed arguments: arguments of an agent's tool that the plan sets and the model cannot change, such as the customer
+//! whom the agent serves.
 //!
 //! Architecture Invariant: every input of such a call has passed [`FixedArguments::apply`], whoever wrote it.
 
@@ -7,7 +8,7 @@ use serde_json::{Map, Value};
 
 use crate::plan::nearest;
 
-/// The words of a schema under which it has further schemas of the same object.
+/// The JSON Schema keywords whose subschemas describe the same object.
 const SAME_OBJECT: [&str; 6] = ["allOf", "anyOf", "oneOf", "if", "then", "else"];
 
 /// The fixed arguments of a tool, by name.
@@ -30,7 +31,7 @@ impl FixedArguments {
         Value::Object(self.0.clone())
     }
 
-    /// Adds those of a less specific entry.
+    /// Adds the fixed arguments of a less specific entry of `tools`.
     pub(crate) fn fill(&mut self, other: Self) {
         for (name, value) in other.0 {
             self.0.entry(name).or_insert(value);
@@ -58,8 +59,8 @@ impl FixedArguments {
         }
     }
 
-    /// The fixed arguments for which these have another value. `shown` gives arguments as people see them: whoever
-    /// copies a hidden credential from a question does not mean to change it.
+    /// The names of the fixed arguments to which `arguments` gives a different value. `shown` masks arguments as people
+    /// see them, because somebody who copies a masked credential from a question does not mean to change it.
     pub fn changed_by(&self, arguments: &Value, shown: impl FnOnce(&Value) -> Value) -> Vec<&str> {
         let shown = shown(&self.to_value());
         let is_changed = |(name, value): &(&String, &Value)| {
@@ -70,7 +71,7 @@ impl FixedArguments {
         changed.map(|(name, _)| name.as_str()).collect()
     }
 
-    /// The schema of the other arguments.
+    /// The tool's schema without the fixed arguments.
     pub(crate) fn hide_in(&self, schema: &Value) -> Value {
         let mut schema = schema.clone();
         if self.is_empty() {
@@ -98,7 +99,7 @@ impl FixedArguments {
         }
     }
 
-    /// What is wrong with the first one that a tool with this schema does not list among its arguments.
+    /// An error message for the first fixed argument that the tool's schema does not list.
     pub(crate) fn unlisted(&self, tool: &str, schema: &Value) -> Option<String> {
         let listed = schema["properties"].as_object()?;
         let name = self.names().find(|name| !listed.contains_key(*name))?;

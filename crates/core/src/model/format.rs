@@ -1,9 +1,9 @@
-//! Tells images and PDFs by their first bytes, since the names and types of uploads are often wrong.
+//! Detects images and PDFs by their first bytes, since the names and media types of uploads are often wrong.
 
 use super::Attachment;
 use crate::file::FileKind;
 
-/// The types that no content has unless [`type_of`] finds one, and what people call them.
+/// The media types whose content is checked with [`type_of`], each with its name in error messages.
 const RECOGNIZED: [(&str, &str); 6] = [
     ("application/pdf", "a PDF"),
     ("image/gif", "a GIF image"),

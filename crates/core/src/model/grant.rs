@@ -1,4 +1,6 @@
-//! The tools of an agent: from the names and patterns in its input to the list that is journaled at its start.
+//! Resolves the names and patterns in an agent's `tools` to the list of tools that it may call, which is recorded when
+//! the agent starts. A `Grant` is one such tool or plan, with its rules for approvals, retries and fixed arguments. An
+//! *entry* is one item of `tools` as written.
 
 use std::collections::BTreeMap;
 
@@ -69,8 +71,8 @@ impl Grant {
         }
     }
 
-    /// The terms on which the agent wants a call approved, if it does. Without an `approve` of its own, the entry asks
-    /// where its tool's `declared` rule does.
+    /// The terms of the approval that a call needs, or `None` if it needs none. If the entry has no `approve` of its
+    /// own, the rule that the tool `declared` decides.
     pub(crate) fn terms(
         &self,
         arguments: &Value,
@@ -132,7 +134,7 @@ impl Grant {
         self.retry.as_ref().map(read).transpose()
     }
 
-    /// As the model sees it.
+    /// The tool as it is offered to the model.
     pub(crate) fn offer(&self) -> ToolOffer {
         ToolOffer {
             name: wire_name(&self.name),

@@ -1,10 +1,11 @@
-//! What a model gives beside the words of an answer, in a form that people may read.
+//! The *grounds* of a model's answer: its reasoning and the sources that it cites, in a form that may be shown to
+//! people.
 
 use serde::{Deserialize, Serialize};
 
 use crate::limits;
 
-/// The reasoning and the sources of an answer. They have no signature, nothing encrypted and no quotation.
+/// The reasoning and the sources of an answer. They contain no signatures, encrypted data or quoted passages.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Grounds {
@@ -50,7 +51,8 @@ impl Grounds {
         self.reasoning.len() + self.later.len() + names.map(String::len).sum::<usize>()
     }
 
-    /// Cuts the reasoning off where live text is cut off. Hide secrets first, or the cut may leave the start of one.
+    /// Truncates the reasoning at the same limit as streamed text. Hide secrets first, or the cut may leave the start
+    /// of one.
     pub(crate) fn truncated(mut self) -> Self {
         for text in [&mut self.reasoning, &mut self.later] {
             text.truncate(text.floor_char_boundary(limits::TEXT_BYTES));

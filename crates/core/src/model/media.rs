@@ -1,5 +1,6 @@
-//! Keeps images, sound and documents from reaching a model as base64 text, which it is paid for and cannot read. The
-//! images of a result go beside its text, a note stands in place of any other data, and all around it stays.
+//! Removes base64 images, audio and documents from JSON before it is sent to a model, which would charge for such text
+//! but cannot read it. Images in a tool's result are attached as files instead. Other media are replaced by a short
+//! note, and the surrounding JSON is kept.
 
 use serde_json::{Map, Value};
 
@@ -13,7 +14,7 @@ const IMAGE_TYPES: [&str; 4] = ["image/png", "image/jpeg", "image/gif", "image/w
 /// Where MCP, the providers and the tool `http` put the data, and its type.
 const DATA_FIELDS: [&str; 3] = ["data", "blob", "body"];
 const TYPE_FIELDS: [&str; 4] = ["mimeType", "mime_type", "media_type", "type"];
-/// How files begin, in base64. Servers often name no type or a wrong one, which providers refuse.
+/// The first bytes of known file types, in base64. Servers often name no type or a wrong one, which providers refuse.
 const BEGINNINGS: [(&str, &str); 4] = [
     ("iVBORw0KGg", "image/png"),
     ("/9j/", "image/jpeg"),

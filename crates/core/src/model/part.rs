@@ -19,7 +19,7 @@ const FILE_PARTS: [&str; 9] = [
     "input_image",
     "resource",
 ];
-/// The `type` of those that hold text.
+/// The values of `type` in parts that hold text.
 const TEXT_PARTS: [&str; 3] = ["text", "input_text", "output_text"];
 /// The members of a part that hold the object with its data.
 const WRAPPERS: [&str; 6] = [

@@ -1,4 +1,5 @@
-//! A conversation as the state of a thread. Users read and trim it, and later releases must read it.
+//! Converts a conversation to and from the JSON that is stored as a thread's state. Users read and trim this JSON, and
+//! later releases must be able to read it.
 //!
 //! ```text
 //!   {"role": "user", "content": TEXT, or a list of texts and files}

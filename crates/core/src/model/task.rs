@@ -1,4 +1,4 @@
-//! The input of an `llm` or `agent` step, as the run uses it.
+//! Parses the resolved input of an `llm` or `agent` step into a `ModelTask`, the form that the run works with.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ pub(crate) const THREAD: &str = "thread";
 /// The fields of an input that make its messages.
 pub(crate) const MESSAGE_FIELDS: [&str; 3] = ["messages", "prompt", "files"];
 
-/// What stands in front of a message in place of `files` that are not valid.
+/// The notice that is put before a message whose `files` are invalid.
 const UNREAD_FILES: &str = "[The files of this message are left out: you cannot be shown them.]\n";
 
 /// The step of a run whose conversation another one continues.

@@ -1,4 +1,5 @@
-//! Steps with models, from JSON. Each step that an agent can add to a run is a list of its own.
+//! Compiles and checks the `llm` and `agent` steps of a plan. An agent adds steps while it runs, so each kind of step
+//! that it can add is compiled in advance, as a list (`Body`) with one step.
 //!
 //! ```text
 //!   agent ─ Dynamic ─> a call of its model          solve.1
@@ -31,7 +32,7 @@ use crate::model::{AGENT, LLM, Models};
 use crate::tool::ToolCatalog;
 
 impl Reader<'_> {
-    /// Makes a step that grows of a call of `agent`.
+    /// Turns a call of `agent` into a dynamic step, which adds further steps at run time.
     pub(super) fn agent(&self, step: Step, reading: &mut Reading<'_, '_, '_>) -> Step {
         let list = |kind, action, on_error| {
             let inner = Step {
@@ -57,7 +58,7 @@ impl Reader<'_> {
         let tool_call = reading.lists.add(call(Action::Call(tool.clone())));
         let is_steered = step.written_input["steer"] == true;
         let inbox = is_steered.then(|| reading.lists.add(call(inbox())));
-        // What is wrong with it was found with the whole input.
+        // Errors in these fields were already reported when the whole input was compiled.
         let compile = |written: &Value| {
             let (mut uses, mut findings) = (Uses::default(), Findings::default());
             Compiler::new(reading.here).template(written, &input, &mut uses, &mut findings)
@@ -89,7 +90,8 @@ impl Reader<'_> {
     }
 }
 
-/// The action of an inbox call. The run tells it from a sleep by how it was added.
+/// The action with which an agent takes the new messages of its thread. It looks like a sleep; the run distinguishes
+/// the two by how the step was added.
 fn inbox() -> Action {
     Action::Wait(Box::new(Wait {
         on: WaitFor::Duration(Template::nothing()),
@@ -189,7 +191,7 @@ impl NamedPlan {
 }
 
 impl Plan {
-    /// An option in it that nodes without additions would not follow.
+    /// The name of an option in the plan that older nodes, which lack the added events, would not honor.
     pub fn new_option(&self) -> Option<&'static str> {
         let agents = self.steps().filter(|step| self.agent(step).is_some());
         let mut tools = agents.flat_map(|step| entries(&step.written_input));
@@ -221,8 +223,8 @@ impl Plan {
         }
     }
 
-    /// JSON Schema of what a person may give the plan that a step carries out: a slip in a name would let its default
-    /// stand.
+    /// The JSON Schema for a person's edit of the input of the plan that a step executes. If that plan declares its
+    /// input, unknown names are refused, since a misspelled one would leave the default in effect.
     pub fn edit_schema(&self, step: &Step) -> Option<Value> {
         let called = self.called_by(step)?;
         let mut schema = called.input_schema();

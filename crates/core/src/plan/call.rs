@@ -1,4 +1,4 @@
-//! The call of a tool, from JSON.
+//! Parses a plan step that calls a tool: the tool's name, its input, and options such as `timeout`, `retry` and `pure`.
 
 use std::time::Duration;
 
@@ -63,7 +63,7 @@ impl Reader<'_> {
         }
     }
 
-    /// The value of a field that has two names.
+    /// Reads a field that may be written under either of two names.
     fn either<'f>(
         &self,
         fields: &'f Map<String, Value>,

@@ -1,4 +1,5 @@
-//! `child_runs`, from JSON, and the plans that child runs get.
+//! Parses `child_runs`, which moves a step's work into child runs, and builds the plans of those children. A *slice* is
+//! the range of a loop's items that one child executes.
 //!
 //! ```text
 //!   plan: NAME     the child's plan is that plan
@@ -84,7 +85,8 @@ pub(super) fn slice_size(fields: &Map<String, Value>) -> Option<u32> {
     }
 }
 
-/// Whether the children of a `for_each` get the loop itself. Those for one item of `plan` get that plan.
+/// Whether each child of a `for_each` gets a copy of the loop over its slice. Otherwise each child has a single item of
+/// a `plan` step, and runs that plan directly.
 pub(super) fn has_slices(kind: StepKind, fields: &Map<String, Value>) -> bool {
     let is_plain = kind == StepKind::Plan && given(fields, "retry").is_none();
     slice_size(fields).is_some_and(|size| size > 1 || !is_plain)
@@ -287,7 +289,8 @@ impl Plan {
         with_plans(child, used)
     }
 
-    /// Forgets the names that only child runs wait for, so that what is sent to their parent is refused and not lost.
+    /// Removes the signals and questions that only child runs wait for, so that one sent to the parent is refused
+    /// instead of lost.
     pub(super) fn without_waits_of_children(mut self) -> Self {
         if !self.steps().any(Step::is_child) {
             return self;

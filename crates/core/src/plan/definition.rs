@@ -1,4 +1,5 @@
-//! What a plan consists of: lists of steps, and what each step does.
+//! The types of a compiled plan: lists of steps (`Body`), and what each step does. A *turn* is one iteration of an
+//! `until` loop or of an agent.
 //!
 //! ```text
 //!   Plan ── root ──> Body ──> Step ── action ──> Call(tool)
@@ -38,7 +39,8 @@ pub struct Body {
     pub output: Option<Template>,
     /// Where each step is.
     pub(crate) index: HashMap<StepId, StepIndex>,
-    /// How many steps it brings into a run at least: its own and those of groups, and of loops none.
+    /// The minimum number of steps that the list adds to a run: its own and those of its groups, but none for the items
+    /// of loops.
     pub(crate) least_steps: u32,
 }
 
@@ -77,9 +79,9 @@ pub struct AgentBodies {
     pub(crate) plans: BTreeMap<Box<str>, BodyIndex>,
     /// For taking the messages of its thread, if they steer it.
     pub(crate) inbox: Option<BodyIndex>,
-    /// Its `continue` alone, which may have a value when the rest of its input has none.
+    /// The agent's `continue` field, compiled separately, since it may be resolvable when the rest of the input is not.
     pub(crate) continued: Option<Template>,
-    /// Likewise the fields that make its messages.
+    /// The fields that make up the agent's messages, compiled separately for the same reason.
     pub(crate) message: Template,
 }
 

@@ -1,4 +1,5 @@
-//! What follows from a plan as a whole and is needed by each of its runs. It is worked out once, when it is first asked for.
+//! Caches facts about a whole plan that each of its runs needs, such as which features it uses. They are computed on
+//! first use.
 
 use std::sync::OnceLock;
 
@@ -6,7 +7,7 @@ use serde_json::value::RawValue;
 
 use super::{Plan, Step};
 
-/// What a plan keeps for its runs.
+/// The cached facts of a plan.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Derived {
     uses: OnceLock<Uses>,
@@ -19,7 +20,7 @@ pub(crate) struct Derived {
 pub(crate) struct Uses {
     /// Whether it may refer to a secret.
     pub(crate) secrets: bool,
-    /// Whether an expression may make a link.
+    /// Whether an expression may create a link for sending a signal (`signals.X.url`).
     pub(crate) links: bool,
     /// Whether it has a workflow, which may wait for any signal.
     pub(crate) workflows: bool,
@@ -28,8 +29,8 @@ pub(crate) struct Uses {
 }
 
 impl Derived {
-    /// The derived facts of `plan` after it gets `form`. Only a plan with a workflow gets forms, and such a plan has
-    /// accounts already.
+    /// The facts of `plan` after `form`, the definition of a workflow's call, is added to it. Only a plan with a
+    /// workflow gets forms, and for such a plan `step_accounts` is already true.
     pub(super) fn with_form(plan: &Plan, form: &Plan) -> Self {
         let own = plan.uses();
         let uses = Uses {

@@ -1,4 +1,5 @@
-//! Dynamic steps in a plan: steps whose inside is not written down, because a *driver* decides on it at run time.
+//! Dynamic steps: agents and workflows, whose inner steps are not written in the plan. Their *driver*, a model or a
+//! worker's function, decides on them at run time.
 //!
 //! This is the only file of the plan that tells drivers apart. What a driver does in a run is in `run/graph/dynamic.rs`.
 
@@ -46,7 +47,8 @@ impl Driver {
         }
     }
 
-    /// Whether its step has a record of calls in place of turns, and the output of the driver's own step.
+    /// Whether the dynamic step keeps a record of calls instead of turns, and takes its output from the driver's own
+    /// step. This is true for workflows.
     pub(crate) fn keeps_a_record(self) -> bool {
         match self {
             Self::Agent(_) => false,

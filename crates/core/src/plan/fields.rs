@@ -1,5 +1,5 @@
-//! Members of the objects that a plan is written in, read one by one; what is wrong with one is a
-//! finding at its place.
+//! Helpers that read single fields of a plan's JSON objects. Each problem is reported as a `Finding`, with the path of
+//! the field.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Collecting what is wrong with a plan: where each thing is, and names that are near a wrong one.
+//! Collects the validation errors (*findings*) of a plan, each with its path (`Place`), and suggests similar names for
+//! misspelled ones.
 
 use std::fmt;
 

@@ -1,5 +1,5 @@
-//! The forms of the calls that functions make. A form is a plan of one step, without an input: all calls with the same
-//! action and options share it.
+//! Adds the calls of workflow functions to a run's plan. These calls are not known in advance, so the run adds a *form*
+//! for each: a plan of one step, without an input. All calls with the same action and options share one form.
 //!
 //! ```text
 //!   the plan as written      lists 0 to 2       shared by all of its runs
@@ -20,7 +20,8 @@ use crate::event::{Event, Record};
 use crate::ids::BodyIndex;
 use crate::json::Json;
 
-/// The tool in the form of a local call. No real tool can have this name.
+/// The placeholder tool name in the form of a local call, which runs in the function's own process. No real tool can
+/// have this name.
 pub(crate) const LOCAL: &str = ":local";
 
 /// The forms that a run has added to its plan.
@@ -67,7 +68,7 @@ impl Plan {
         };
         for step in &mut own.steps {
             plan.forms.timed += u32::from(step.timeout.is_some());
-            // The function has written neither of them.
+            // The workflow's author wrote neither of these options, so they are not shown.
             step.written_options
                 .retain(|name, _| !matches!(name.as_str(), "on_error" | "wait"));
         }

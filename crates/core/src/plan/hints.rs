@@ -1,11 +1,12 @@
-//! Hints about a valid plan: what a plan may do and its author seldom wants.
+//! Lints for a valid plan: constructs that are allowed, but that the author probably did not intend.
 
 use super::{Action, Body, BodyKind, Finding, Plan, Step, Wait, WaitFor};
 use crate::limits;
 
 impl Plan {
-    /// Hints about the plan, each with its place: waits that nobody may know of. The steps behind a skipped
-    /// one still run, so a wait behind a skipped message begins without it and lasts as long as it may.
+    /// Returns the hints, each with its path. One is about a wait that nobody may hear of: steps after a skipped step
+    /// still run, so if the step that sends a message is skipped, the wait for its reply starts anyway and lasts as
+    /// long as it is allowed to.
     ///
     /// A wait with a `default` does not get that hint: its author expects that nobody answers.
     pub fn hints(&self) -> Vec<Finding> {
@@ -57,7 +58,7 @@ impl Plan {
         })
     }
 
-    /// What a step waits for, be it in a loop.
+    /// The wait of a step, also if the step is repeated by a loop.
     fn wait<'p>(&'p self, step: &'p Step) -> Option<&'p Wait> {
         match &step.action {
             Action::Call(_) | Action::Child(..) | Action::Dynamic(_) => None,

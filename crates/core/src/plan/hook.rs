@@ -1,4 +1,4 @@
-//! The `hook` of a plan from JSON, and its JSON Schema.
+//! Parses and validates the `hook` of a plan, which lets webhooks start it, and provides its JSON Schema.
 
 use serde_json::{Map, Value, json};
 
@@ -21,7 +21,7 @@ const NAMED: [(&str, Scheme); 4] = [
     ("slack", Scheme::Slack),
 ];
 
-/// What the expressions of a hook know. There is no run yet.
+/// The names in scope for a hook's expressions, which are evaluated before a run exists.
 struct BeforeRun;
 
 impl Known for BeforeRun {

@@ -1,4 +1,5 @@
-//! The ids of a list of steps: read first, so that every step may name every other.
+//! Collects and validates the ids in a list of steps. They are read before the steps themselves, so that any step can
+//! refer to any other.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,7 +18,8 @@ pub(super) struct Ids {
     pub(super) index: HashMap<StepId, StepIndex>,
     /// The id of each step; empty where it is missing or wrong.
     list: Vec<StepId>,
-    /// Steps inside of the groups of this list, at any depth, each with the group: only that is known here.
+    /// The ids of steps nested at any depth in this list's groups, each with its group. Only the group can be
+    /// referenced from this list.
     inside: HashMap<Box<str>, StepIndex>,
 }
 

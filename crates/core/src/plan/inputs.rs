@@ -1,12 +1,10 @@
-//! The input of a step against the JSON Schema of its tool, as far as it is known before a run.
+//! Validates the input of a step against the JSON Schema of its tool, as far as the input is known before a run.
 //!
-//! A literal input is given to the schema as a whole. Where templates stand in it, an answer about
-//! the whole could be the template's doing (`oneOf`, `if`, `enum` ... look at the template's text),
-//! so only this is reported:
+//! A literal input is validated as a whole. If the input contains templates, they could cause false errors, since
+//! `oneOf`, `if`, `enum` and the like would see a template's text instead of its value. So only this is reported:
 //!
-//! * what is wrong with every possible value of the templates: a missing required member, a member that is not
-//!   allowed, a literal of the wrong type or outside its `enum`, reached by `properties` and
-//!   `items` alone;
+//! * what is wrong with every possible value of the templates: a missing required member, a member that is not allowed,
+//!   a literal of the wrong type or outside its `enum`, reached by `properties` and `items` alone;
 //! * everything about a member without templates, unless a condition above it may look at one.
 
 use std::fmt::Write as _;
@@ -198,7 +196,8 @@ fn check_members(
     }
 }
 
-/// What a literal that conditions keep from the whole schema still has to be.
+/// Applies the basic checks to a literal that cannot be validated against the whole schema, because of conditions above
+/// it.
 fn check_literal(schema: &Value, value: &Value, place: &Place<'_>, findings: &mut Findings) {
     let Some(schema) = schema.as_object() else {
         return;

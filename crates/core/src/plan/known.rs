@@ -1,5 +1,5 @@
-//! What the expressions of a plan may name, place by place: the steps of their list and of the lists
-//! around it, the words of loops, and who can be answered.
+//! Name resolution for the expressions of a plan. At each location, an expression can refer to the steps of its own and
+//! of enclosing lists, to loop variables such as `item`, and to the plan's signals and questions.
 //!
 //! ```text
 //!   plan   approval, page                 <── steps of the groups inside may name them
@@ -15,7 +15,7 @@ use super::findings::nearest;
 use super::ids::Ids;
 use crate::expr::{Known, StepRef, Word};
 
-/// What is known at one place.
+/// The names in scope at one location in a plan.
 #[derive(Clone, Copy)]
 pub(super) struct Here<'a> {
     pub(super) ids: &'a Ids,
@@ -31,7 +31,7 @@ pub(super) struct Here<'a> {
 }
 
 impl<'a> Here<'a> {
-    /// At the steps of a plan.
+    /// The scope of a plan's top-level steps.
     pub(super) fn root(ids: &'a Ids, answers: &'a Answers) -> Self {
         Self {
             ids,
@@ -43,7 +43,7 @@ impl<'a> Here<'a> {
         }
     }
 
-    /// At a list inside of one of these steps, which is repeated like this.
+    /// The scope of a list nested in one of these steps. `inside` is the kind of loop that repeats the list, if any.
     pub(super) fn within(&'a self, ids: &'a Ids, inside: Option<LoopKind>) -> Self {
         Self {
             ids,
@@ -112,7 +112,7 @@ impl Known for Here<'_> {
     }
 }
 
-/// The names under which a run can be answered.
+/// The names of the signals and questions that a run can wait for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Answers {
     /// Signals that a step waits for.

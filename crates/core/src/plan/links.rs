@@ -1,4 +1,4 @@
-//! The order of steps: which waits for which, cycles, and the layers that a drawing has.
+//! Algorithms on the dependency graph of steps: finds dependents and cycles, and sorts steps into layers.
 
 use std::collections::HashMap;
 
@@ -48,8 +48,8 @@ pub(super) fn layers(
     layers
 }
 
-/// The cycles, each from its first step along what that waits for: one of every group of steps that
-/// wait for each other, in the order of their first steps.
+/// Returns one cycle for each strongly connected group of steps, ordered by the groups' first steps. Each cycle starts
+/// at its first step, and follows the dependencies.
 pub(super) fn cycles(depends_on: &[impl AsRef<[StepIndex]>]) -> Vec<Vec<StepIndex>> {
     let dependents = dependents(depends_on);
     let depends_on: Vec<&[StepIndex]> = depends_on.iter().map(AsRef::as_ref).collect();
@@ -77,9 +77,8 @@ pub(super) fn cycles(depends_on: &[impl AsRef<[StepIndex]>]) -> Vec<Vec<StepInde
     cycles
 }
 
-/// A cycle of the group of `first`: the walk along the first dependency inside of the group comes
-/// back to where it has been, since every step of a group waits for one of it. `None` when the step
-/// is a group of its own.
+/// Finds a cycle in the strongly connected group of `first`. Every step of the group depends on another one in it, so
+/// following the first such dependency must return to a visited step. `None` if the step is a group of its own.
 fn cycle_from(
     first: usize,
     group_of: &[usize],

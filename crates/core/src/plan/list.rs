@@ -1,4 +1,5 @@
-//! A list of steps, from JSON, with all lists that its steps bring along.
+//! Parses a list of steps into a `Body`, together with all nested lists: groups, loops, and the plans that its steps
+//! execute.
 
 use std::collections::BTreeMap;
 
@@ -53,7 +54,7 @@ pub(super) struct Read {
     pub(super) steps: Option<Vec<Step>>,
     pub(super) output: Option<Template>,
     pub(super) until: Option<Condition>,
-    /// The steps around it that are named in it, and where.
+    /// The steps of enclosing lists that this list refers to, each with the path of the reference.
     pub(super) outer: Vec<(StepName, String)>,
 }
 

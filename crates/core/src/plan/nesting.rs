@@ -1,12 +1,13 @@
-//! Lists of steps inside of each other: how deep they are, and what they bring into a run at least.
+//! Checks how the lists of steps in a plan nest: limits their depth, refuses plans that execute each other in a cycle,
+//! and counts the minimum number of steps that each list adds to a run.
 
 use super::findings::{Findings, Place};
 use super::{Body, BodyKind, Plan, Repeat, Step, links};
 use crate::ids::StepIndex;
 use crate::limits;
 
-/// Whether the lists of a plan, of which the first is its own, are not too deep, and no plan carries
-/// itself out. Counts the steps that each list brings along.
+/// Returns whether the nesting is within its limit and free of cycles, and sets each list's `least_steps`. The first of
+/// `bodies` is the plan's own list.
 pub(super) fn check(bodies: &mut [Body], findings: &mut Findings) -> bool {
     if bodies.len() == 1 {
         return true;
@@ -82,7 +83,7 @@ fn inside(body: &Body) -> Vec<StepIndex> {
 }
 
 impl Plan {
-    /// Shows every step with its path, such as `steps[2].steps[0]`, and the list that it is in.
+    /// Calls `look` for every step, with its path, such as `steps[2].steps[0]`, and the list that contains it.
     pub(super) fn visit(&self, look: &mut dyn FnMut(&str, &Body, &Step)) {
         self.visit_list(&self.root, "steps", look);
         for body in &self.nested {

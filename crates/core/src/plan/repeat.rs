@@ -1,4 +1,5 @@
-//! How a step is repeated, from JSON: for each item of a list, or until a condition holds.
+//! Parses the loop of a step: `for_each` over a list, or `until` a condition holds. One iteration of an `until` is a
+//! *turn*.
 //!
 //! ```text
 //!   tool with until                     the call is repeated: a poll
@@ -22,7 +23,7 @@ use crate::expr::{Condition, Uses};
 use crate::ids::BodyIndex;
 use crate::limits;
 
-/// The fields of each kind of loop, beside its first.
+/// The options of loops, each with the kind of loop that it belongs to.
 const OF_LOOPS: [(&str, &str); 4] = [
     ("max_parallel", "for_each"),
     ("tolerate", "for_each"),

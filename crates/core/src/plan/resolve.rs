@@ -1,4 +1,4 @@
-//! Stored plans that a plan uses: they come into its `plans` before it is checked, with those that they use.
+//! Copies the stored plans that a plan uses, directly or indirectly, into its `plans` before it is checked.
 //!
 //! ```text
 //!   plan ──> wanted: "refund" ──(store)──> add ──> wanted: "notify" ──(store)──> add ──> finish
@@ -15,7 +15,7 @@ use super::Driver;
 use crate::json::Json;
 use crate::limits;
 
-/// Finds the stored plans that a plan uses. It reads no store: its owner does, and adds what is there.
+/// Finds the stored plans that a plan uses. It does no I/O: the caller loads each wanted plan and adds it.
 #[derive(Debug, Default)]
 pub struct PlanResolver {
     /// The names in `plans` that are taken.

@@ -1,4 +1,4 @@
-//! The retry policy of a step, from JSON.
+//! Parses and validates the retry policy of a step.
 
 use serde_json::{Map, Value};
 
@@ -11,8 +11,8 @@ use crate::retry::RetryPolicy;
 /// The fields of a retry policy.
 pub(super) const FIELDS: &[&str] = &["max_attempts", "initial", "factor", "max", "jitter"];
 
-/// The policy: what is written, over the defaults. With `once` an attempt may not be repeated, and
-/// `most` is the limit of attempts.
+/// Reads the policy, with defaults for missing fields. `once` means that an attempt may not be repeated, and `most` is
+/// the limit on attempts.
 pub(super) fn read(
     written: Option<&Value>,
     once: bool,
@@ -95,7 +95,7 @@ fn attempts(
     attempts
 }
 
-/// `initial` and `max`. Where only one is written, the default of the other gives way.
+/// Reads `initial` and `max`. If only one is written, the other's default is adjusted so that they do not conflict.
 fn delays(
     fields: &Map<String, Value>,
     policy: &mut RetryPolicy,

@@ -1,4 +1,5 @@
-//! When runs of a plan start: its `schedule`, `concurrency` and `priority`, from JSON, and their JSON Schemas.
+//! Parses the fields that control when a plan's runs start (`schedule`, `concurrency` and `priority`), and provides
+//! their JSON Schemas.
 
 use std::str::FromStr;
 

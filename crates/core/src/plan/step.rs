@@ -1,5 +1,5 @@
-//! One step of a plan, from JSON: when it runs. What it does is read in [`super::work`], how it is
-//! repeated in [`super::repeat`].
+//! Parses one step of a plan, including its dependencies and its condition. Its action is parsed in [`super::work`],
+//! and its loop in [`super::repeat`].
 
 use std::sync::Arc;
 
@@ -91,8 +91,8 @@ pub(super) struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Reads the step. `None` when it is not even an object, or does nothing; otherwise a step that is
-    /// good when nothing was found. `outer` gets the steps of the lists around that it refers to.
+    /// Reads the step. Returns `None` if it is not an object or has no action; otherwise the step is valid unless
+    /// findings were added. Its references to steps of enclosing lists are added to `outer`.
     pub(super) fn read(
         &self,
         written: &Value,

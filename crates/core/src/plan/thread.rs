@@ -1,4 +1,5 @@
-//! The `thread` of a workflow's declaration, from JSON.
+//! Parses the `thread` option of a workflow's declaration, and computes from a run's input which thread the run belongs
+//! to.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,7 +63,7 @@ impl ThreadSpec {
         self.inputs.may_use(name)
     }
 
-    /// The approvals that a page may be allowed to answer.
+    /// The approvals that a chat page may be allowed to answer.
     pub fn confirm(&self) -> &[Arc<str>] {
         &self.confirm
     }

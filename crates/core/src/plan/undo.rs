@@ -1,4 +1,5 @@
-//! The `undo` of a step, from JSON: one call that sees what its step sees, and that step's `output` and `key`.
+//! Parses the `undo` of a step: a single compensating call. Its expressions can use everything that the step's can,
+//! plus the step's `output` and its idempotency `key`.
 
 use serde_json::{Map, Value};
 

@@ -1,4 +1,4 @@
-//! What a step waits for, from JSON: `3d`, or an object that names a time, a signal or a question.
+//! Parses the `wait` of a step: a duration such as `3d`, or an object that names a time, a signal or a question.
 
 use std::sync::Arc;
 
@@ -169,7 +169,7 @@ fn one_end<'f>(
                 "cannot be combined with \"{first}\": a step waits for one thing, so make two steps of it"
             ),
         ),
-        // A slip in its name was found already.
+        // A misspelled field was already reported.
         (None, _) if fields.keys().any(|name| !FIELDS.contains(&name.as_str())) => {}
         (None, _) => {
             let problem = "needs one of until, signal, approval and ask";

@@ -1,4 +1,5 @@
-//! What a step does, from JSON: it calls a tool, waits, has steps of its own, or carries out another plan.
+//! Parses the action of a step: calling a tool, waiting, running a group of steps, or executing another plan or a
+//! workflow.
 
 use std::sync::Arc;
 
@@ -27,7 +28,7 @@ const KINDS: [(&str, StepKind); 6] = [
     ("workflow", StepKind::Workflow),
 ];
 
-/// The fields of calls alone.
+/// The fields that only apply to calls.
 const OF_CALLS: [&str; 4] = ["start_within", "retry", "delivery", "pure"];
 
 /// What is needed and gathered while a step is read.
@@ -75,7 +76,7 @@ impl Step {
         }
         match self.repeat.as_deref_mut() {
             Some(Repeat::Each { items, .. }) => items.see(visible),
-            // That of a loop over steps sees the steps of the turn already.
+            // The condition of a loop over steps already has the steps of its iteration in scope.
             Some(Repeat::Until { condition, .. }) if matches!(self.action, Action::Call(_)) => {
                 condition.see(visible);
             }
@@ -157,7 +158,7 @@ impl Reader<'_> {
             StepKind::Workflow => self.workflow(id, fields, reading)?,
             StepKind::Wait => {
                 let wait = self.wait(fields.get("wait")?, reading)?;
-                // Runs that were accepted earlier may have one.
+                // Only new plans are checked, since runs that were accepted earlier may have a timeout here.
                 let is_new = reading.lists.against.is_some();
                 if is_new && wait.kind() == WaitKind::Time && given(fields, "timeout").is_some() {
                     let problem = "has no effect on a wait for a time: leave it out";

@@ -1,10 +1,11 @@
-//! A step with `workflow`, from JSON.
+//! Parses a plan step with `workflow`, which runs a workflow's function in a worker.
 //!
 //! ```text
 //!   workflow ─ Dynamic ─> the step that runs its function      order:code
 //! ```
 //!
-//! The plan says nothing about the calls of the function. Each of them has a form, which its run adds to the plan.
+//! The plan says nothing about the function's calls. The run adds their definitions (*forms*) to its copy of the plan
+//! as they are made.
 
 use serde_json::{Map, Value};
 
@@ -22,7 +23,8 @@ use crate::tool::ToolCatalog;
 const WHOLE_INPUT: &str = "${input}";
 
 impl Plan {
-    /// The workflow that the plan only stands for: it has its name, and one step that calls it.
+    /// The workflow for which this plan is merely a wrapper: the plan has the workflow's name, and a single step that
+    /// calls it.
     pub fn only_workflow(&self) -> Option<&ToolName> {
         let [step] = self.root.steps.as_slice() else {
             return None;
@@ -31,8 +33,8 @@ impl Plan {
         called.filter(|name| self.name.as_deref() == Some(name.as_str()))
     }
 
-    /// The workflow that the plan only stands for, provided that its one step gets the whole input. A run of the plan
-    /// is then a run of the workflow.
+    /// The workflow for which this plan is merely a wrapper, provided that its one step gets the whole input. A run of
+    /// the plan is then a run of the workflow.
     pub fn same_as_workflow(&self) -> Option<&ToolName> {
         let is_whole = |step: &Step| step.written_input == WHOLE_INPUT;
         self.only_workflow()

@@ -1,11 +1,16 @@
-//! All that a run needs to know of a proxied request, in a form that does not depend on its wire.
+//! A provider-independent summary (*digest*) of a request to the model proxy. The run uses it to match the request
+//! against recorded ones, and to estimate its cost.
+//!
+//! A request is split into *pieces*: its *head*, which is everything except the messages, and each message. Pieces are
+//! also hashed with their dates and times masked, for the *clock rule*, which lets requests match although the current
+//! time in them differs.
 
 use std::sync::Arc;
 
 use super::Prompts;
 use crate::json::Json;
 
-/// A hash of 128 bits that nobody can make two texts share.
+/// A collision-resistant hash of 128 bits.
 pub fn fingerprint(text: &[u8]) -> u128 {
     let mut first = [0; 16];
     first.copy_from_slice(&blake3::hash(text).as_bytes()[..16]);
@@ -40,7 +45,7 @@ pub struct RequestDigest {
     pub least_output: u64,
     /// How many answers it asks for; 0 for embeddings.
     pub answers: u64,
-    /// Tells its prompt from its conversation; `None` for embeddings.
+    /// Separates the request's prompt from its conversation; `None` for embeddings.
     pub prompts: Option<&'static dyn Prompts>,
 }
 

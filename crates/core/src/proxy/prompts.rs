@@ -1,4 +1,7 @@
-//! Which parts of a request are its prompt: instructions, tool definitions and sampling settings.
+//! The trait through which a run looks inside proxied model requests without knowing the provider's format. It
+//! separates the *prompt* (instructions, tool definitions and sampling settings) from the conversation, so that a
+//! recorded answer can still be matched after the prompt was edited. A request's *head* is everything except its
+//! messages.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -34,7 +37,7 @@ pub trait Prompts: fmt::Debug + Sync {
         Vec::new()
     }
 
-    /// These messages as they would be read if their calls and results had the other ids.
+    /// The messages with the ids of their tool calls and results replaced according to the given map.
     fn with_ids(
         &self,
         _route: &str,
@@ -45,7 +48,7 @@ pub trait Prompts: fmt::Debug + Sync {
     }
 }
 
-/// A reader has no data, so it makes no two requests unequal.
+/// An implementation has no data, so it must not affect whether two requests are equal.
 impl PartialEq for dyn Prompts {
     fn eq(&self, _: &Self) -> bool {
         true
@@ -60,7 +63,7 @@ pub struct Head {
     pub piece: Piece,
     /// The hash of what is not its prompt, such as the model and the schema of the answer.
     pub fixed: u128,
-    /// The tools by their names. One through which the model gives its answer has the hash of its schema.
+    /// The tools by name. A tool through which the model returns its final answer also has the hash of its schema.
     pub tools: BTreeMap<String, Option<u128>>,
 }
 

@@ -1,4 +1,5 @@
-//! The answer of a proxied call as it is stored, and a whole call as readers get it.
+//! The stored form of a provider's response to a call through the model proxy, and the whole request and response as
+//! reassembled for readers.
 
 use std::sync::Arc;
 
@@ -21,7 +22,8 @@ pub struct StoredAnswer {
 }
 
 impl StoredAnswer {
-    /// Whether a response with this status is given again. The others depend on the moment or on the node's key.
+    /// Whether a response with this status is recorded and replayed. Other statuses depend on the moment or on the
+    /// node's API key.
     pub fn is_recorded(status: u16) -> bool {
         matches!(status, 200..300 | 400 | 405..=407 | 410..=428 | 430..500)
     }

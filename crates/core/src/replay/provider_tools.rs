@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::json::Json;
 
-/// How the types begin of the tools that the client executes. Any other type counts as the provider's.
+/// The prefixes of the tool types that the client executes. A tool of any other type counts as the provider's.
 const OF_CLIENT: [&str; 9] = [
     "function",
     "custom",

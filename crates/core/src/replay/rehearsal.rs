@@ -1,8 +1,8 @@
-//! A rehearsal replays open runs with new code up to the ends of their records. Here are its verdicts and its report.
-//! `run/workflow/rehearsal.rs` decides.
+//! The verdicts and the report of a *rehearsal*, which predicts what a deployment would do to open runs by replaying
+//! them with the new code up to the ends of their records. The logic is in `run/workflow/rehearsal.rs`.
 //!
-//! Architecture Invariant: a report holds no value of the rehearsed runs, since erasing those does not erase it. A
-//! [`Forecast`] does, and is the result of a run that is erased with its source.
+//! Architecture Invariant: a report holds no data of the rehearsed runs, since erasing those runs does not erase the
+//! report. A [`Forecast`] does hold such data, but it is the result of a run that is erased together with its source.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -27,11 +27,11 @@ pub enum Verdict {
     CannotTell,
     /// It sends a new request in place of one that a model has answered.
     PaysAgain,
-    /// It makes a new call in place of a recorded one, and the guard allows that.
+    /// The new code makes a new call in place of a recorded one, and the guard against repeated effects allows that.
     RepeatsAStep,
     /// It asks for an approval, an answer or a signal in place of a recorded one.
     AsksAgain,
-    /// The guard holds it.
+    /// The guard against repeated effects would hold the run for a person.
     WouldBeHeld,
     /// The new code lacks a workflow or an undo of the run, or refuses its input.
     CannotStart,
@@ -67,7 +67,7 @@ pub struct OpenFunction {
     pub(crate) thread: Option<(std::sync::Arc<Thread>, Handover)>,
 }
 
-/// The verdict on one function, with its grounds.
+/// The verdict on one function, with the evidence for it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
@@ -85,7 +85,7 @@ pub struct Forecast {
 }
 
 impl Forecast {
-    /// One that is about no call.
+    /// A forecast that refers to no particular call.
     pub fn new(verdict: Verdict, reason: impl Into<String>) -> Self {
         Self {
             verdict,

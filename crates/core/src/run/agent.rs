@@ -1,4 +1,5 @@
-//! An agent is a dynamic step that grows by the answers of its model; [`driver`] is how the machine sees it.
+//! The agent loop. An agent is a dynamic step: each answer of its model adds steps to the run. [`driver`] connects it
+//! to the run machine. A *turn* of an agent is one model call and the tool calls that the model asks for.
 //!
 //! ```text
 //!   solve ──> solve.1 ── calls ──> solve.1.1, solve.1.2 ── all ended ──> solve.2 ── no calls ──> solve is done
@@ -60,7 +61,8 @@ impl Run {
             .ok_or_else(|| ToolError::permanent("this node has no models"))
     }
 
-    /// The task of an agent, or of an `llm` step that has started. An error may also mean that a payload is missing.
+    /// The parsed input (model, messages and tools) of an agent, or of an `llm` step that has started. An error may
+    /// also mean that a payload is not loaded.
     fn task(&self, step: StepIndex) -> Result<Arc<ModelTask>, ToolError> {
         let kept = self.facts.groups.get(&step).map(|group| &group.task);
         if let Some(task) = kept.and_then(|task| task.get()) {
@@ -84,7 +86,7 @@ impl Run {
         checked.map_err(|problem| ToolError::invalid_input(format!("schema {problem}")))
     }
 
-    /// The input of an agent with its tools in place of names and patterns.
+    /// Checks the input of an agent, and replaces the names and patterns in its `tools` with the tools that they grant.
     fn input_of_agent(&self, step: StepIndex, input: Json) -> Result<Json, ToolError> {
         let plan = self.plan.as_deref();
         let Some((plan, agent)) =
@@ -144,7 +146,8 @@ impl Run {
             >= task.max_turns as usize
     }
 
-    /// What follows of an agent whose steps have all ended: the calls of its model, its next turn, or its end.
+    /// Decides what an agent does once all its steps have ended: make the calls that its model asked for, begin its
+    /// next turn, or end.
     fn continue_agent(&self, agent: StepIndex, is_replay: bool) -> Result<Next, ToolError> {
         let task = self.task(agent)?;
         let last = self.facts.graph.parts_inside(agent).next_back();
@@ -193,7 +196,7 @@ impl Run {
             let state = self
                 .step(part.first)
                 .filter(|state| state.status == StepStatus::Failed)?;
-            // That is the decision of a person, and not a mistake of the model.
+            // A refusal is a person's decision, and not a mistake of the model.
             state.error.as_ref().filter(|error| !error.is_refusal())
         };
         let is_call = |part: &Part| (1..STEERING).contains(&part.call);
@@ -233,7 +236,7 @@ fn agent_call(name: &str, grant: Option<&Grant>) -> AddedCall {
     }
 }
 
-/// The first findings of a schema as one sentence, if there are any.
+/// Joins the first violations of a schema into one error message. Returns `Ok` if there are none.
 fn sentences(findings: Vec<(String, String)>) -> Result<(), String> {
     let all: Vec<String> = findings
         .into_iter()

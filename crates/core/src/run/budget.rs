@@ -24,7 +24,7 @@ use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
-    /// The limit that the next attempt of a tool would pass.
+    /// The budget limit that the next attempt of a tool call would exceed, if any.
     pub(super) fn tool_shortfall(&self, step: StepIndex, now: Timestamp) -> Option<Shortfall> {
         if !self.may_have_budget() || self.is_undoing() || !self.executor(step).is_charged() {
             return None;
@@ -36,7 +36,7 @@ impl Run {
         self.shortfall(step, calls.plus(Amounts::of(BudgetKind::Time, 1)), now)
     }
 
-    /// A call does not fit: it waits, asks for more, or fails.
+    /// Decides what happens to a call that does not fit into a budget: it waits, asks a person for more, or fails.
     pub(super) fn lack_budget(&self, cx: &mut Context<'_>, step: StepIndex, short: Shortfall) {
         let owner = short.owner;
         let wait = |text| {
@@ -66,7 +66,7 @@ impl Run {
             .take_while(|step| Some(*step) != owner);
         let action = match self.on_exhausted(owner) {
             OnExhausted::Ask if can_be_raised => OnExhausted::Ask,
-            // The failure of an agent's call is a result for its last answer.
+            // When an agent's call fails, the model gets the error as a result and can still give a last answer.
             OnExhausted::Finish if around.any(|step| self.facts.graph.call(step).is_some()) => {
                 OnExhausted::Finish
             }
@@ -139,7 +139,7 @@ impl Run {
             })
     }
 
-    /// A budget with `more`, or else with what it had at first once more.
+    /// The owner's budget raised by `more`, or by its original amount if `more` is `None`.
     pub(super) fn raised(
         &self,
         owner: BudgetOwner,
@@ -173,7 +173,8 @@ impl Run {
         }
         let own = self.own_budget(plan, limits);
         let given = self.replay_options().and_then(|options| options.usd);
-        // A replay must not pass off an answer that its evaluation could not afford as one of its plan.
+        // If the evaluation's limit is the lower one, reaching it fails the replay. An answer that this limit cut short
+        // must not look like the plan's own.
         match given.filter(|usd| own.limit(BudgetKind::Usd).is_none_or(|own| usd.0 < own)) {
             Some(usd) => Budget::of(
                 |kind| {
@@ -204,13 +205,15 @@ impl Run {
         budget.within(&limits.max_budget)
     }
 
-    /// The record of what the node adds to the budget in the plan, if the run has not started before.
+    /// The event that records a run's budget at its first start, if the node's defaults or limits apply on top of the
+    /// plan's budget.
     pub(super) fn first_budget(&self, plan: &Plan, limits: &Limits) -> Option<Fact> {
         let budget = self.starting_budget(Some(plan), limits);
         let is_new = self.started_at.is_none()
             && !budget.is_unlimited()
             && (Some(budget) != plan.budget || !limits.max_budget.is_unlimited())
-            // A limit on time would cut the three days of a delivery short.
+            // Runs that deliver notifications are exempt, since a time limit would cut their three days of attempts
+            // short.
             && (self.tool(StepIndex(0))).is_none_or(|tool| tool.as_str() != crate::notify::TOOL);
         is_new.then(|| self.budget_set(None, budget, limits))
     }
@@ -238,7 +241,7 @@ impl Run {
         Ok(facts)
     }
 
-    /// The time of a budget is over: everything under it is given up.
+    /// Gives up everything under a budget whose time limit has run out.
     pub(super) fn run_out_of_time(&self, cx: &mut Context<'_>, owner: BudgetOwner) {
         let (kind, action) = (BudgetKind::Time, OnExhausted::Fail);
         let problem = self.describe_shortfall(

@@ -1,5 +1,6 @@
-//! Child runs. A parent repeats one idempotent order until its child has ended, so every message may be lost, doubled
-//! or late.
+//! Child runs, which a step of a parent run starts and waits for. The parent sends an *order*, an idempotent message
+//! that says what the child should be doing, and the child responds with a *report* of its state. The parent repeats
+//! the order until the child has ended, so every message may be lost, duplicated or late.
 //!
 //! ```text
 //!   parent                                          child
@@ -40,7 +41,7 @@ impl Run {
         sources: Arc<[ChildSource]>,
         at: Timestamp,
     ) {
-        // Only a run that was poisoned twice has left its child open.
+        // An earlier child of this step is still open only if the run was poisoned twice.
         self.close_child(step, &ChildEnd::default(), at);
         let earlier = self.facts.children.all.remove(&step);
         let spent = earlier
@@ -105,7 +106,8 @@ impl Run {
         } else {
             self.settle_grant(step, &mut child.grant, end.spent, at);
             child.end = end.clone();
-            // The items of a loop are steps of this plan. Another plan that has completed has the undo of its step.
+            // A slice's items are steps of this plan, so the child undoes them. A completed call of another plan is
+            // undone by the undo of its step.
             let by = match end.is_done {
                 true => self
                     .definition(step)
@@ -124,7 +126,8 @@ impl Run {
         self.live.due_children.remove(&step);
     }
 
-    /// Notes what is wanted of the child of a step now.
+    /// Updates the command (run, pause, stop or cancel) for a step's child, and schedules an order if the command
+    /// changed.
     pub(super) fn update_command(&mut self, step: StepIndex) {
         if !self.facts.children.open.contains(&step) {
             return;
@@ -150,7 +153,7 @@ impl Run {
         }
     }
 
-    /// Notes what is wanted of each open child now.
+    /// Updates the command for each open child.
     pub(super) fn update_commands(&mut self) {
         for step in self.facts.children.open.clone() {
             self.update_command(step);

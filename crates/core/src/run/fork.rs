@@ -1,4 +1,6 @@
-//! A fork is a run with a memory: a step that its source has done with the same input takes that output.
+//! Forks. A fork is a new run that reuses the results of an earlier run, its *source*. When it is created, it copies
+//! the source's finished steps (the `Inheritance`) into its own journal, where they form its `Memory`. A step that the
+//! source finished with the same input is *kept*: it takes that output and does not run.
 //!
 //! ```text
 //!   source ── inheritance ──> run_accepted, run_forked, run_remembered ...      one batch
@@ -6,7 +8,8 @@
 //!                                                                  └── no ──> it runs as in any run
 //! ```
 //!
-//! Here is the fold. [`source`] reads a source, [`keep`] decides, and both use the same [`key`].
+//! A step's *place* is its address without the numbers. This file has the fold. [`source`] reads a source, [`keep`]
+//! decides, and both use the same [`key`].
 
 mod children;
 mod from;
@@ -42,13 +45,13 @@ use records::{Inherited, note_records};
 pub use replay::ChildRecord;
 pub use unsettled::Unsettled;
 
-/// What a new fork takes over. Its values are whole, and never references.
+/// What a new fork copies from its source. The values are inline, never references to payloads.
 #[derive(Clone, Debug)]
 pub struct Inheritance {
     source: RunId,
     /// The steps of each source.
     steps: Vec<Vec<Done>>,
-    /// The records of their workflows, one behind the other.
+    /// The recorded calls and values of the sources' workflows, one workflow after the other.
     records: Vec<Inherited>,
     /// The addresses of the source's calls with an unknown outcome. Only a [`Preview`] uses them.
     unknown_outcomes: Vec<String>,
@@ -59,7 +62,7 @@ pub struct Inheritance {
     replay: Option<(ReplayTerms, Option<Miss>)>,
     /// For a replay in a rehearsal: its `run_rehearsed`.
     rehearsed: Option<Event>,
-    /// The thread of the source, and what that has got from it.
+    /// The source's thread, and what that thread handed to the source.
     thread: Option<(Arc<Thread>, Handover)>,
 }
 
@@ -97,7 +100,8 @@ impl Inheritance {
         self
     }
 
-    /// A fork that has no plan yet cannot take forms, and so no records.
+    /// Adds the events that copy all this into the fork. A fork that has no plan yet cannot add forms (the step
+    /// definitions of a function's calls), so it gets no workflow records.
     pub(super) fn note(self, cx: &mut Context<'_>, has_plan: bool) {
         cx.note(Event::RunForked {
             source: self.source,
@@ -118,7 +122,8 @@ impl Inheritance {
             note_left(cx, self.left);
         }
         // An agent finds its later turns and its calls by address, and items of different sources can have the same
-        // index. The later of these get the number of their source in front, which leaves their place as it is.
+        // index. So the later of two such items gets the number of its source as a prefix, which does not change its
+        // place.
         let mut owners = BTreeMap::new();
         for (number, steps) in self.steps.into_iter().enumerate() {
             for mut done in steps {
@@ -133,12 +138,12 @@ impl Inheritance {
     }
 }
 
-/// The steps of a source, by the events that have them, and which of them the fork has used.
+/// The source's steps, keyed by the fork's events that store them, and which of them the fork has used.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Memory {
     source: RunId,
     steps: BTreeMap<Seq, Remembered>,
-    /// What the local calls among them have changed, by the same events.
+    /// What local calls changed in their arguments, with the same keys as `steps`.
     changes: BTreeMap<Seq, Changes>,
     /// The source's steps that are not used yet, by key. Each is used once: one call of the source stands for one call.
     by_key: BTreeSet<(u128, Seq)>,
@@ -168,7 +173,8 @@ impl Memory {
         }
     }
 
-    /// Of a slice, only the items at `indexes` are used if these are given. It cannot be kept as a whole afterwards.
+    /// Marks a step of the source as used. For a slice, `indexes` can limit that to some items; the slice cannot be
+    /// kept as a whole afterwards.
     fn mark_used(&mut self, step: &Remembered, event: Seq, indexes: Option<&BTreeSet<u32>>) {
         for key in keys(step, event) {
             self.by_key.remove(&key);
@@ -264,11 +270,13 @@ impl Run {
         if let Some((replay, call)) = self.facts.replay.as_mut().zip(step.call.as_ref()) {
             replay.index_mut().add(&step.source_step, call, event);
         }
-        // It counts when it is kept, so that a fork has as much room as its source had.
+        // The output counts against the run's size only when it is kept, so that a fork has as much room as its source
+        // had.
         self.facts.bytes -= step.output.as_str().len();
     }
 
-    /// The fold of `changes_remembered`. They belong to the event before, and count when that is kept.
+    /// The fold of `changes_remembered`. The changes belong to the step in the previous event, and count against the
+    /// run's size only when that step is kept.
     pub(super) fn remember_changes(&mut self, event: Seq, changes: Option<Changes>) {
         if let Some((memory, changes)) = self.facts.memory.as_mut().zip(changes) {
             self.facts.bytes -= changes.value.as_str().len();
@@ -306,7 +314,8 @@ impl Run {
         });
     }
 
-    /// A retry looks at a kept step again. It can be kept once more, unless the undo of a group has taken it back.
+    /// Returns a kept step to the memory when a retry reopens it, so that it can be kept again, unless the undo of a
+    /// group took it back.
     pub(super) fn release_kept(&mut self, step: StepIndex, is_undone: bool) {
         let Some(memory) = &mut self.facts.memory else {
             return;
@@ -320,7 +329,8 @@ impl Run {
         }
     }
 
-    /// Notes a step that has another event than being kept or skipped.
+    /// Marks a step, and those around it, as run anew by the fork. This is called when the step moves for any reason
+    /// other than being kept or skipped.
     pub(super) fn note_fresh(&mut self, step: StepIndex) {
         // A replay begins the agent that a function calls, only to follow the turns of its source.
         let is_followed = || self.is_replay() && self.is_dynamic(step);

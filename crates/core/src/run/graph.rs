@@ -1,4 +1,5 @@
-//! Where each step of a run belongs.
+//! The tree of a run's steps: which group, loop item or turn each step belongs to. A *driver* is the logic of an agent
+//! or a workflow, which adds steps while the run goes on.
 //!
 //! A run begins with the steps of its plan. Groups, loops and calls of other plans add theirs as *parts*:
 //! one for each item, turn or call. A step keeps its index for ever; people see its address.
@@ -28,7 +29,7 @@ pub use executor::Executor;
 /// The end of the address of the step that runs the function of a workflow.
 pub(super) const CODE: &str = ":code";
 
-/// Steps that came into a run as a whole.
+/// A list of steps that was added to a run together: the plan's own steps, a group, or one item or turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Part {
     /// The step that it belongs to; `None` for the run itself and for an undo.
@@ -71,7 +72,7 @@ pub struct Graph {
     named: BTreeMap<(StepIndex, Arc<str>), StepIndex>,
     /// The undo of each step, once it is in the run.
     undos: BTreeMap<StepIndex, StepIndex>,
-    /// Of steps that have begun again after undos: how many of their parts have done so.
+    /// For each step that began again after undos: how many of its parts have begun again too.
     reached: BTreeMap<StepIndex, usize>,
     /// The executor of each step, up to the last one that is not the node. For most runs it is empty.
     executors: Vec<Executor>,

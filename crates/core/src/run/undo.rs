@@ -96,11 +96,12 @@ impl Run {
         Ok(())
     }
 
-    /// The fold of that.
+    /// The fold of a `run_reopened` that only repeats undos.
     pub(super) fn reopen_undos(&mut self, round: Round, at: Timestamp) {
         let failure = self.failure.zip(self.error.clone());
         self.facts.undos.work_round = Some(self.open_round(round, at));
-        // Undos neither read nor write the state of a thread, and later turns must not rule them out.
+        // Undos neither read nor write the state of a thread, and later turns must not prevent them, so the run needs
+        // no turn.
         self.facts.queuing.needs_turn = false;
         self.begin_undoing(failure, true);
     }

@@ -406,7 +406,7 @@ pub fn event_view<'a>(
     event_view_with(run.id, run.plan.as_deref(), &run.facts.graph, record, round)
 }
 
-/// As [`event_view`], for one who has the run's plan and graph and no more of it.
+/// Like [`event_view`], for a caller that has only the run's plan and graph.
 pub fn event_view_with<'a>(
     run_id: RunId,
     plan: Option<&'a Plan>,
@@ -455,8 +455,7 @@ pub fn event_views<'a>(
         .map(move |record| event_view(run, record, rounds.of(record)))
 }
 
-/// The round of each event, for one who reads them in order: an event does not carry its round, the
-/// one that opens a round does.
+/// Tracks the round while events are read in order. Only the event that opens a round carries its number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rounds(Round);
 

@@ -1,4 +1,7 @@
-//! A workflow is a dynamic step that grows by the calls of a worker's function; [`driver`] is how the machine sees it.
+//! The part of the run machine that executes workflows. A workflow is a dynamic step that grows by the calls of a
+//! worker's function; [`driver`] is how the machine sees it. The function reports to the node in *entries*, which are
+//! messages with its new calls and results. The *record* holds its calls so far, and the *guard* stops a changed
+//! function from repeating an effect.
 //!
 //! ```text
 //!   entry ──> results, values, cancels ──> guard ──> calls ──> suspension or end        entry, guard, calls

@@ -1,5 +1,5 @@
-//! What to tell the author of a cron pattern. The library decides what is valid; its messages name neither the field
-//! nor a remedy.
+//! Helpful errors and warnings for cron patterns. The cron library decides what is valid, but its messages name neither
+//! the field nor a remedy.
 
 use croner::Cron;
 
@@ -10,7 +10,7 @@ struct Field {
     last: u32,
     /// The names of its values, from `first` on.
     names: &'static [&'static str],
-    /// The unit of `every` that its step counts.
+    /// The unit to suggest for `every` in place of a step in this field.
     unit: Option<char>,
     /// What it takes besides numbers, ranges and steps.
     more: &'static str,
@@ -51,7 +51,7 @@ pub(super) fn for_field_count(fields: &[&str]) -> String {
     format!("write \"{meant}\"")
 }
 
-/// The first part of five fields that the library refuses, and what to write.
+/// Names the first item in the five fields that the library refuses, and says what to write instead.
 pub(super) fn for_refused(fields: &[&str]) -> Option<String> {
     let (place, part) = parts(fields).find(|(place, part)| !is_valid(*place, part))?;
     let field = &FIELDS[place];
@@ -92,7 +92,7 @@ pub fn cron_warning(pattern: &str) -> Option<String> {
     })
 }
 
-/// The items of all lists, each with the place of its field.
+/// The comma-separated items of all fields, each with the index of its field.
 fn parts<'p>(fields: &[&'p str]) -> impl Iterator<Item = (usize, &'p str)> {
     let fields = fields.iter().copied().enumerate();
     fields
@@ -107,7 +107,7 @@ fn is_valid(place: usize, part: &str) -> bool {
 }
 
 impl Field {
-    /// The form that the library takes for what other schedulers accept.
+    /// Rewrites an item that other schedulers accept into the form that the library accepts.
     fn meant(&self, part: &str) -> Option<String> {
         if let Some((range, step)) = part.split_once('/') {
             return match range {

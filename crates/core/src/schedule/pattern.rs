@@ -69,7 +69,8 @@ impl Pattern {
     }
 }
 
-/// A time in a gap ticks at the end of the gap; one that comes twice ticks the first time.
+/// The next tick at a fixed time of day. A time that a clock change skips ticks at the end of the gap, and one that
+/// occurs twice ticks the first time.
 fn next_fixed(cron: &Cron, after: jiff::Timestamp, zone: &TimeZone) -> Option<jiff::Timestamp> {
     let mut local = zone.to_datetime(after);
     loop {

@@ -1,4 +1,5 @@
-//! The option `approve`: the terms on which one call is approved, and the rules that give such terms for any input.
+//! The option `approve`, which makes a call wait for a person. `ApprovalTerms` describe the approval of one call: its
+//! question, arguments, approvers and timeout. An `ApprovalRule` computes such terms from any input of a tool.
 
 use std::sync::Arc;
 
@@ -28,13 +29,13 @@ pub struct ApprovalTerms {
     pub arguments: Map<String, Value>,
     /// The size of the call's input.
     pub input_bytes: usize,
-    /// Set if `arguments` are what a worker's validation has made of the input: the hash of that input.
+    /// The hash of the original input, if `arguments` are the result of a worker's validation of it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub validated_from: Option<Arc<str>>,
     /// The values of the files that are shown with the question.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<Value>,
-    /// Who may decide; without them every operator.
+    /// Who may decide; `None` means every operator.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub approvers: Option<Approvers>,
     /// How long the call waits, such as `3d`.
@@ -42,8 +43,8 @@ pub struct ApprovalTerms {
     pub timeout: Option<String>,
     /// Whether the tool demands the approval, and not only its caller.
     pub declared: bool,
-    /// Whether it was written in a short form, such as `approve: true`. Such terms are not recorded, their approval
-    /// holds in all rounds, and the end of their time counts as a rejection.
+    /// Whether it was written in a short form, such as `approve: true`. Such terms are not recorded, their approval is
+    /// valid for all retries of the run, and a timeout counts as a rejection.
     #[serde(skip)]
     pub(crate) is_short: bool,
 }
@@ -80,7 +81,8 @@ impl ApprovalTerms {
         Ok(terms)
     }
 
-    /// Reads the fields that calls and rules share; `own` is the one that only the caller knows.
+    /// Reads the fields that calls and rules share. `own` names one further allowed field, which the caller of this
+    /// function reads.
     fn read_common(written: &Value, own: &str) -> Result<Self, String> {
         let Some(fields) = written.as_object() else {
             return Err(format!(
@@ -133,7 +135,7 @@ impl ApprovalTerms {
         wanted.is_empty() || !own.is_empty() && own.iter().all(|group| wanted.contains(group))
     }
 
-    /// These terms with what `other` adds to them. Nobody may decide who could not before.
+    /// Merges `other` into these terms. The result never lets somebody decide who could not before.
     pub(crate) fn with(mut self, other: &Self) -> Self {
         if other
             .approvers
@@ -170,7 +172,7 @@ pub struct CallToApprove {
     pub cut: Vec<String>,
     /// The values of the files of the question and of the arguments.
     pub files: Vec<Value>,
-    /// Whether the approval may have another input.
+    /// Whether the approver may change the input.
     pub editable: bool,
 }
 
@@ -262,7 +264,8 @@ impl ApprovalRule {
             .map_or_else(Vec::new, Condition::input_paths)
     }
 
-    /// The terms for a call with this input, if it needs an approval. A text that fails gives way to the usual question.
+    /// The terms for a call with this input, if it needs an approval. If the template of the text fails, the default
+    /// question is used.
     pub(crate) fn terms(&self, input: &Json) -> Option<ApprovalTerms> {
         let source = OnlyRequest(input, None);
         let value =

@@ -1,4 +1,5 @@
-//! Cuts the arguments of a call for lists and questions. Each is cut by itself, so that a long one hides no other.
+//! Truncates the arguments of a call for lists and approval questions. Each is truncated separately, so that a long one
+//! hides no other.
 
 use std::io;
 
@@ -7,9 +8,9 @@ use serde_json::{Map, Value};
 use crate::file::FileRef;
 use crate::limits::{LISTED_ARGUMENTS, LISTED_ARGUMENTS_BYTES, SHOWN_INPUT_BYTES};
 
-/// How the note ends that follows the beginning of a value.
+/// The end of the note that marks a truncated value.
 const NOTE_END: &str = " bytes in all)";
-/// The name under which the arguments stand that are too many to be listed.
+/// The key of the entry that stands for all arguments beyond the listed ones.
 const REST: &str = "…";
 /// The least room for a value or a name: that for the note, and for a few words.
 const LEAST_BYTES: usize = 96;
@@ -51,7 +52,7 @@ pub(crate) fn cut_each(arguments: &Map<String, Value>) -> Map<String, Value> {
     shown
 }
 
-/// The names of the arguments that have the note of a cut. A recorded question has no other sign of one.
+/// The names of the arguments that contain a truncation note. A recorded question has no other sign of truncation.
 pub(crate) fn cut_names(arguments: &Map<String, Value>) -> Vec<String> {
     let is_cut = |(name, value): &(&String, &Value)| name.ends_with(NOTE_END) || has_note(value);
     Vec::from_iter(arguments.iter().filter(is_cut).map(|it| it.0.clone()))

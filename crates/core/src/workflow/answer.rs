@@ -1,4 +1,5 @@
-//! The answer to an entry.
+//! The node's answer to an *entry*, the message in which a workflow's function reports its calls and results. The
+//! answer brings the function up to date with its *record* of calls and values, and says which local calls to run.
 
 use std::sync::Arc;
 
@@ -20,12 +21,12 @@ pub struct Answer {
     /// Why the attempt is over.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<OverReason>,
-    /// The event up to which the function knows the record with this answer.
+    /// The last event whose changes to the record the function knows once it has this answer.
     pub after: Seq,
     /// Whether later changes did not fit.
     #[serde(skip_serializing_if = "is_default")]
     pub more: bool,
-    /// The calls and values that have changed behind the `after` of the entry.
+    /// The calls and values that changed since the entry's `after`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub record: Vec<Item>,
     /// The local calls of the entry whose bodies are to run now.
@@ -37,7 +38,7 @@ pub struct Answer {
     /// The tools and models that the run's functions use without a step.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unrecorded_tools: Vec<Arc<str>>,
-    /// The warnings that the run has got behind the `after` of the entry.
+    /// The warnings that the run got since the entry's `after`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Warning>,
     /// Whether the task is a rehearsal, which shows the record only to an entry with the function's declaration.
@@ -63,8 +64,8 @@ impl Answer {
         }
     }
 
-    /// Its outputs, changes and values. The run gives [references](Json::reference) for large ones, which must be exchanged
-    /// before the answer leaves the node.
+    /// The outputs, changes and values in this answer. The run gives [references](Json::reference) for large ones,
+    /// which must be replaced by their payloads before the answer leaves the node.
     pub fn values_mut(&mut self) -> impl Iterator<Item = &mut Json> {
         let items = self.record.iter_mut();
         items
@@ -80,7 +81,7 @@ pub enum AnswerStatus {
     /// It is recorded.
     #[default]
     Ok,
-    /// The guard would hold its calls or its end. The rest is recorded.
+    /// The guard against repeated effects would hold the entry's calls or its end. The rest is recorded.
     Diverges,
     /// The function has run ahead with an output that was not stored as sent, and must begin again.
     Replay,
@@ -144,10 +145,10 @@ pub struct Item {
     /// Whether it is not in progress, and starts only if it is sent again.
     #[serde(skip_serializing_if = "is_default")]
     pub again: bool,
-    /// Whether the guard must be told if it is unreached.
+    /// Whether the SDK must report it if this attempt of the function does not make it.
     #[serde(skip_serializing_if = "is_default")]
     pub guarded: bool,
-    /// The new call that takes it, as a person has decided.
+    /// The target and label of the new call that gets this call's result, after a person answered `keep`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep_for: Option<CallSite>,
     /// The value, if it is not a call.

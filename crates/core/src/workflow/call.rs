@@ -1,5 +1,5 @@
-//! A call as a function asks for it. Its options stay text until the run reads them: wrong ones fail the call, and
-//! never the request that has it.
+//! A call as a workflow's function sends it to the node. Its options stay unparsed until the run reads them, so that
+//! invalid options fail only the call, and never the whole HTTP request.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::tool::ApprovalTerms;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Call {
-    /// What the function recognizes it by. The run only compares ids.
+    /// The id by which the function recognizes the call in a replay. The run only compares ids.
     pub id: Arc<str>,
     /// The local call in which it is made.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -70,7 +70,7 @@ impl Call {
         (!plans.is_empty()).then(|| json!({ "steps": plans }))
     }
 
-    /// All that it may reach: its target, the tools and plans of an agent, and its undo.
+    /// Everything that the call may invoke: its target, the tools and plans of an agent, and its undo.
     pub fn callees(&self) -> Vec<Callee> {
         let own = self.tool.iter().chain(&self.workflow);
         let granted = self.agent_tools().into_iter().filter_map(|entry| {
@@ -86,7 +86,7 @@ impl Call {
             .collect()
     }
 
-    /// An option of it that nodes without additions would not follow.
+    /// The name of an option of this call that older nodes, which lack the added events, would not honor.
     pub fn new_option(&self) -> Option<&'static str> {
         let may_have = |text: &&Json| {
             ["approve", "reconcile"]
@@ -200,11 +200,11 @@ impl Options {
 pub(crate) enum IfChanged {
     Hold,
     Repeat,
-    /// The function takes the recorded call itself. A call that reaches the run has found none.
+    /// The SDK reuses the recorded call itself. If such a call reaches the run, the SDK found none to reuse.
     Keep,
 }
 
-/// The call that takes another one back.
+/// The call that undoes another one.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct UndoOptions {

@@ -1,4 +1,5 @@
-//! An entry: all that a function has to say at one moment.
+//! An *entry* is the message that a workflow's function sends to its run. It has all that the function has to report at
+//! one moment: results of local calls (steps that run in its own process), new calls, and its suspension or end.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,11 +25,11 @@ pub struct EntryInput {
     pub attempt: Attempt,
     /// The label of the worker.
     pub worker: Option<Arc<str>>,
-    /// On which terms the worker holds the attempt. The first entry records them, unless the run knows them already.
+    /// The lease under which the worker holds the attempt. The first entry records it, unless the run knows it already.
     pub lease: Arc<TaskLease>,
-    /// The code version of the worker, which is recorded with these terms.
+    /// The code version of the worker, which is recorded with the lease.
     pub code_version: Option<Arc<str>>,
-    /// About how many bytes the record in the answer may have.
+    /// The approximate size limit for the record in the answer, in bytes.
     pub room: usize,
     /// What the function says.
     pub entry: Entry,
@@ -49,7 +50,7 @@ pub struct Entry {
     /// The id of each local call whose body goes on after its result. The run does not read it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub overdue: Vec<Arc<str>>,
-    /// What its SDK has noticed. They are taken whatever becomes of the rest.
+    /// Warnings from the SDK. They are recorded whatever happens to the rest of the entry.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Warning>,
     /// The key with which this run of the function sends requests to models.
@@ -79,7 +80,7 @@ pub struct Entry {
     /// New calls, and recorded ones that are to start.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub calls: Vec<Call>,
-    /// Whether the attempt ends until a call does.
+    /// Whether to suspend the function until one of its calls ends.
     #[serde(skip_serializing_if = "is_default")]
     pub suspend: bool,
     /// How the function has ended.
@@ -99,8 +100,8 @@ pub struct Rehearsing {
     pub input_schema: Option<Json>,
     /// Whether it is strict.
     pub strict: bool,
-    /// The names of the steps that its program has defined outside of workflows, and those of its tools and workflows
-    /// behind `tool:`.
+    /// The names of the steps that its program defines outside of workflows, and of its tools and workflows with the
+    /// prefix `tool:`.
     pub steps: Option<Vec<Arc<str>>>,
     /// Set if it has been quiet: whether it waits for nothing but calls.
     pub idle: Option<bool>,
@@ -119,7 +120,7 @@ impl Rehearsing {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Missed {
-    /// What a person's `repeat` is remembered by.
+    /// The key that remembers a person's `repeat` for it.
     pub id: Arc<str>,
     /// What has happened, for people.
     pub reason: Arc<str>,
@@ -209,10 +210,10 @@ pub struct RaisedError {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RaisedKind {
-    /// It may pass.
+    /// A temporary error.
     #[default]
     Transient,
-    /// It will not.
+    /// An error that a retry would not fix.
     Permanent,
     /// The call took longer than its timeout.
     Timeout,

@@ -1,4 +1,5 @@
-//! The values in a record and in an answer that mean something to the node. `codec/value_ids.rs` has their ids.
+//! Classifies the ids of the values in a workflow's record and in the node's answers. Most values are opaque to the
+//! node, but some special ids carry protocol data between an SDK and the node. `codec/value_ids.rs` has their encoding.
 
 /// What the id of a value says about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,7 +16,7 @@ pub(crate) enum ValueId<'a> {
     Clock { prefix: &'a str },
     /// Whether the function leaves the interrupted turns of its thread to its agents.
     InterruptedTurns,
-    /// The SDK follows the second rules or later ones.
+    /// Marks that the SDK follows version 2 of the protocol, or a later one.
     Rules,
     /// The names of the positional arguments of the call with this id.
     Parameters { call: &'a str },

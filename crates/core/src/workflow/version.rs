@@ -1,4 +1,5 @@
-//! Code versions: what a run asks of the worker for its next attempt, and what workers offer.
+//! Types for routing a workflow's function by code version: which version a run prefers for its next attempt, and which
+//! versions workers serve.
 
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ pub(crate) type Version = Option<Arc<str>>;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct VersionWish {
-    /// Whether a worker has had the function before. If not, it is for those that take new runs.
+    /// Whether a worker has run the function before. If not, the attempt goes to workers that take new runs.
     pub has_begun: bool,
     /// The version that the rest of its run has, or is moving to. It comes first, if it serves the workflow.
     pub shared: Option<Arc<str>>,
@@ -23,7 +24,7 @@ pub struct VersionWish {
 }
 
 impl VersionWish {
-    /// Whether this version has held the function, so that any other comes before it.
+    /// Whether the function diverged and was held under this version, so that any other version is preferred.
     pub fn was_held_by(&self, version: Option<&Arc<str>>) -> bool {
         self.held_by.iter().any(|held| held.as_ref() == version)
     }
@@ -61,6 +62,6 @@ pub(crate) struct Caller {
     pub(crate) workflow: ToolName,
     /// The code version that has made the call last.
     pub(crate) version: Version,
-    /// The event with which it has made the call again, or else 0.
+    /// The event at which the function made the call again, or 0 if it has not.
     pub(crate) renewed: Seq,
 }

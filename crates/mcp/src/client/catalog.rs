@@ -1,4 +1,5 @@
-//! The tools that a server has listed last. The node keeps them while the server is down.
+//! The latest list of an MCP server's tools, which is published to the node's registry. The node keeps the tools while
+//! the server is down.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -13,7 +14,7 @@ use super::config::McpConfig;
 use super::tool::{McpTool, ServerGroup};
 use super::upstream::{Upstream, UpstreamState};
 
-/// By their names at the server.
+/// The tools, by their names at the server.
 type Members = BTreeMap<String, Arc<McpTool>>;
 
 pub(super) struct ServerCatalog {
@@ -33,7 +34,7 @@ impl ServerCatalog {
         }
     }
 
-    /// The group, and then its tools.
+    /// The tool `NAME.*`, which stands for the whole server, followed by the server's tools.
     pub(super) fn tools(&self) -> Vec<Arc<dyn Tool>> {
         let mut all: Vec<Arc<dyn Tool>> =
             vec![Arc::new(ServerGroup(self.upstream.config.name.clone()))];
@@ -85,7 +86,7 @@ impl ServerCatalog {
         self.publish(known.insert(members));
     }
 
-    /// The line with the secrets hidden that plans may have passed to the server.
+    /// Masks the secrets that plans may have passed to the server in a line of its log.
     pub(super) fn mask(&self, line: String) -> String {
         match self.runtime.get() {
             Some(runtime) => runtime.mask(line),

@@ -1,4 +1,4 @@
-//! The settings of one server, and the secrets in them.
+//! The settings of one MCP server, and the resolution of the `secret://` references in them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -51,7 +51,7 @@ impl McpTransport {
 }
 
 impl McpConfig {
-    /// The values with their secrets, which are also added to `given`.
+    /// Returns `values` with their secrets filled in, and adds those secrets to `given`.
     pub(super) async fn fill(
         &self,
         given: &mut Vec<GivenSecret>,

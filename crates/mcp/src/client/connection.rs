@@ -24,7 +24,7 @@ use tokio::time::timeout;
 
 use super::{repair, result};
 
-/// A connection, which closes when it is dropped. The messages of its errors are predicates about the server.
+/// A connection, which closes when it is dropped. Its error messages complete the sentence "MCP server NAME …".
 pub(super) struct McpConnection {
     service: RunningService<RoleClient, Notifications>,
     /// The secrets that the server was given.
@@ -35,7 +35,7 @@ pub(super) struct McpConnection {
 struct Notifications {
     /// The calls in progress.
     calls: Mutex<HashMap<ProgressToken, CallContext>>,
-    /// The tools may have changed, or the server may be gone.
+    /// Signaled when the tools may have changed, or the server may be gone.
     stale: Notify,
 }
 
@@ -68,7 +68,8 @@ impl ClientHandler for Notifications {
 }
 
 impl McpConnection {
-    /// Finds out which era the server speaks if it `probes`; otherwise begins with `initialize`.
+    /// Opens a connection. With `probes`, it detects whether the server needs the `initialize` handshake; otherwise it
+    /// sends that at once.
     pub(super) async fn open<E: std::error::Error + Send + Sync + 'static, A>(
         transport: impl IntoTransport<RoleClient, E, A>,
         probes: bool,
@@ -86,7 +87,7 @@ impl McpConnection {
             .await
             .map_err(|_| format!("did not respond within {:?}", limits::MCP_CONNECT))?
             .map_err(result::of_handshake)?;
-        // A list of tools is also the check of the server's health.
+        // Disable the cache, since listing the tools also serves as the health check.
         service
             .set_response_cache_config(ClientCacheConfig::disabled())
             .await;

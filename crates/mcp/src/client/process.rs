@@ -29,7 +29,7 @@ pub trait Launcher: Send + Sync {
 
 /// A process and its children, which are killed when this is dropped.
 pub trait ServerProcess: Send {
-    /// Waits for its end, and returns a predicate such as `exited with code 1`. Safe to cancel and to repeat.
+    /// Waits for the process to end, and returns a phrase such as `exited with code 1`. Safe to cancel and to repeat.
     fn ended(&mut self) -> BoxFuture<'_, String>;
 
     /// Asks it to end.

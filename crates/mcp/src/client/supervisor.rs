@@ -88,7 +88,7 @@ impl ServerSupervisor {
     async fn serve(&self, acquired: &mut Acquired) -> String {
         let mut opened = self.connect(acquired, true).await;
         if let Err(problem) = opened {
-            // Some old servers crash on the request that asks for their era.
+            // Some old servers crash on the request that probes their protocol version.
             opened = self.connect(acquired, false).await.map_err(|_| problem);
         }
         let connection = match opened {

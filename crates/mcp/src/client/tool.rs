@@ -75,7 +75,8 @@ impl Tool for McpTool {
             let Value::Object(arguments) = input else {
                 return Err(ToolError::invalid_input("input must be an object"));
             };
-            // A step waits outside of its attempt, where a crash or a timeout leaves no doubt.
+            // Only a call that is not a step waits here. A step waits outside its attempt, where a crash or a timeout
+            // leaves no doubt.
             if context.origin.is_none() {
                 let _ = tokio::time::timeout(limits::MCP_GRACE, upstream.connected()).await;
             }

@@ -1,4 +1,4 @@
-//! What the tools of a server share with its supervisor: the current connection.
+//! The current connection to one MCP server, shared by the server's tools and the supervisor that reconnects.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ pub(super) struct Upstream {
 pub(super) enum UpstreamState {
     Starting,
     Connected(Arc<McpConnection>),
-    /// With the reason, as a predicate.
+    /// Not connected. The reason completes the sentence "MCP server NAME …".
     Down(String),
 }
 
@@ -48,7 +48,7 @@ impl Upstream {
         Err(self.error(ErrorKind::Unavailable, problem))
     }
 
-    /// The error for a problem of the server, which is a predicate.
+    /// The error for a problem of the server. `problem` completes the sentence "MCP server NAME …".
     pub(super) fn error(&self, kind: ErrorKind, problem: &str) -> ToolError {
         let prefix = if kind == ErrorKind::Unavailable {
             UNAVAILABLE

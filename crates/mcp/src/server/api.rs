@@ -1,4 +1,4 @@
-//! The HTTP API as the server uses it: inside of a node, or over the network.
+//! The MCP server's access to Crane's HTTP API, either inside a node or over the network.
 
 use axum::http::Method;
 use crane_core::{limits, refusal};
@@ -71,7 +71,8 @@ pub(super) async fn get(api: &dyn CraneApi, path: String) -> Reply {
     ApiCall::new(Method::GET, path).json(api).await
 }
 
-/// All that the caller may start, if it is bound to a tenant. The lists of plans and tools are closed to it then.
+/// The names that a caller who is bound to a tenant may start; `None` for other callers. A bound caller may not list
+/// plans and tools.
 pub(super) async fn starts(api: &dyn CraneApi) -> Option<Vec<String>> {
     // Whatever makes this request fail is reported by the next one.
     let me = get(api, "/me".to_owned()).await.ok()?;

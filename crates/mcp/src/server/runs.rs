@@ -1,4 +1,5 @@
-//! Calls of the server's tools as requests of the API.
+//! Implements the tools of Crane's MCP server, such as submitting a run or waiting for one, as requests to the HTTP
+//! API.
 
 use std::time::Duration;
 
@@ -21,7 +22,8 @@ const BRIEF: &[&str] = &[
     "calls_in_doubt",
 ];
 
-/// What a model is told of such calls. They are not among the waits, which it might try to answer.
+/// The note for a model about calls in doubt. They are not listed among the waits, since the model might try to answer
+/// them.
 const IN_DOUBT: &str = "A call may have had its effect. The run continues when a look-up or a person has settled \
     that. Do not submit it again, since that could repeat the effect.";
 
@@ -60,7 +62,8 @@ pub(super) async fn call(api: &dyn CraneApi, tool: Builtin, arguments: Value) ->
     }
 }
 
-/// The tools that steps can call. A bound caller writes no plans, and gets what it may start.
+/// The tools that steps can call. A caller who is bound to a tenant writes no plans, and gets what it may start
+/// instead.
 async fn tools(api: &dyn CraneApi) -> Reply {
     if let Some(starts) = api::starts(api).await {
         let tools = of_starts(api, &starts).await?.into_iter();

@@ -179,7 +179,7 @@ pub(super) async fn list(api: &dyn CraneApi) -> Reply<Vec<Tool>> {
     Ok(tools)
 }
 
-/// One tool for each name that a bound caller may start. Outside a node nothing but the name can be read.
+/// One tool for each name that a caller who is bound to a tenant may start. Outside a node, only the name can be read.
 pub(super) async fn of_starts(api: &dyn CraneApi, starts: &[String]) -> Reply<Vec<Tool>> {
     let taken = HashSet::from(BUILTINS.map(|(_, name, _)| name.to_owned()));
     let mut tools = Vec::new();
@@ -199,7 +199,8 @@ pub(super) async fn of_starts(api: &dyn CraneApi, starts: &[String]) -> Reply<Ve
     Ok(tools)
 }
 
-/// The field of a run message that starts what a tool stands for, with its value; `None` for an unknown tool.
+/// The request field that starts this tool's plan or workflow (`plan_name` or `workflow`), with its value; `None` for
+/// an unknown tool.
 pub(super) async fn target_of<'a>(
     api: &dyn CraneApi,
     tool: &'a str,
@@ -266,7 +267,7 @@ fn of_workflow(workflow: &Value, taken: &HashSet<String>) -> Tool {
     };
     let is_ambiguous = taken.contains(name) || name.starts_with(PLAN) || name.starts_with(WORKFLOW);
     let prefix = if is_ambiguous { WORKFLOW } else { "" };
-    // MCP requires that of the arguments of every tool.
+    // MCP requires the input schema of every tool to have the type `object`.
     let mut schema = workflow["input_schema"]
         .as_object()
         .cloned()

@@ -1,15 +1,16 @@
-//! The table of known causes. `tests/it/models/checks/rules.rs` demands one for each rule of the fake providers.
+//! The table of known causes of providers' errors, each with the phrases that identify it and advice for the model's
+//! configuration (its *entry*). `tests/it/models/checks/rules.rs` demands a cause for each rule of the fake providers.
 
 /// A reason why a provider refuses requests.
 pub(super) struct Cause {
-    /// An error has a phrase of each list, in lower case.
+    /// Lists of lowercase phrases. An error matches if it contains one phrase from each list.
     pub(super) signs: &'static [&'static [&'static str]],
     pub(super) cause: &'static str,
     /// The fields of an entry's `body` that can be to blame, the likeliest first.
     pub(super) fields: &'static [&'static str],
-    /// What to do with the first of those that the entry has.
+    /// What to do with the first of `fields` that the entry has.
     pub(super) change: &'static str,
-    /// The setting and the change for an entry that has none of them.
+    /// The setting and the advice for an entry that has none of `fields`.
     pub(super) otherwise: (Option<&'static str>, &'static str),
 }
 

@@ -1,4 +1,5 @@
-//! Forwards a request of the model proxy, and reads the response as its caller asks for more.
+//! Forwards a request of the model proxy to the provider, and reads the response piece by piece as the caller asks for
+//! more.
 
 use std::collections::VecDeque;
 
@@ -85,7 +86,7 @@ impl HttpModel {
                 }));
             }
             let refusal = self.read_refusal(response, context.now).await;
-            // The caller cannot mend what Crane has added or replayed, and must not get that refusal for its record.
+            // The caller cannot fix what Crane added or replayed, so such a refusal must not reach the caller's record.
             let said = String::from_utf8_lossy(refusal.body.as_deref().unwrap_or_default());
             let is_invalid = matches!(refusal.response.status().as_u16(), 400 | 422);
             if !is_invalid || resends == limits::MODEL_RESENDS {
@@ -159,7 +160,7 @@ impl Success<'_> {
                 self.ready.extend(rest);
                 self.has_ended = true;
             }
-            // A whole answer is paid for, so it counts also if the connection breaks behind it.
+            // A complete answer is paid for, so it counts even if the connection breaks afterward.
             Err(_) if is_whole => {
                 let rest = self.answer.rest();
                 // Half an event would make the client fail at each replay.
@@ -200,7 +201,7 @@ impl ProxyResponse for Success<'_> {
     }
 
     fn finish(self: Box<Self>) -> Result<Completion, ModelFailure> {
-        // The grounds are left out, since a chat reads them from the stored response.
+        // Reasoning and sources are left out, since a chat reads them from the stored response.
         self.answer.finish()
     }
 }

@@ -1,4 +1,5 @@
-//! The changes to a request that the known differences ask for.
+//! The functions that rewrite a request for a provider's known deviation from its wire format. The table in `known.rs`
+//! says which refusal calls for which function.
 
 use crane_core::model::{Message, ModelRequest, Reasoning, Reply};
 use serde_json::{Value, json};
@@ -15,7 +16,7 @@ pub(super) fn schema_into_prompt(request: &mut ModelRequest) {
     request.schema = None;
 }
 
-/// Puts an answer wherever a message of the user follows a result.
+/// Inserts an assistant message wherever a user message directly follows a tool result.
 pub(super) fn answer_results(request: &mut ModelRequest) {
     files::move_behind_results(request);
     for message in std::mem::take(&mut request.messages) {
@@ -51,7 +52,7 @@ pub(super) fn add_reasoning(body: &mut Value) {
     }
 }
 
-/// Of parallel calls only the first has a signature.
+/// Adds a placeholder signature to the first call of each turn. Among parallel calls, only the first has a signature.
 pub(super) fn add_signatures(body: &mut Value) {
     let first_calls = turns_with_calls(body).filter_map(|turn| items(turn, "tool_calls").next());
     for call in first_calls.filter(|call| call["extra_content"].is_null()) {

@@ -1,4 +1,5 @@
-//! The table of known differences.
+//! The table of known ways in which providers deviate from their wire format. Each row has the phrases by which a
+//! refusal is recognized, and the change that makes later requests acceptable.
 
 use crane_core::model::{ModelRequest, Reasoning};
 use serde_json::Value;
@@ -12,7 +13,7 @@ pub(super) struct Difference {
     /// What is sent from then on, for the log.
     pub(super) name: &'static str,
     pub(super) wires: &'static [Wire],
-    /// A refusal has a phrase of each list, in lower case.
+    /// Lists of lowercase phrases. A refusal matches if it contains one phrase from each list.
     pub(super) signs: &'static [&'static [&'static str]],
     pub(super) scope: Scope,
     pub(super) change: Change,
@@ -33,7 +34,7 @@ pub(super) enum Scope {
 pub(super) enum Change {
     Request(fn(&mut ModelRequest)),
     Body(fn(&mut Value)),
-    /// Of the body, by what the request asks for.
+    /// A change to the body that depends on the request's settings.
     Setting(fn(&mut Value, &ModelRequest)),
     /// A request with tools takes this wire, at the same URL.
     WireForTools(Wire),

@@ -1,7 +1,7 @@
 //! Reads an answer from the bytes that pass through the proxy: its text, its end and its usage.
 //!
-//! The caller's own client interprets these bytes, so less is an error here than in the decoder: an answer that the
-//! provider has brought to an end is one, whatever the reason.
+//! The caller's own client interprets these bytes, so this reader is more lenient than the decoder. Any answer that the
+//! provider brought to an end counts as complete, whatever the stop reason.
 
 use crane_actors::proxy::{Fragment, Piece};
 use crane_core::model::{Completion, Grounded, ModelFailure, StopReason, TokenUsage};
@@ -23,7 +23,7 @@ use crate::wire::grounds::GroundsReader;
 pub(crate) struct Answer {
     api: Api,
     kind: Kind,
-    /// Whether only Crane has asked for the usage.
+    /// Whether Crane, and not the caller, asked for the usage, so that the caller must not get that event.
     pub(crate) hides_usage: bool,
     /// Set if the reasoning and the sources are wanted.
     pub(crate) grounds: Option<GroundsReader>,
@@ -92,7 +92,7 @@ impl Answer {
         })
     }
 
-    /// All fragments of a piece. That has room for only one, so it is read again if it may have more.
+    /// All text fragments of a piece. A `Piece` holds only one, so its bytes are parsed again if it may have more.
     pub(crate) fn fragments(&self, piece: &Piece) -> Vec<Fragment> {
         match (self.most_fragments > 1).then(|| Content::of(&piece.bytes)) {
             Some(Content::Json(event)) => fragments(self.api, &event),
@@ -158,7 +158,7 @@ impl Answer {
             return self.api.read(&mut self.draft, &usage);
         }
         match (self.api.read(&mut self.draft, event), self.api) {
-            // These wires fail only for their reasons to stop.
+            // These formats return an error only for an unusual stop reason, which still ends the answer here.
             (Err(_), Api::Messages | Api::GenerateContent) => {
                 self.draft.stop = Some(StopReason::End)
             }
@@ -173,7 +173,8 @@ impl Answer {
         self.draft.check_size()
     }
 
-    /// Its output is the caller's own conversation, whose texts and calls are no reply.
+    /// Reads the response to a compaction. Its output is the caller's own conversation, so its texts and calls are not
+    /// a reply.
     fn read_compaction(&mut self, body: &[u8]) {
         if let Content::Json(response) = Content::of(body) {
             self.failure = self.read(&response).err();
@@ -233,7 +234,7 @@ impl Answer {
         })
     }
 
-    /// What the body has meant, with the grounds that were read.
+    /// The completion or failure of the whole response, with the reasoning and sources that were read.
     pub(crate) fn finish_with_grounds(mut self) -> Result<Grounded<Completion>, ModelFailure> {
         let reader = self.grounds.take();
         let answer = self.finish()?;
@@ -241,7 +242,7 @@ impl Answer {
         Ok(Grounded { answer, grounds })
     }
 
-    /// What the body has meant.
+    /// The completion or failure of the whole response.
     pub(crate) fn finish(self) -> Result<Completion, ModelFailure> {
         if let Some(failure) = self.incomplete().or(self.failure) {
             return Err(failure);
@@ -290,7 +291,8 @@ fn call_id(api: Api, item: &Value) -> Option<&str> {
     is_call.then(|| string(id))
 }
 
-/// The strings of an event that a client joins with those of others. OpenRouter sends its reasoning in two of them.
+/// The strings in an event that a client concatenates with those of other events. OpenRouter sends its reasoning in two
+/// of them.
 fn fragments(api: Api, event: &Value) -> Vec<Fragment> {
     let patterns: &[&str] = match api {
         Api::Chat => &[

@@ -1,4 +1,4 @@
-//! The forms of requests and answers that the proxy reads.
+//! The provider APIs whose requests and answers the model proxy can read.
 
 use crane_core::model::ModelFailure;
 use serde_json::Value;
@@ -8,7 +8,7 @@ use crate::parts::Part;
 use crate::provider::Wire;
 use crate::wire::draft::Draft;
 
-/// The form of a route's requests and answers. Each wire has one, and Gemini has a second that only the proxy speaks.
+/// The API of a route. Each wire format has one, and Gemini has a second that only the proxy speaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Api {
     /// OpenAI's Chat Completions and embeddings.
@@ -24,7 +24,7 @@ pub(crate) enum Api {
 }
 
 impl Api {
-    /// The wire of the entries that serve it.
+    /// The wire format that a configured model must have to serve this API.
     pub(crate) fn wire(self) -> Wire {
         match self {
             Self::Chat => Wire::OpenAi,

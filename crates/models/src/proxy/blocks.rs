@@ -1,5 +1,5 @@
-//! The messages of a caller's request, read as text, files, calls and results. Any JSON is accepted: what is
-//! unknown here is left to the provider.
+//! Parses the messages of a proxied request, in any provider's format, into *blocks*: text, files, tool calls and tool
+//! results. Any JSON is accepted, and what is unknown here is left to the provider.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -115,7 +115,7 @@ pub(super) fn of_content(content: &Value) -> Vec<Block<'_>> {
     items(content).iter().filter_map(part).collect()
 }
 
-/// The block of a message that is nothing else.
+/// The block of a message that is a single block as a whole, such as a tool result.
 pub(super) fn whole(message: &Value) -> Option<Block<'_>> {
     let (kind, name) = (string(&message["type"]), string(&message["name"]));
     let result = |id, content| {

@@ -1,4 +1,6 @@
-//! The form of a request in which two that ask the same are equal, and its text.
+//! Normalizes a proxied request, so that two requests that ask the same thing get the same text and hashes. It drops
+//! members that the model never reads and cache markers, sorts keys and adjacent tool results, and finds the dates and
+//! times to mask.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -14,8 +16,7 @@ use super::times;
 
 /// The members of a request that the model never reads.
 const IGNORED: [&str; 4] = ["metadata", "user", "safety_identifier", "prompt_cache_key"];
-/// Where a request names an earlier response, which is another one in each turn: to continue it, or for the
-/// statistics of the cache.
+/// The members that name an earlier response, either to continue it or for cache statistics. They differ in each turn.
 const EARLIER: [(&str, &str); 5] = [
     ("", "previous_response_id"),
     ("", "previous_interaction_id"),
@@ -28,7 +29,8 @@ const MARKS: [&str; 2] = ["cache_control", "prompt_cache_breakpoint"];
 /// The members whose parts may have such marks.
 const MARKED: [&str; 4] = ["system", "tools", "content", "output"];
 
-/// All of a request but its messages, which are in the member `name`. It keeps the `leading` ones of the system.
+/// The *head* of a request: everything but its messages, which are in the member `name`. The `leading` system messages
+/// stay in it.
 pub(super) fn head(api: Api, body: &Value, name: &str, leading: Vec<Value>) -> Value {
     // The hashes that are stored for `generateContent` include its labels.
     let is_ignored =
@@ -50,7 +52,7 @@ pub(super) fn head(api: Api, body: &Value, name: &str, leading: Vec<Value>) -> V
     head
 }
 
-/// Removes the marks of messages, and sorts adjacent ones that are results.
+/// Removes the cache markers from messages, and sorts adjacent tool results.
 pub(super) fn arrange(messages: &mut [Value]) {
     messages.iter_mut().for_each(unmark);
     sort_results(messages, blocks::whole);
@@ -94,7 +96,8 @@ fn unmark(value: &mut Value) {
     }
 }
 
-/// Sorts each row of results by their ids: parallel tools end in any order. Without ids, the order has a meaning.
+/// Sorts each run of adjacent results by their ids, since parallel tools end in any order. Without ids, the order
+/// matters and stays.
 fn sort_results(values: &mut [Value], read: fn(&Value) -> Option<Block<'_>>) {
     let id = |value: &Value| result_id(read(value)).map(str::to_owned);
     for row in values.chunk_by_mut(|first, next| id(first).is_some() && id(next).is_some()) {
@@ -122,8 +125,8 @@ fn renumber(part: &mut Value, ids: &mut HashMap<String, usize>) {
     }
 }
 
-/// The text of a value with sorted keys, and its hashes. If it `has_clock`, the clock rule applies to all of it but
-/// the results of tools.
+/// The text of a value with sorted keys, and its hashes. With `has_clock`, dates and times outside of tool results are
+/// noted, and masked in one of the hashes.
 pub(super) fn piece(value: &Value, has_clock: bool) -> Piece {
     let mut writer = Writer::default();
     writer.value(value, has_clock);
@@ -149,7 +152,7 @@ pub(super) fn piece(value: &Value, has_clock: bool) -> Piece {
 #[derive(Default)]
 struct Writer {
     text: Vec<u8>,
-    /// With their places in that text.
+    /// The times that were found, with their positions in `text`.
     times: Vec<(Range<usize>, WrittenTime)>,
 }
 

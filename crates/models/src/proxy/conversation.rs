@@ -1,4 +1,4 @@
-//! A stored call as the conversation that users see.
+//! Turns the stored requests and responses of proxied calls into the provider-neutral conversation that users see.
 
 use crane_core::model::{
     CallResult, ContentPart, Conversation, Grounded, Message, Reply, ToolCall,

@@ -1,4 +1,5 @@
-//! What a run needs to know of a request: its pieces for matching, its results of tools, and what to reserve.
+//! Computes the *digest* of a proxied request, which is all that the run machine sees of it: its hashed pieces for
+//! matching against recorded calls, its tool results, and the tokens to reserve from budgets.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,11 +18,11 @@ use super::edits;
 use super::route::{Kind, Route, passing_query};
 use super::spelling::member;
 
-/// Bytes of text for each token, on the safe side.
+/// Bytes of text per token. The value is low, so that estimates err on the high side.
 const TOKEN_BYTES: usize = 2;
 /// Where a request names a conversation, a prompt or a cache that only the provider has.
 const KEPT_ELSEWHERE: [&str; 3] = ["conversation", "prompt", "cachedContent"];
-/// About what a message, a time, a call or a result takes in memory beside its text.
+/// The approximate memory overhead of a message, a time, a call or a result, without its text.
 const ITEM_BYTES: usize = 200;
 
 /// The digest of a request whose messages are those that were `read`, followed by those in `body`.
@@ -125,7 +126,7 @@ fn check(api: Api, has_conversation: bool, name: &str, messages: &Value) -> Resu
 /// What the model reads beside the text of a request.
 #[derive(Clone, Default)]
 struct Files {
-    /// Of their base64.
+    /// The size of their base64 text.
     bytes: usize,
     tokens: usize,
 }
@@ -157,7 +158,7 @@ pub(super) struct Messages {
     /// The names and arguments of the calls without a result.
     calls: OpenCalls<(Arc<str>, Json)>,
     ids: HashMap<String, usize>,
-    /// About what the arguments of all calls and the leading messages take.
+    /// The approximate size of all calls' arguments and of the leading messages.
     other_bytes: usize,
 }
 

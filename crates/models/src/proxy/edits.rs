@@ -1,5 +1,5 @@
-//! The changes to a request after it was matched: the usage of a stream, the limit of the answer, and the provider's
-//! name for the model in place of the name of its entry.
+//! The changes that the proxy makes to a request before forwarding it, after matching. It asks a stream to report its
+//! usage, limits the answer's length, and replaces the configured model name with the provider's.
 
 use std::sync::Arc;
 
@@ -14,7 +14,8 @@ use crate::provider::Provider;
 /// The members that Crane sets in a request.
 #[derive(Debug)]
 pub(crate) struct Edits {
-    /// An object of those that the caller has not written. They take the form that the provider has taught.
+    /// An object with the members that the caller did not write. They are adapted to the provider's learned
+    /// differences.
     pub(crate) added: Value,
     /// The members that replace what the caller has written.
     replaced: Map<String, Value>,
@@ -23,7 +24,7 @@ pub(crate) struct Edits {
 }
 
 impl Edits {
-    /// The edits with which each answer has at most `limit` tokens, and reports them.
+    /// The edits that limit each answer to `limit` tokens, and make it report its usage.
     pub(crate) fn new(
         route: &Route<'_>,
         body: &Value,

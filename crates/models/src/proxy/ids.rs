@@ -1,4 +1,5 @@
-//! The ids of tool calls in the messages of a request.
+//! Reads and replaces the ids of tool calls in a request's messages, so that a replay can match a recorded request
+//! although a framework invented other ids.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -10,7 +11,7 @@ use super::api::Api;
 use super::blocks::{self, Author, Block};
 use super::canonical;
 
-/// The members in which calls and results have them.
+/// The members that hold the id in tool calls and results.
 const MEMBERS: [&str; 4] = ["id", "call_id", "tool_call_id", "tool_use_id"];
 
 pub(super) fn of_calls(api: Api, message: &Json) -> Vec<String> {
@@ -24,7 +25,7 @@ pub(super) fn of_calls(api: Api, message: &Json) -> Vec<String> {
     ids.collect()
 }
 
-/// These messages with other ids. Results are sorted by their ids, so they may change places.
+/// These messages with their ids replaced according to `others`. Results are sorted by id, so their order may change.
 pub(super) fn exchanged(
     api: Api,
     pieces: &[Piece],

@@ -110,7 +110,7 @@ impl<'a> Media<'a> {
         self.data.trim_end_matches('=').len() * 3 / 4
     }
 
-    /// The tokens to reserve for it. Only the size of a text says anything about them.
+    /// The tokens to reserve for the file. Only for a text file does the size say anything about them.
     pub(crate) fn tokens(&self) -> usize {
         match FileKind::of(self.media_type) {
             FileKind::Image => limits::IMAGE_TOKENS,

@@ -1,4 +1,5 @@
-//! The body of a response as it is stored. A stream repeats its envelope for each token, so a long one is compressed.
+//! Encodes the body of a provider's response for storage. A stream repeats its envelope for each token, so a long one
+//! is compressed.
 
 use std::io::Read as _;
 
@@ -10,7 +11,7 @@ use flate2::Compression;
 use flate2::read::{DeflateDecoder, DeflateEncoder};
 
 const ENCODING: &str = "deflate+base64";
-/// A shorter stream stays readable, in bytes.
+/// A stream shorter than this many bytes is stored uncompressed, so that it stays readable.
 const SHORT_BYTES: usize = 1_024;
 
 pub(super) fn pack(status: u16, content_type: &str, body: &[u8]) -> StoredAnswer {
@@ -38,7 +39,7 @@ pub(super) fn unpack(answer: &StoredAnswer) -> Option<Vec<u8>> {
         None => Some(answer.body.as_bytes().to_vec()),
         Some(ENCODING) => {
             let (packed, mut body) = (STANDARD.decode(&answer.body).ok()?, Vec::new());
-            // A person can assume any output for a step, also one that unpacks without end.
+            // A person can supply any output for a step, including a decompression bomb.
             let most = 2 * limits::MODEL_RESPONSE_BYTES;
             let mut decoder = DeflateDecoder::new(packed.as_slice()).take(most as u64);
             (decoder.read_to_end(&mut body).ok()? < most).then_some(body)

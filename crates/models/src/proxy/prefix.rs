@@ -1,12 +1,13 @@
-//! Reads a request that repeats an earlier one, without reading the repeated messages again.
+//! Avoids parsing the whole conversation again for each request of an agent. The messages that a request shares with
+//! the previous one are cached as a *prefix*, and only the rest is parsed.
 //!
 //! ```text
 //!   {"model":"m","messages":[ {..},{..},{..} ,{..},{..} ,{..},{..}],"tools":[..]}
 //!   └─────── start ─────────┘ └── segment ──┘└ segment ┘└──────── rest ─────────┘
 //! ```
 //!
-//! What is parsed is the start, `null` in place of the segments, and the rest. That text is valid JSON only if the
-//! request is, and whenever it is not, the request is read as a whole.
+//! The text that is parsed is the start, `null` in place of the segments, and the rest. It is valid JSON only if the
+//! request is. If it is not valid, the whole request is parsed instead.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -38,7 +39,7 @@ pub(super) struct KnownPrefix {
 /// Adjacent messages, behind the comma that separates them from earlier ones.
 struct Segment {
     sent: Arc<[u8]>,
-    /// As they are forwarded. Most clients write them the same way, and then both share their memory.
+    /// The messages as they are forwarded. For most clients that equals `sent`, and then the two share their memory.
     written: Arc<[u8]>,
 }
 
@@ -82,7 +83,8 @@ impl KnownPrefix {
         Some((json, ends.collect()))
     }
 
-    /// Moves those of these messages into the prefix that the next request will probably repeat.
+    /// Extends the prefix with the messages that the next request will probably repeat, and removes them from
+    /// `messages`.
     fn grow(&mut self, route: &Route<'_>, body: &[u8], messages: &mut Vec<Value>, ends: &[usize]) {
         let settled = messages.len().saturating_sub(limits::PROXY_OPEN_MESSAGES);
         let Some(last) = messages[..settled].iter().rposition(ends_row) else {

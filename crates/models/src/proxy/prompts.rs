@@ -1,5 +1,6 @@
-//! Where each wire keeps instructions, tool definitions and sampling settings. A member that is not listed here must
-//! stay the same.
+//! Identifies the *prompt* of a request in each provider's format: its instructions, tool definitions and sampling
+//! settings. After a code change, a request may reuse a recorded answer if only these differ. A member that is not
+//! listed here must stay the same.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,8 @@ use super::conversation::reply;
 use super::ids;
 use super::route::Route;
 
-/// In a head, the members for messages have only the leading ones of the system. All lists have [`plain`] names.
+/// The members that hold instructions. In a head (a request without its conversation), the message lists have only the
+/// leading system messages. All these lists use [`plain`] names.
 const INSTRUCTIONS: [&str; 6] = [
     "system",
     "instructions",
@@ -56,7 +58,7 @@ const SETTINGS: [&str; 24] = [
 ];
 /// The members that have settings beside the schema of the answer.
 const MIXED: [&str; 3] = ["generationconfig", "outputconfig", "text"];
-/// How the names begin of the tools with which frameworks take an answer.
+/// The name prefixes of the tools that frameworks use to receive a final answer.
 const ANSWER_TOOLS: [&str; 3] = ["finalresult", "finalanswer", "structuredoutput"];
 /// The members of a tool that have its schema.
 const SCHEMAS: [&str; 3] = ["parameters", "parametersjsonschema", "inputschema"];

@@ -1,4 +1,5 @@
-//! The routes of the proxy, what may pass along them, and its own errors.
+//! The routes of the model proxy, the headers and query parameters that it passes on, and its own errors in each
+//! provider's format.
 
 use serde_json::json;
 use url::Url;
@@ -6,14 +7,14 @@ use url::Url;
 use super::api::Api;
 use crate::provider::{Provider, Wire};
 
-/// The headers of a caller that reach the provider. None of them chooses an account or opens one.
+/// The caller's headers that reach the provider. None of them selects an account or grants access to one.
 const REQUEST_HEADERS: [&str; 4] = [
     "anthropic-version",
     "anthropic-beta",
     "api-revision",
     "openai-beta",
 ];
-/// The parameters that do, with their values.
+/// The query parameters that reach the provider, with their allowed values.
 const PARAMETERS: [&str; 3] = ["alt=sse", "alt=json", "beta=true"];
 /// The headers of a provider that reach the caller. `location` is not among them, so nobody follows a redirect.
 pub(crate) const RESPONSE_HEADERS: [&str; 6] = [
@@ -26,7 +27,7 @@ pub(crate) const RESPONSE_HEADERS: [&str; 6] = [
 ];
 const GEMINI_VERSIONS: [&str; 4] = ["v1", "v1beta", "v1alpha", "v1beta1"];
 const VERTEX_VERSIONS: [&str; 2] = ["v1", "v1beta1"];
-/// How the URL of Gemini on Vertex AI ends. Interactions are beside it.
+/// The end of Gemini's URL on Vertex AI. The Interactions API is not below this suffix, but beside it.
 const VERTEX_PUBLISHER: &str = "/publishers/google";
 const GEMINI_METHODS: [&str; 3] = ["generateContent", "streamGenerateContent", "countTokens"];
 
@@ -47,13 +48,13 @@ impl Kind {
     }
 }
 
-/// A route, read from what follows the parent in an address.
+/// A route, parsed from the end of a proxy URL, such as `openai/v1/chat/completions`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Route<'a> {
     pub(crate) api: Api,
     pub(crate) kind: Kind,
     version: &'a str,
-    /// What follows the version; of `generateContent` only the method.
+    /// The path after the version. For `generateContent`, only the method.
     tail: &'a str,
     /// Only `generateContent` has the model in the path.
     pub(crate) model: Option<&'a str>,

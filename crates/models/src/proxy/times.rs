@@ -1,5 +1,5 @@
-//! Finds the dates and times in a text to which the clock rule may apply: `2026-03-01T09:30:15.25+01:00` and its
-//! shorter forms. Whether one of them was "now" is for the run to say.
+//! Finds the ISO dates and times in a prompt, such as `2026-03-01T09:30:15.25+01:00` and its shorter forms. A replayed
+//! request may match a recorded one that differs only in the current time. The run decides whether a time was "now".
 
 use std::ops::Range;
 
@@ -7,7 +7,7 @@ use crane_core::proxy::WrittenTime;
 use jiff::civil::Date;
 use jiff::tz::Offset;
 
-/// A date without a time counts only behind one of these.
+/// A date without a time counts only after one of these phrases.
 const TODAY: [&str; 2] = ["today", "current date"];
 /// Most characters between those words and the date.
 const TODAY_CHARS: usize = 30;
@@ -70,7 +70,7 @@ fn follows_today(before: &str) -> bool {
 struct Rest<'a>(&'a [u8]);
 
 impl Rest<'_> {
-    /// Reads something, or else nothing at all.
+    /// Runs the parser `read`, and consumes nothing if it fails.
     fn attempt<T>(&mut self, read: impl FnOnce(&mut Self) -> Option<T>) -> Option<T> {
         let mut copy = *self;
         let value = read(&mut copy)?;

@@ -1,4 +1,5 @@
-//! Where each wire has signed reasoning in a request, and what is left of the request without it.
+//! Finds and removes the signed reasoning blocks in a request, for each provider's format (*wire*). This is needed when
+//! a provider refuses earlier reasoning.
 
 use std::collections::HashSet;
 
@@ -35,8 +36,7 @@ fn is_reasoning(block: &Value) -> bool {
     )
 }
 
-/// Adds what a value says to a hash. That is the same with and without its reasoning, and wherever a client has put
-/// its marks for the cache.
+/// Adds a value's content to a hash. The result does not depend on reasoning blocks or on cache markers.
 pub(super) fn hash(before: u64, value: &Value) -> u64 {
     let is_content = |name: &str| {
         !(INCIDENTAL.iter().chain(&SIGNATURES).chain(&CARRIED)).any(|other| *other == name)
@@ -116,7 +116,8 @@ fn keep(items: &mut Value, is_kept: impl FnMut(&mut Value) -> bool) -> bool {
     })
 }
 
-/// The id of an item ties it to the reasoning before it, without which OpenAI refuses it.
+/// Removes the id of an item that follows removed reasoning. The id ties it to that reasoning, so OpenAI would refuse
+/// it.
 fn untie(item: &mut Value, is_stale: bool, is_behind_removed: &mut bool) {
     let is_answer = item["role"] == "assistant"
         || matches!(string(&item["type"]), "function_call" | "custom_tool_call");
@@ -142,7 +143,8 @@ fn unsign_chat(message: &mut Value) {
     }
 }
 
-/// A call needs some signature. Returns whether anything is left of the part.
+/// Removes the signature of a Gemini part. A call needs one, so it gets a placeholder. Returns whether anything is left
+/// of the part.
 fn unsign_part(part: &mut Value) -> bool {
     let is_call = part["functionCall"].is_object() || part["function_call"].is_object();
     let Some(members) = part.as_object_mut() else {

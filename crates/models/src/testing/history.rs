@@ -1,4 +1,4 @@
-//! The rules by which providers refuse a conversation.
+//! The checks by which the fake provider refuses a malformed conversation history, as real providers do.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -11,12 +11,12 @@ use crate::parts::Extra;
 use crate::wire::draft::{list, string};
 use crate::wire::gemini::FOREIGN_CALL;
 
-/// How the signatures of the asked model begin.
+/// The prefix of the signatures that the requested model puts on its reasoning.
 pub(super) fn signer(asked: &Asked) -> String {
     format!("signed:{}:{}:", asked.wire.as_str(), asked.model)
 }
 
-/// By the hash of a conversation: the model that has signed every answer to it, if there is one.
+/// Maps the hash of a conversation to the model that signed every answer to it, if there is one.
 #[derive(Default)]
 pub(super) struct Signed(HashMap<u64, Option<String>>);
 

@@ -1,4 +1,4 @@
-//! Reads the request of any wire into the neutral form.
+//! Parses a request to the fake provider, in any wire format, into the provider-neutral form.
 
 use crane_core::model::{
     Attachment, CallResult, ContentPart, Message, ModelRequest, Opaque, Reply, ToolCall, ToolOffer,

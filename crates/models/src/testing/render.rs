@@ -1,4 +1,4 @@
-//! A scripted answer or error in the form of each wire.
+//! Renders the fake provider's scripted answer or error in each wire format.
 
 use crane_core::model::{StopReason, TokenUsage};
 use serde_json::{Value, json};

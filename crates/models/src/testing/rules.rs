@@ -1,5 +1,5 @@
-//! The refusals of today's models, as their providers' libraries describe them. `table` lists them, and `checks` has
-//! what they look for in a request.
+//! The rules by which the fake provider refuses requests that today's real models refuse, as their providers' libraries
+//! describe them. `table` lists the rules, and `checks` has the tests that they apply to a request.
 
 mod checks;
 mod table;
@@ -50,7 +50,7 @@ impl Rule {
         rule.expect("the name of a rule")
     }
 
-    /// The words of the refusal, behind the place in the request that some begin with.
+    /// The text of the refusal, without the request position that some messages begin with.
     pub fn words(&self) -> &'static str {
         let rest = self.message.strip_prefix("messages.{place}.content.0: ");
         rest.unwrap_or(self.message)

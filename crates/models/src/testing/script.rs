@@ -1,4 +1,5 @@
-//! What the script of the fake provider gets and returns.
+//! The types for scripting the fake provider in tests: the request that a script gets (`Asked`), and the answer or
+//! fault that it returns (`Scripted`).
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -111,11 +112,11 @@ pub enum ProviderFault {
     HangUp,
     /// The response ends properly after the text and the calls, without the end of the answer.
     Cut,
-    /// The connection closes at that place.
+    /// The connection closes after the text and the calls.
     Reset,
-    /// An event at that place reports overload.
+    /// An event after the text and the calls reports overload.
     OverloadedInStream,
-    /// An event at that place is not JSON.
+    /// An event after the text and the calls is not JSON.
     Garbage,
     /// A whole answer, as one JSON document.
     NotStreamed,

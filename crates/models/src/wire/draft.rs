@@ -1,4 +1,5 @@
-//! An answer while it arrives, and access to JSON that accepts any shape.
+//! `Draft` accumulates a model's answer while its events arrive. The helpers here read JSON of any shape without
+//! failing.
 
 use std::collections::BTreeMap;
 
@@ -14,9 +15,9 @@ use crate::failure;
 pub(crate) struct Draft {
     /// The text that was streamed.
     pub(crate) text: String,
-    /// What came before it, on the wire `openai`.
+    /// The `<think>` block before the text, in the format `openai`.
     pub(crate) think: ThinkBlock,
-    /// Blocks, items, parts or calls in the form of the wire, by their place.
+    /// The blocks, items, parts or calls in the provider's own format, by their index.
     pub(crate) items: BTreeMap<u64, Value>,
     /// What else the wire remembers between events: an object, or null.
     pub(crate) notes: Value,
@@ -70,7 +71,8 @@ pub(crate) fn count(value: &Value) -> u64 {
     value.as_u64().unwrap_or(0)
 }
 
-/// The output of an answer, with what its provider counts only in the total, as some do with reasoning.
+/// The output tokens of an answer, including those that its provider counts only in the total, as some do with
+/// reasoning.
 pub(crate) fn output_within(total: &Value, input: u64, output: u64) -> u64 {
     output.max(count(total).saturating_sub(input))
 }

@@ -1,4 +1,5 @@
-//! Files in requests: which of them a wire takes, and the part that it has for each.
+//! Encodes the files in a model request: which types each provider's format (*wire*) accepts, and the JSON part for
+//! each.
 
 use std::borrow::Cow;
 use std::mem::take;

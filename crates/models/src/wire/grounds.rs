@@ -1,5 +1,5 @@
-//! Reads the reasoning and the sources of an answer from its events. Only the members that are named here are read, so
-//! signatures, encrypted content, quotations and the ids of files stay behind.
+//! Extracts the *grounds* of a model's answer from its events: its reasoning, and the sources that it cites. Only the
+//! members that are named here are read, so signatures, encrypted content, quotations and file ids are never passed on.
 
 use std::mem::{replace, take};
 
@@ -15,11 +15,11 @@ use crate::provider::Wire;
 #[derive(Debug, Default)]
 pub(crate) struct GroundsReader {
     grounds: Grounds,
-    /// The bytes of the reasoning that were handed out.
+    /// How many bytes of the reasoning `news` has returned so far.
     told: usize,
     /// The bytes that were read between `<think>` and `</think>`.
     thought: usize,
-    /// In which of its forms a server of the wire `openai` has sent its first reasoning.
+    /// Which of several reasoning fields a server with the format `openai` used first.
     form: Option<usize>,
     /// Whether the text has begun.
     is_later: bool,
@@ -68,12 +68,13 @@ impl GroundsReader {
     fn note_text(&mut self, draft: &Draft) {
         let has_text = !draft.text.is_empty() || draft.stop.is_some();
         if has_text && !replace(&mut self.is_later, true) && !self.grounds.reasoning.is_empty() {
-            // A filter holds back what may begin a secret. This releases that before the text is shown.
+            // The secret filter holds back text that may begin a secret. The newline flushes it before the answer is
+            // shown.
             self.grounds.reasoning.push('\n');
         }
     }
 
-    /// What the reasoning before the text has gained since the last call.
+    /// The reasoning before the text that was added since the last call.
     pub(crate) fn news(&mut self) -> &str {
         let all = &self.grounds.reasoning;
         &all[replace(&mut self.told, all.len())..]
@@ -81,7 +82,7 @@ impl GroundsReader {
 
     /// The grounds of the finished answer, if it has any.
     pub(crate) fn finish(mut self, reply: &Reply) -> Option<Grounds> {
-        // A block without its end has become the text.
+        // A `<think>` block that was never closed has become the text.
         if self.thought > 0 && reply.text.trim_start().starts_with("<think>") {
             self.grounds.reasoning.clear();
         }

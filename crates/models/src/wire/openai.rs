@@ -14,7 +14,8 @@ use crate::{failure, schema};
 
 /// Where servers put reasoning. Some refuse a turn with calls that comes back without it.
 const REASONING: [&str; 3] = ["reasoning_content", "reasoning", "reasoning_details"];
-/// Where the opaque parts have reasoning that came at the start of the text. It goes back to that place.
+/// The key under which the opaque parts keep reasoning that came at the start of the text. It is sent back in that
+/// position.
 const THINK: &str = "think";
 
 /// The ids of a conversation's calls as nine letters and digits, the only form that Mistral takes. They are
@@ -111,7 +112,7 @@ fn assistant(parts: Vec<Part>, ids: &mut CallIds) -> Value {
 
 pub(super) fn read(draft: &mut Draft, chunk: &Value) -> Result<(), ModelFailure> {
     draft.identify(&chunk["id"], &chunk["model"]);
-    // Groq has it in a field of its own if the request has no `stream_options`.
+    // Groq reports the usage in a field of its own if the request has no `stream_options`.
     add_usage(draft, &chunk["x_groq"]["usage"]);
     add_usage(draft, &chunk["usage"]);
     let choice = &chunk["choices"][0];

@@ -1,4 +1,4 @@
-//! The temperature and the reasoning of a request, as each wire has them.
+//! Writes a request's temperature and reasoning level in each provider's format.
 
 use crane_core::model::{ModelRequest, Reasoning};
 use serde_json::{Value, json};

@@ -13,10 +13,10 @@ pub(crate) struct ThinkBlock {
     place: Place,
 }
 
-/// Where the next piece belongs.
+/// The parser's state: where the next piece belongs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Place {
-    /// So many bytes of white space have come, and perhaps a part of the opening tag.
+    /// Before the block. This many bytes of white space have arrived, and perhaps part of the opening tag.
     Before(usize),
     Inside,
     /// In the white space behind the block.
@@ -68,7 +68,7 @@ impl ThinkBlock {
         }
     }
 
-    /// Reads what is held from this byte on as belonging to the next place.
+    /// Switches to the state `place`, and parses the held text again from the byte `from` on.
     fn move_on(&mut self, place: Place, from: usize, text: &mut String) {
         let rest = self.held.split_off(from);
         self.place = place;

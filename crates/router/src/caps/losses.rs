@@ -1,4 +1,5 @@
-//! Which nodes are alive, and when one last failed. Its calls may go on, and only an earlier owner knew of them.
+//! Tracks which other nodes are alive, and when one last failed. The owner of the caps (cluster-wide limits) needs
+//! this, because a failed node's calls may still be running, and only an earlier owner knew of them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,7 +18,7 @@ pub(super) struct Losses {
 }
 
 impl Losses {
-    /// Takes another look. Returns whether anything has changed.
+    /// Updates the list of living nodes. Returns whether it changed.
     pub(super) fn observe(&mut self, mut lives: Vec<NodeLife>) -> bool {
         let is_listed = |old: &NodeLife| {
             (lives.iter()).any(|life| life.node == old.node && life.generation == old.generation)

@@ -1,4 +1,5 @@
-//! The functions of the frontend that take or return the released types of tasks and declarations.
+//! The released methods of `WorkerFrontend`. They convert the released types of tasks and declarations, and call the
+//! internal methods.
 
 use std::sync::Arc;
 use std::time::Duration;

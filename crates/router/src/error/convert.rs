@@ -12,14 +12,13 @@ use serde_json::{Value, json};
 
 use super::{ErrorKind, RouteError};
 
-/// Seconds until a shard that moves may have arrived.
+/// The `Retry-After` for a shard that is moving, in seconds.
 const MOVE_SECONDS: u64 = 1;
-/// Seconds until disk space may have returned.
+/// The `Retry-After` for a full disk, in seconds.
 const SPACE_SECONDS: u64 = 10;
 
 impl RouteError {
-    /// The request is well-formed and not valid; all that is wrong with it, up to
-    /// [`limits::FINDINGS`].
+    /// The error for a well-formed but invalid request. It lists all problems, up to [`limits::FINDINGS`].
     pub fn invalid(findings: &[Finding]) -> Self {
         let detail = match findings {
             [] => "the request is not valid".to_owned(),

@@ -1,5 +1,6 @@
-//! The one call that a frontend keeps open to each other node while it has sessions. Once a second it carries the
-//! sessions that have changed, and it returns as soon as that node has hints.
+//! The long poll that a *frontend* (the node that workers poll) keeps open to each other node while it has worker
+//! sessions. Once a second, the call carries a *batch* of the sessions that changed. It returns as soon as that node
+//! has *hints*, which say that it has something for a session.
 
 use crane_actors::workers::messages::{SessionId, Taken, WorkerUpdate};
 use crane_actors::workers::relay::{Hint, Offers, RelayBatch};
@@ -9,7 +10,8 @@ use tokio::time::Instant;
 use super::WorkerFrontend;
 use super::calls::WorkCall;
 
-/// The batches to one node. However they end, all links to that node end with them, since hints may have been lost.
+/// The loop that sends batches to one node. However it ends, all sessions lose their links to that node, since hints
+/// may have been lost.
 struct Batches {
     frontend: WorkerFrontend,
     node: NodeName,
@@ -56,7 +58,8 @@ impl Batches {
         }
     }
 
-    /// Adds the sessions on which the node is behind, and returns whether all fit; `None` if it has no session.
+    /// Adds the sessions whose latest state the node lacks, and returns whether all fit; `None` if no session is linked
+    /// to it.
     fn collect(&self, updates: &mut Vec<WorkerUpdate>) -> Option<bool> {
         let mut sessions = self.frontend.sessions();
         sessions.prune();

@@ -1,4 +1,5 @@
-//! The calls of a frontend to other nodes, and how these respond. Both are JSON.
+//! The JSON calls between nodes on behalf of workers: what a *frontend* (the node that a worker polls) asks of the
+//! nodes that own the runs, and how those respond.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -39,10 +40,10 @@ pub(super) enum WorkCall {
     Dismiss(Dismissal),
     Enter(Entries),
     Stream(TaskTexts),
-    /// Only nodes that have promised hints get this and the following ones.
+    /// This call and the following ones go only to nodes that have promised to send hints about available tasks.
     Relay(RelayBatch),
     Take(Box<RelayedClaim>),
-    /// A request that is no poll, for the node that its session polls.
+    /// A worker's request that is not a poll, forwarded to the node that its session polls.
     Forward(Box<WorkerUpdate>),
     /// The validated input of a task. Earlier releases do not understand it.
     Validated(TaskToken, Json),
@@ -110,14 +111,14 @@ impl WorkerFrontend {
         }
     }
 
-    /// Calls all other nodes for something that may be lost.
+    /// Sends a best-effort call to all other nodes.
     pub(super) async fn call_all(&self, call: &WorkCall, deadline: Duration) {
         let calls = self.peers().into_iter();
         join_all(calls.map(|node| async move { self.call::<()>(&node, call, deadline).await }))
             .await;
     }
 
-    /// Calls a node for something that may be lost, without waiting for it.
+    /// Sends a best-effort call to a node, without waiting for it.
     pub(super) fn notify(&self, node: NodeName, call: WorkCall) {
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             let frontend = self.clone();

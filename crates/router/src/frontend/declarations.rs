@@ -1,4 +1,5 @@
-//! Declarations reach all nodes: at once those that can be called, and the others when nodes compare what they have.
+//! Replicates workers' tool declarations to all nodes. Reachable nodes get them at once, and the others when nodes
+//! compare their catalogs.
 
 use std::sync::Arc;
 
@@ -32,7 +33,7 @@ impl WorkerFrontend {
         Ok(hash)
     }
 
-    /// Declares a tool for a worker that takes no new runs: a tool that is declared only gets one more schema.
+    /// Declares a tool for a worker that takes no new runs. If the tool is declared already, this only adds a schema.
     ///
     /// # Errors
     /// As [`WorkerFrontend::define`].

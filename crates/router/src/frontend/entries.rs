@@ -1,4 +1,5 @@
-//! The entries of functions go to the nodes that have their runs, once: their workers repeat them.
+//! Routes *entries*, the messages in which workflow functions report their calls and results, to the nodes that own
+//! their runs. Each is tried only once, since workers resend them.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +12,8 @@ use super::WorkerFrontend;
 use super::calls::WorkCall;
 
 impl WorkerFrontend {
-    /// Has entries decided; one answer for each, in order. An entry whose run cannot be reached or written in time gets
-    /// `later`, and may have been stored or not.
+    /// Has the runs' owners decide these entries, and returns one answer for each, in order. An entry whose run cannot
+    /// be reached or written in time gets `later`, and may or may not have been stored.
     pub async fn enter(&self, sent: Entries) -> Vec<Answer> {
         let is_own = |entry: &Entry| self.owner_of(&entry.task).as_ref() == Some(self.me());
         let count = sent.entries.len();

@@ -1,4 +1,5 @@
-//! What a node does for workers while it cannot reach another node: heartbeats do not cross a partition.
+//! Protects workers' calls during a network partition. A worker's heartbeats do not cross the partition, so its silence
+//! does not mean that it died.
 
 use crane_actors::workers::messages::WorkerUpdate;
 use crane_core::ids::SHARD_COUNT;
@@ -23,7 +24,7 @@ impl WorkerFrontend {
         }
     }
 
-    /// Refuses a poll at a node that the others take for dead. They would not wait for its workers.
+    /// Refuses a poll if this node is cut off. The other nodes consider it dead, and would not wait for its workers.
     pub(super) fn check_contact(&self, update: &WorkerUpdate) -> Result<(), RouteError> {
         if update.wait.is_none() || self.service.has_lease() || !self.is_cut_off() {
             return Ok(());

@@ -1,4 +1,6 @@
-//! How a poll gets its tasks: it claims from the nodes that have some, in turn, and waits for hints in between.
+//! Fills a worker's long poll with tasks from all nodes. The poll *claims* tasks from the nodes that have some, in
+//! round-robin order, and waits in between. A *linked* node sends a *hint* when it has tasks. Any other node is
+//! *watched* with a call that waits for them.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -33,7 +35,7 @@ impl Drop for OpenPoll<'_> {
         if !self.is_answered {
             frontend.cut(&self.id);
         } else if self.update.is_anonymous {
-            // Otherwise the next poll follows at once.
+            // A worker with a session needs no such message, since its next poll follows at once.
             for node in frontend.peers() {
                 frontend.notify(node, WorkCall::Leave(self.id.clone(), false));
             }
@@ -72,7 +74,7 @@ impl<'a> OpenPoll<'a> {
         sessions.at(&self.id.session, self.id.number).map(with)
     }
 
-    /// Waits for tasks of any node. Those that have responded without promising hints are watched, like this one.
+    /// Waits for tasks from any node. This node, and the nodes that responded without promising hints, are watched.
     pub(super) async fn wait(
         &mut self,
         replies: &Replies,
@@ -150,8 +152,8 @@ impl<'a> OpenPoll<'a> {
         is_over || !claimed.tasks.is_empty() || !claimed.stop.is_empty() || !claimed.news.is_empty()
     }
 
-    /// Puts the nodes into the order of their turns, and returns the kind of worker that shares these turns. Workers
-    /// of other tools count apart, or two of them that alternate would each meet only every other node.
+    /// Puts the nodes into round-robin order, and returns the kind of worker that shares this rotation. Workers with
+    /// other tools rotate separately, or two of them that alternate would each meet only every other node.
     fn take_turn(&self, nodes: &mut [(NodeName, bool)]) -> u8 {
         let mut hasher = DefaultHasher::new();
         for served in self.update.tools.iter().flatten() {
@@ -170,8 +172,8 @@ impl<'a> OpenPoll<'a> {
         kind
     }
 
-    /// With tenants, the part of the free slots for the first of so many nodes. Each node is fair only by itself, so
-    /// one that filled all slots would keep the tenants of the others waiting.
+    /// With tenants, the share of the free slots that the next of `nodes` nodes may fill. Each node is fair only among
+    /// its own tenants, so one that filled all slots would keep those of the others waiting.
     fn share(&self, nodes: usize) -> Option<Taken> {
         if nodes < 2 || !self.frontend.service.has_tenants() {
             return None;
@@ -185,7 +187,8 @@ impl<'a> OpenPoll<'a> {
         })
     }
 
-    /// Adds what a watched node has. Returns whether its response was lost; the next poll then gets its tasks again.
+    /// Claims tasks from a watched node. Returns whether its response was lost; the next poll then gets those tasks
+    /// again.
     async fn claim(&mut self, node: &NodeName, most: Option<Taken>) -> bool {
         let (frontend, id, taken) = (self.frontend, &self.id, self.claimed.taken());
         let more: Option<ClaimReply> = if node == frontend.me() {
@@ -215,7 +218,7 @@ impl<'a> OpenPoll<'a> {
         let Some(mut update) = update.flatten() else {
             return false;
         };
-        // The node has had it since the link was made, and each batch repeats it.
+        // The node has known the code version since the link was made, and each batch repeats it.
         update.code_version = None;
         let call = WorkCall::Take(Box::new(RelayedClaim {
             update,
@@ -237,7 +240,8 @@ impl<'a> OpenPoll<'a> {
 
     fn add(&mut self, node: &NodeName, mut more: ClaimReply) {
         if !more.tasks.is_empty() {
-            // A run's new owner may not have been told of a task that the earlier one has given out. Now it knows.
+            // A run's new owner may not know that the previous owner gave out a task, so drop those that the worker
+            // has.
             let mut new = BTreeSet::from_iter(more.tasks.iter().map(|task| task.task.clone()));
             let taken = self.claimed.tasks.iter().map(|task| &task.task);
             for held in self.update.holding.iter().flatten().chain(taken) {
@@ -287,7 +291,7 @@ impl WorkerFrontend {
         let call = WorkCall::Watch(id.clone(), wait);
         let has_offer = self.call(node, &call, wait + limits::UPDATE_WAIT).await == Some(true);
         if !has_offer {
-            // Not at once, or a node that keeps failing would make the worker ask without a pause.
+            // Pause first, or a node that keeps failing would make the worker poll in a tight loop.
             sleep(limits::UPDATE_WAIT).await;
         }
         (node, has_offer)

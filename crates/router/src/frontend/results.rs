@@ -1,4 +1,5 @@
-//! What concerns single tasks goes to the nodes that have their runs, again and again while a shard moves.
+//! Routes a worker's requests about single tasks (results, inputs and input validation) to the nodes that own their
+//! runs, and retries while a shard moves.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,6 +1,9 @@
-//! What a frontend remembers of the sessions that poll it, and what each other node knows of them. Nothing here waits.
+//! The state that a *frontend* (the node that workers poll) keeps for each worker session, including what each other
+//! node knows of it. Those nodes get changed sessions in a *batch* once a second, and send back *hints* when they have
+//! tasks to claim. Nothing here blocks.
 //!
-//! All of it may be forgotten at any time: a node to which a session has no [`Link`] gets its next request in full.
+//! All of it may be forgotten at any time: a node to which a session has no [`Link`] gets the session's next request in
+//! full.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -20,11 +23,11 @@ pub(super) type Owners<'a> = &'a dyn Fn(ShardId) -> Option<NodeName>;
 /// Another node that knows a session, and sends hints for it.
 #[derive(Debug, Default)]
 pub(super) struct Link {
-    /// What a claim there would get.
+    /// What that node has for the session, according to its hints.
     pub(super) offers: Offers,
-    /// Whether the next request goes there at once.
+    /// Whether the session's next request must go to that node at once, instead of with a batch.
     pub(super) is_concerned: bool,
-    /// Whether the next batch has to carry the session.
+    /// Whether that node's view of the session is outdated, so that the next batch must carry it.
     pub(super) is_behind: bool,
 }
 
@@ -33,9 +36,10 @@ pub(super) struct Link {
 pub(super) struct Session {
     /// Its last poll, with what later requests have changed.
     poll: WorkerUpdate,
-    /// What the last of these requests holds. It may have crossed the poll, so it only adds to that.
+    /// The tasks that the worker holds according to its last request that was not a poll. That request may have crossed
+    /// the poll, so these only add to the poll's list.
     named: Vec<TaskToken>,
-    /// The tasks that it was told to stop, and may still name.
+    /// The tasks that the worker was told to stop, and may still list as held.
     stopped: HashSet<TaskToken>,
     /// The tasks that its last poll has taken, each with the node that gave it.
     pub(super) given: Vec<(NodeName, TaskToken)>,
@@ -75,7 +79,7 @@ impl Session {
         self.poll.number
     }
 
-    /// Goes on with a later poll.
+    /// Replaces the session's poll with a later one.
     fn renew(&mut self, poll: &WorkerUpdate, heartbeat: Duration) {
         let earlier = std::mem::replace(self, Self::new(poll, heartbeat));
         let (old, new) = (earlier.poll, &mut self.poll);
@@ -108,7 +112,7 @@ impl Session {
         }
     }
 
-    /// Adds a request that is no poll.
+    /// Merges a request that is not a poll into the session.
     pub(super) fn merge(&mut self, update: &WorkerUpdate) {
         let poll = &mut self.poll;
         let mut serves_others = poll.workflow_slots.is_none() && update.workflow_slots.is_some();
@@ -143,7 +147,7 @@ impl Session {
         self.stopped.retain(|task| !ended.contains(task));
     }
 
-    /// Its poll is answered with so many tasks.
+    /// Closes the poll, and subtracts the tasks that it took from the free slots.
     pub(super) fn answer(&mut self, taken: Taken) {
         let poll = &mut self.poll;
         poll.slots = poll.slots.map(|slots| slots.saturating_sub(taken.tools));
@@ -156,7 +160,7 @@ impl Session {
         }
     }
 
-    /// Notes that the other nodes are behind.
+    /// Marks the session as outdated at all linked nodes. With `is_urgent`, its next request goes to them at once.
     fn mark(&mut self, is_urgent: bool) {
         for link in self.links.values_mut() {
             link.is_behind = true;
@@ -164,7 +168,7 @@ impl Session {
         }
     }
 
-    /// Its free slots beside what its poll has taken.
+    /// The free slots that remain after the poll has taken `taken`.
     pub(super) fn room(&self, taken: Taken) -> Taken {
         room(&self.poll, taken)
     }
@@ -175,7 +179,7 @@ impl Session {
         offers.notices || offers.tools && room.tools > 0 || offers.functions && room.functions > 0
     }
 
-    /// Follows the response of a node to a relayed poll. Without one, the link is broken.
+    /// Updates the link to a node from its response to a relayed poll. Without a response, the link is removed.
     pub(super) fn follow(&mut self, node: &NodeName, reply: Option<&UpdateReply>) {
         let Some((reply, relay)) = reply.and_then(|reply| Some((reply, reply.relay?))) else {
             self.links.remove(node);
@@ -196,7 +200,7 @@ impl Session {
         }
     }
 
-    /// Its present state for a node, without the tasks of other nodes.
+    /// The session's current state as an update for `node`, without the tasks that other nodes own.
     pub(super) fn relay_to(&mut self, node: &NodeName, owners: Owners<'_>) -> WorkerUpdate {
         if let Some(link) = self.links.get_mut(node) {
             link.is_behind = false;
@@ -209,7 +213,7 @@ impl Session {
             other.is_none()
         };
         let poll = &self.poll;
-        // A node that has taken a run over may hear of the poll only after that has got the run's task.
+        // Include the tasks just given: a run's new owner may hear of the poll only after the poll got the run's task.
         let given = self.given.iter().map(|(_, task)| task);
         let mut held = Vec::from_iter(
             poll.holding
@@ -246,7 +250,7 @@ impl Session {
         }
     }
 
-    /// About how much it adds to a batch, in names of tasks and tools.
+    /// The approximate size of the session in a batch, counted in names of tasks and tools.
     pub(super) fn size(&self) -> usize {
         let poll = &self.poll;
         let (held, tools) = (poll.holding.as_ref(), poll.tools.as_ref());
@@ -269,7 +273,7 @@ pub(super) fn room(poll: &WorkerUpdate, taken: Taken) -> Taken {
 #[derive(Debug, Default)]
 pub(super) struct Sessions {
     pub(super) by_id: HashMap<SessionId, Session>,
-    /// The nodes to which a task sends batches.
+    /// The nodes for which a background task is sending batches.
     pub(super) relaying: HashSet<NodeName>,
     /// The node that has served last, for each kind of worker.
     pub(super) turns: HashMap<u8, NodeName>,

@@ -1,4 +1,5 @@
-//! The text of tasks goes to the nodes that have their runs, once: their workers repeat it.
+//! Routes the text that workers stream from their tasks to the nodes that own the runs. Each piece is tried only once,
+//! since workers resend it.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,6 @@
-//! Which other nodes learn of a request at once. All others get its session with their next batch.
+//! Decides which other nodes get a worker's request at once, and sends it to them. All others get the worker's session
+//! with the next *batch*, which this node sends once a second. A session has a *link* to each node that knows it and
+//! sends *hints* when it has tasks for it.
 
 use std::collections::HashSet;
 
@@ -11,7 +13,7 @@ use super::calls::WorkCall;
 use super::{Replies, WorkerFrontend};
 
 impl WorkerFrontend {
-    /// Leaves a request that is no poll to the node that its session polls, which knows who needs it.
+    /// Forwards a request that is not a poll to the node that its session polls, which knows which nodes need it.
     pub(super) async fn forward(&self, update: &WorkerUpdate) -> Option<(NodeName, UpdateReply)> {
         if update.wait.is_some() || update.is_closing || update.is_anonymous {
             return None;
@@ -24,7 +26,7 @@ impl WorkerFrontend {
         Some((node, reply?))
     }
 
-    /// Carries out a request that was forwarded, and sums the responses up; `None` if its session is not here.
+    /// Carries out a forwarded request, and merges the nodes' responses; `None` if its session does not poll this node.
     pub(super) async fn take_forwarded(&self, mut update: WorkerUpdate) -> Option<UpdateReply> {
         let (node, _) = self.service.frontend_of(&update.session)?;
         if node != *self.me() {
@@ -48,7 +50,7 @@ impl WorkerFrontend {
         update: &mut WorkerUpdate,
     ) -> Result<Option<UpdateReply>, crane_store::Error> {
         let is_remembered = self.sessions().by_id.contains_key(&update.session);
-        // The other nodes send their hints to wherever the worker has polled in between.
+        // If the worker polled another node in between, the hints now go there, so drop the outdated session.
         if is_remembered
             && let Some((node, _)) = self.service.frontend_of(&update.session)
             && node != *self.me()
@@ -60,7 +62,7 @@ impl WorkerFrontend {
         Ok(own)
     }
 
-    /// Follows a request that another node sends to all, and that may change the slots of a poll here.
+    /// Applies a request that another node broadcast, since it may change the free slots of a poll here.
     pub(super) fn overhear(&self, update: &WorkerUpdate) {
         if update.wait.is_none() {
             self.sessions().note(update, limits::TASK_LEASE);
@@ -115,7 +117,7 @@ impl WorkerFrontend {
         let is_poll = update.wait.is_some();
         let addressed = peers.into_iter().filter_map(|node| {
             let Some(link) = session.links.get(&node) else {
-                // An earlier version ignores the mark, so it never gets a link, and gets every request.
+                // An earlier version ignores `relay`, so it never gets a link, and gets every request.
                 let relay = is_poll.then(Relay::default);
                 let update = update.clone();
                 return Some((node, WorkerUpdate { relay, ..update }));
@@ -133,7 +135,7 @@ impl WorkerFrontend {
         addressed.collect()
     }
 
-    /// Follows the response of a node to a relayed poll.
+    /// Updates a session from a node's response to a relayed poll, and starts sending batches to that node if needed.
     pub(super) fn follow(&self, poll: &PollId, node: &NodeName, reply: Option<&UpdateReply>) {
         let is_overtaken =
             |reply: &&UpdateReply| reply.relay.is_some_and(|relay| relay.is_overtaken);

@@ -1,4 +1,4 @@
-//! Messages between parents and children, at the node of their receiver.
+//! Delivers messages between runs, such as a parent and its child, on the node that owns the receiving run.
 
 use crane_core::{RunId, RunStatus};
 use serde::Serialize;
@@ -26,7 +26,7 @@ impl Local {
     }
 }
 
-/// A response that another run reads, and no user; only its text counts.
+/// Builds a response for another run instead of a user. Only its `text` is meaningful.
 fn for_program(value: &impl Serialize) -> Response {
     match serde_json::to_vec(value) {
         Ok(text) => Response::Run(RenderedRun {

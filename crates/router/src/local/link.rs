@@ -1,11 +1,12 @@
-//! Links: the runtime makes sure that the token is its own, for each request anew.
+//! Handles the links through which a person answers a waiting run. The runtime validates the link's token on every
+//! request.
 
 use super::{Answered, Local};
 use crate::error::RouteError;
 use crate::protocol::{LinkRequest, RenderedRun, Response};
 
 impl Local {
-    /// What a link leads to, after what was sent through it.
+    /// Applies the answer, if the request has one, and returns what the link then shows.
     pub(super) async fn link(&self, link: &LinkRequest) -> Answered {
         let view = match &link.answer {
             None => match self.runtime.linked(&link.token).await {

@@ -1,4 +1,5 @@
-//! Finds the calls of a run and its children that may have had an effect, and refuses to repeat them unasked.
+//! Finds the at-most-once calls of a run and its children that may already have had an effect. A guarded retry that
+//! would make such a call again is refused, unless the caller names the call.
 
 use crane_actors::Runtime;
 use crane_core::run::{Repetition, RetryOptions};
@@ -19,11 +20,12 @@ pub struct PossibleEffect {
     pub step: Address,
     /// How the call ended.
     pub error: String,
-    /// The step of the run that is repeated: the call itself, or the step with its child run.
+    /// The step of the top run through which the call is repeated: the call itself, or the step that started the child
+    /// run.
     pub via: Address,
 }
 
-/// What a walk down from a run has found, and the children that it has yet to read.
+/// The state of a walk over a run's descendants: the calls found so far, and the children that are still to be read.
 #[derive(Default)]
 struct Walk {
     found: Vec<PossibleEffect>,
@@ -73,13 +75,13 @@ pub(crate) async fn find(
                 walk.visit(&child, how, Some(&via));
             }
         }
-        // Runs in memory are read without a pause.
+        // Reading runs from memory never yields, so let other tasks run.
         tokio::task::yield_now().await;
     }
     Ok(walk.found)
 }
 
-/// Refuses a repetition that would make such a call again, unless `options` name it.
+/// Refuses a repetition that would repeat a call which may have had an effect, unless `options` name that call.
 pub(crate) async fn guard(
     runtime: &Runtime,
     id: RunId,

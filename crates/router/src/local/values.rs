@@ -13,7 +13,7 @@ use crate::protocol::{PayloadQuery, Response, RunValue, StepQuery, View};
 use crate::render;
 
 impl Local {
-    /// The run, with the values that the budget admits.
+    /// Renders the run, with as many of its values as fit into the budget.
     pub(super) async fn rendered(
         &self,
         run: &mut Run,
@@ -32,7 +32,7 @@ impl Local {
         Ok(self.response(run, created, render::run(run, node.as_str())))
     }
 
-    /// The run in one of its views.
+    /// Renders the run in the given `View`.
     pub(super) async fn rendered_as(
         &self,
         run: &mut Run,
@@ -65,7 +65,7 @@ impl Local {
         Ok(self.response(run, created, written.map(|()| text)))
     }
 
-    /// A page of its steps.
+    /// Renders a page of the run's steps.
     pub(super) async fn steps(
         &self,
         mut run: Run,
@@ -80,7 +80,7 @@ impl Local {
         Ok(self.response(&run, false, render::steps(&run, &steps)))
     }
 
-    /// The conversation of one of its steps.
+    /// Renders the model conversation of one step.
     async fn conversation(
         &self,
         mut run: Run,
@@ -125,7 +125,7 @@ impl Local {
             .map(|wires| wires.conversation(&exchanges)))
     }
 
-    /// A piece of one of its values.
+    /// Returns one byte range (a *piece*) of an input, an output or the result, for a download.
     pub(super) async fn piece(
         &self,
         run: Run,
@@ -144,7 +144,7 @@ impl Local {
             _ => matches!(query.value, RunValue::StepInput(_)),
         };
         let piece = match may_hide {
-            // Credentials can only be found in the whole of it, so that it is one piece.
+            // Credentials can only be found and hidden in the complete value, so it is sent as one piece.
             true => {
                 let input = payloads.whole_to_send(value).await?;
                 payloads

@@ -1,4 +1,5 @@
-//! Bulk actions: selects the runs once, submits the run that changes them, and applies the action to each.
+//! Bulk actions, which cancel, retry or otherwise change all runs that match a filter. The runs are selected once, and
+//! a run of Crane's own then applies the action to each of them.
 
 mod answers;
 
@@ -28,11 +29,11 @@ use crate::routing::Routing;
 pub struct BulkOrder {
     /// What is done to each run.
     pub action: BulkAction,
-    /// The conditions that stores know.
+    /// The conditions that the store can evaluate.
     pub filter: Filter,
-    /// The others.
+    /// The remaining conditions, which are checked by reading each run.
     pub search: Search,
-    /// Both as the user wrote them.
+    /// The filter and the search as the user wrote them.
     pub written: Value,
     /// The idempotency key of the request.
     pub key: Option<String>,
@@ -66,7 +67,8 @@ impl Router {
             lineage,
             ..Filter::default()
         });
-        // Nearly every run is neither retrying nor paused, and has no unknown outcome, no warning and no failed undo.
+        // These conditions hardly narrow the selection when they are false: nearly every run is neither retrying nor
+        // paused, and has no unknown outcome, no warning and no failed undo.
         let is_wide = Criteria {
             retrying: search.retrying.filter(|is_retrying| *is_retrying),
             paused: search.paused.filter(|is_paused| *is_paused),
@@ -92,7 +94,8 @@ impl Router {
         let list = |page| self.list_as_shown(filter.clone(), page);
         let (mut pages, mut selected) = (pages(None, limits::BULK_PAGE, list), Vec::new());
         while let Some(listed) = pages.try_next().await? {
-            // Most runs in doubt may be those of an older version, and do not match.
+            // The total says little here: most runs that the store lists as in doubt may come from an older version,
+            // and not match.
             if !filter.in_doubt {
                 check(listed.total)?;
             }
@@ -134,7 +137,7 @@ impl Router {
         while tokio::time::Instant::now() < until
             && let Some(read) = reads.next().await
         {
-            // Runs in memory are read without a pause.
+            // Reading runs from memory never yields, so let other tasks run.
             tokio::task::yield_now().await;
             let Ok(summary) = read else { continue };
             unread -= 1;
@@ -174,7 +177,8 @@ impl Router {
         let selected = self.select_with_status(&order).await?;
         let (runs, first) = pending_first(order.action, selected);
         let count = runs.len();
-        // The first request with this key has changed what matches.
+        // When a request is repeated, the count can differ because the first request with this key already changed the
+        // runs.
         let is_repeat = match order.key.as_ref().filter(|_| count != expect) {
             Some(key) => {
                 let keyed = submit::Request {
@@ -223,7 +227,7 @@ fn pending_first(
     (runs.into_iter().map(|(run, _)| run).collect(), first)
 }
 
-/// An event that a run has got since it was selected.
+/// An event that was added to a run after the run was selected.
 #[derive(Deserialize)]
 struct Later {
     r#type: String,
@@ -233,8 +237,8 @@ struct Later {
 }
 
 impl Routing {
-    /// Applies an action to a run, unless that was done behind the event `seen`. So a batch can be repeated after a
-    /// crash, and a run that has failed again is not retried twice.
+    /// Applies an action to a run, unless it was already applied after the event `seen`. A batch can therefore be
+    /// repeated after a crash, and a run that failed again is not retried twice.
     pub(crate) async fn apply_once(
         &self,
         action: BulkAction,
@@ -287,7 +291,7 @@ impl Routing {
         let until = tokio::time::Instant::now() + limits::BULK_SLOT_WAIT;
         while !self.events_after(id, seen).await?.iter().any(is_done) {
             match run_of(id, Box::pin(self.send(id, &request)).await?) {
-                // The runs that were retried before have all slots.
+                // The runs that were retried earlier occupy all slots, so wait for one.
                 Err(error)
                     if error.kind == ErrorKind::TooMany && tokio::time::Instant::now() < until =>
                 {

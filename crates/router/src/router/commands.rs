@@ -60,7 +60,8 @@ impl Router {
         self.command(id, control.into(), by).await
     }
 
-    /// Clears the rewind of a run, and of its children at any depth. Repeating it is harmless.
+    /// Clears the rewind mark, which the restore of a backup leaves, from a run and all its descendants. Repeating it
+    /// is harmless.
     ///
     /// # Errors
     /// As [`Router::signal`].
@@ -81,7 +82,7 @@ impl Router {
                 }
                 match clear(child).await {
                     Err(error) if error.kind != ErrorKind::Conflict => return Err(error),
-                    // It has just ended, or is not rewound.
+                    // The child has just ended, or is not rewound.
                     Ok(_) | Err(_) => parents.push(child),
                 }
             }

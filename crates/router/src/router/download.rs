@@ -1,4 +1,5 @@
-//! Downloads of inputs and outputs: a piece is read when the client has taken the one before.
+//! Downloads of a run's inputs, outputs and conversations. A large value is read piece by piece, each only after the
+//! client has consumed the previous one.
 
 use bytes::Bytes;
 use crane_actors::conversations::with_earlier;
@@ -12,7 +13,7 @@ use crate::error::{ErrorKind, RouteError};
 use crate::protocol::{PayloadQuery, Request, RunValue};
 
 impl Router {
-    /// The conversation of an `llm` or `agent` step, behind those that it continues.
+    /// The conversation of an `llm` or `agent` step, preceded by the earlier conversations that it continues.
     ///
     /// # Errors
     /// The errors of [`Router::load`], or there is no such run or step.

@@ -12,7 +12,7 @@ use crate::error::{ErrorKind, RouteError};
 use crate::protocol::{By, Wait};
 
 impl Router {
-    /// Submits the job that erases an ended run, with all that were made from it. `wait` as in
+    /// Submits the job that erases an ended run, and all runs that were derived from it. `wait` as in
     /// [`Router::route_submit`].
     ///
     /// # Errors
@@ -98,7 +98,7 @@ impl Router {
         let subject = Subject::Tenant(name.to_owned());
         let started = self.start_erasure(subject, Some(job), by, wait).await;
         if started.is_err() {
-            // If the job exists after all, its first turn refuses the tenant's runs again.
+            // If the job was created despite the error, its first turn blocks the tenant's runs again.
             Box::pin(self.runtime.withdraw_erasure(name, job)).await;
         }
         started

@@ -1,4 +1,4 @@
-//! Evaluations: selects the cases once, and submits the run that replays them.
+//! Starts evaluations: selects the recorded runs to replay (the *cases*) once, and submits the run that replays them.
 
 use std::collections::BTreeSet;
 
@@ -18,23 +18,24 @@ use crate::protocol::Wait;
 /// Which runs become cases.
 #[derive(Clone, Debug)]
 pub enum CaseSelection {
-    /// These.
+    /// The runs with these ids.
     Runs(Vec<RunId>),
     /// The runs that match. Only completed runs count, unless the filter has a status.
     Matching {
-        /// The conditions that stores know.
+        /// The conditions that the store can evaluate.
         filter: Box<Filter>,
-        /// The others.
+        /// The remaining conditions, which are checked by reading each run.
         search: Box<Search>,
-        /// Only so many of the newest.
+        /// Limits the selection to this many of the newest runs.
         last: Option<usize>,
     },
-    /// For a rehearsal: the open runs among those, with their open children.
+    /// The unfinished runs in the inner selection, with their unfinished children. A *rehearsal* replays them to test
+    /// new code before it is deployed.
     Open(Box<CaseSelection>),
 }
 
 impl Router {
-    /// The sources of the cases of an evaluation.
+    /// The ids of the runs that an evaluation replays as its cases.
     ///
     /// # Errors
     /// There are too many, or a run that is named cannot be replayed; the store is unavailable.
@@ -133,7 +134,7 @@ impl Router {
                 false => vec![RunStatus::Completed],
             };
         }
-        // A deployment meets child runs like any others.
+        // A deployment affects open child runs as much as top-level ones.
         if are_open && filter.lineage == Lineage::TopLevel {
             filter.lineage = Lineage::Any;
         }
@@ -175,7 +176,8 @@ impl Router {
         }
     }
 
-    /// A rehearsal of no runs passes, so a misspelled name would open its gate.
+    /// Refuses a name that no plan, workflow or run has. A rehearsal of zero runs passes, so a misspelled name would
+    /// let a deployment through unchecked.
     async fn check_plan_name(&self, name: &str) -> Result<(), RouteError> {
         let filter = Filter {
             plan: Some(name.to_owned()),

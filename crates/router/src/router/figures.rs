@@ -1,4 +1,5 @@
-//! The figures of a selection of runs. The store computes them; a search first finds the runs, within its bounds.
+//! Computes statistics (*figures*) over a selection of runs. The store does the computation. If the selection includes
+//! a search, a bounded scan first finds the matching runs.
 
 use crane_core::limits;
 use crane_core::run::view::Search;
@@ -9,8 +10,8 @@ use super::Router;
 use crate::error::RouteError;
 
 impl Router {
-    /// The figures of the runs that match `query` and `search`, and whether the search has stopped before its end, so
-    /// that they cover only the newest runs.
+    /// The statistics of the runs that match `query` and `search`. Also returns whether the search stopped early, in
+    /// which case they cover only the newest runs.
     ///
     /// # Errors
     /// When the store fails.

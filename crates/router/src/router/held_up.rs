@@ -1,4 +1,4 @@
-//! Lists by the status that readers see.
+//! Corrects lists that filter by `running` or `waiting`, so that they agree with the status that readers see.
 //!
 //! A run whose calls all wait for workers is `waiting`, but for the first seconds only its node knows that: in the
 //! store it is `running`. A list of just one of these two statuses moves such runs to where they belong.
@@ -53,7 +53,8 @@ impl Router {
         Ok(listed)
     }
 
-    /// The runs that the store has on the wrong side of this filter.
+    /// The runs that the store still has as `running` although they are waiting, if the filter selects only one of
+    /// these two statuses.
     async fn misplaced(&self, filter: &Filter) -> Result<Vec<ListedRun>, RouteError> {
         let wants = |status| filter.statuses.contains(&status);
         if wants(RunStatus::Running) == wants(RunStatus::Waiting) {

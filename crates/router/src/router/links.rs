@@ -1,5 +1,5 @@
-//! Links under which a run is answered: any node takes the request, and the node that has the run makes sure
-//! that the link is valid.
+//! Links through which a person views and answers a waiting run. Any node accepts the request, and the run's owner
+//! validates the link.
 
 use crane_actors::links::{LinkAnswer, run_of};
 use crane_core::run::view::LinkView;

@@ -28,12 +28,12 @@ use crate::render;
 use crate::reports::Reports;
 
 impl Router {
-    /// What the nodes of the cluster know of themselves.
+    /// Returns the handle that collects reports from the nodes of the cluster.
     pub fn reports(&self) -> Reports {
         Reports::new(self.runtime.clone(), self.routing.clone())
     }
 
-    /// The way to the node that owns the caps.
+    /// Returns the link to the node that manages the cluster-wide limits (*caps*).
     pub fn caps(&self) -> crate::caps::CapLink {
         self.reports().caps()
     }
@@ -215,7 +215,7 @@ impl Router {
         }
         let search = &Criteria::from(search);
         let needs_total = !filter.skips_total;
-        // A search counts for itself.
+        // The search computes its own total, so the store need not count.
         let filter = Filter {
             skips_total: true,
             ..narrowed(filter, search)
@@ -245,7 +245,8 @@ impl Router {
         if is_lookup || filter.lineage != Lineage::Any {
             return Ok(runs);
         }
-        // Stores list child runs only together with Crane's own, such as replays.
+        // The store can list child runs only together with Crane's internal runs, such as replays, so those are removed
+        // here.
         let mut ordinary = Vec::new();
         for run in runs {
             if Box::pin(self.is_ordinary_with(run.id, &[])).await? {

@@ -1,4 +1,5 @@
-//! Which calls that may have had an effect a fork, a bulk retry or a repeat of undos would make again.
+//! Finds the at-most-once calls that may already have had an effect, and that a fork, a bulk retry or a repeat of undos
+//! would make again.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -40,8 +41,8 @@ impl Router {
         .await
     }
 
-    /// The calls that the fork with this preview may make again, besides its unknown outcomes. Like these, they count if
-    /// their outermost step calls anything.
+    /// The calls with a possible effect that the previewed fork may make again, apart from the unknown outcomes that
+    /// the preview already lists. As with those, a call counts if its outermost step would call anything in the fork.
     ///
     /// # Errors
     /// When the store fails.
@@ -63,8 +64,8 @@ impl Router {
         Ok(calls)
     }
 
-    /// The first such call of each of these runs that a retry would make again. The work is bounded like that of a
-    /// search, so it also returns how many runs it has not read.
+    /// For each of these runs, the first call with a possible effect that a retry would make again. The work is bounded
+    /// like that of a search, so this also returns how many runs were not read.
     pub async fn retried_effects(&self, runs: Vec<RunId>) -> (Vec<PossibleEffect>, usize) {
         let (until, mut unread, mut found) =
             (Instant::now() + limits::SEARCH_TIME, runs.len(), Vec::new());
@@ -74,7 +75,7 @@ impl Router {
         while Instant::now() < until
             && let Some(read) = reads.next().await
         {
-            // Runs in memory are read without a pause.
+            // Reading runs from memory never yields, so let other tasks run.
             tokio::task::yield_now().await;
             if let Ok(calls) = read {
                 unread -= 1;

@@ -1,4 +1,5 @@
-//! Commands of a caller who may not repeat, settle or hide an effect.
+//! Guards the commands of a restricted caller, such as one that is bound to a tenant. Such a caller may not repeat,
+//! settle or hide an *uncertain* call, which is one that may or may not have had its effect.
 //!
 //! ```text
 //!   this node: read the run and its children ── an uncertain call ──> forbidden
@@ -52,7 +53,8 @@ impl Router {
         }
     }
 
-    /// Checks that neither a run nor a child at any depth has an uncertain call. Returns what keeps that true.
+    /// Checks that neither a run nor any descendant has an uncertain call. Returns the precondition under which that
+    /// still holds when the owner applies a command.
     ///
     /// # Errors
     /// Forbidden if one has; there is no such run, or the store fails.
@@ -63,7 +65,7 @@ impl Router {
         Ok(Precondition::certain(&run))
     }
 
-    /// Checks a run for a command with this hazard.
+    /// Checks that a command with this `hazard` is safe for the run, and returns the precondition to send with it.
     async fn precondition(&self, id: RunId, hazard: Hazard) -> Result<Precondition, RouteError> {
         let run = self.read_for_check(id).await?;
         if hazard == Hazard::HastensLookUp {
@@ -74,8 +76,8 @@ impl Router {
             };
         }
         let open_child = self.check_family(&run).await?;
-        // A parent passes the command on to its children, possibly much later. If a child had a round of its own
-        // meanwhile, the parent would repeat calls that no check has seen.
+        // A parent passes the command on to its children, possibly much later. If a child were retried by itself in the
+        // meantime, the parent would repeat calls that no check has seen.
         if run.status().is_reopenable() {
             let open = match open_child {
                 Some(child) => Some(child),
@@ -109,13 +111,13 @@ impl Router {
                 unread.extend(checked_children(top.id, &child)?);
                 open = open.or((!child.status().is_ended()).then_some(child.id));
             }
-            // Runs in memory are read without a pause.
+            // Reading runs from memory never yields, so let other tasks run.
             tokio::task::yield_now().await;
         }
         Ok(open)
     }
 
-    /// The nearest run above this one that was opened again and has not ended since.
+    /// The nearest ancestor of `run` that was reopened and has not ended since.
     async fn reopened_ancestor(&self, run: &Run) -> Result<Option<RunId>, RouteError> {
         let parent_of = |run: &Run| run.parent().map(|order| order.parent);
         let mut next = parent_of(run);

@@ -1,4 +1,5 @@
-//! The summaries of runs: from their digests where the store has those, and otherwise from their events.
+//! Returns the summaries of runs, which have no payloads. A summary comes from the run's precomputed *digest* if the
+//! store has one, and otherwise from the run's events.
 
 use bytes::Bytes;
 use crane_core::RunId;
@@ -37,9 +38,10 @@ impl Router {
         Ok(run_of(id, response)?.map(|run| run.text))
     }
 
-    /// The summary of a run if it matches, and otherwise no bytes; `None` if the run has no digest.
+    /// The summary from the run's digest if the run matches `search`, and empty bytes if it does not; `None` if the run
+    /// has no digest.
     pub(super) async fn digested(&self, id: RunId, search: &Criteria) -> Option<Bytes> {
-        // Digests in memory are read without a pause, and callers read thousands.
+        // Reading digests from memory never yields, and callers read thousands, so let other tasks run.
         tokio::task::consume_budget().await;
         let digest = self.runtime.digest(id).await?;
         match digest.meets(search) {

@@ -1,4 +1,4 @@
-//! The waits of all runs that somebody can end, page by page.
+//! Lists, across all runs and page by page, the open waits that can be answered from outside, such as approvals.
 //!
 //! ```text
 //!   runs with such waits, newest first ──> the waits of each
@@ -31,13 +31,13 @@ pub struct WaitQuery {
     pub kinds: Vec<WaitKind>,
     /// Only waits of runs with all of these labels.
     pub labels: Vec<(String, String)>,
-    /// How many at most.
+    /// The largest number of waits to return.
     pub limit: usize,
-    /// Only what follows this place in the list.
+    /// Only waits that follow this position in the list.
     pub before: Option<WaitPosition>,
 }
 
-/// The place of a wait in the list. Users get it as a text that only has to be sent back.
+/// The position of a wait in the list. Users get it as an opaque cursor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WaitPosition {
     run: Position,
@@ -49,17 +49,17 @@ pub struct WaitPosition {
 pub struct WaitPage {
     /// The waits as JSON: those of the newest run first, and of a run in the order of its steps.
     pub waits: Vec<Box<RawValue>>,
-    /// The place of the last one, if others follow.
+    /// The position of the last wait, if more follow.
     pub next: Option<WaitPosition>,
 }
 
 impl WaitPosition {
-    /// The place of this step of the run at `run`.
+    /// The position of the wait of `step`, in the run at the position `run`.
     pub fn new(run: Position, step: Address) -> Self {
         Self { run, step }
     }
 
-    /// The place of its run, and its step.
+    /// The position of the wait's run, and the address of its step.
     pub fn parts(&self) -> (Position, &Address) {
         (self.run, &self.step)
     }
@@ -95,7 +95,7 @@ struct Filling {
     kinds: Vec<WaitKind>,
     /// If set, only ordinary runs with these labels count.
     within: Option<Vec<(String, String)>>,
-    /// One more than the page has, which shows whether others follow.
+    /// The page size plus one. The extra wait shows whether another page follows.
     most: usize,
     waits: Vec<(Position, Box<RawValue>)>,
 }
@@ -184,7 +184,8 @@ impl Router {
         filling.page()
     }
 
-    /// Adds the open waits of a run, or those behind a step. A run that cannot be read hides no other.
+    /// Adds the open waits of a run, or only those after a given step. A run that cannot be read does not hide the
+    /// others.
     async fn add_waits(
         &self,
         run: Position,
@@ -214,7 +215,7 @@ impl Router {
                     .extend(waits.into_iter().map(|wait| (run, wait)));
                 return Ok(());
             }
-            // Its retention has ended meanwhile.
+            // Retention removed the run in the meantime.
             Ok(None) => return Ok(()),
             Err(error) => error,
         };

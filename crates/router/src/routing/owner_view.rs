@@ -1,6 +1,7 @@
-//! Reads of a run whose calls wait. The journal has only the first reason for which a task waits, and nothing of breakers
-//! and rates as they are now, so other nodes ask the owner. They ask once and briefly: the stored run is a valid
-//! response, too. A bulk action cannot rely on it, so it asks again and waits longer.
+//! Asks a run's owner for up-to-date wait reasons when another node reads a run with waiting calls. The journal has
+//! only the first reason for which a task waits, and not the current state of breakers and rate limits. A normal read
+//! asks once and briefly, since the stored run is also a valid response. A bulk action cannot rely on the stored run,
+//! so it asks again and waits longer.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -43,7 +44,7 @@ pub(super) fn may_differ(request: &Request, stored: &Response) -> bool {
     };
     let shows_steps = match request {
         Request::Inspect(view) => match &**view {
-            // Without bytes, the run has failed another condition.
+            // An empty response means that the run failed another condition of the search.
             Inspection::Match(search) => {
                 !search.waiting_for.is_empty() && !rendered.text.is_empty()
             }

@@ -1,4 +1,5 @@
-//! The bodies of requests between nodes, as JSON. They only grow: a new field has a default.
+//! The JSON bodies of requests between nodes. To stay compatible with earlier versions, fields are only added, and each
+//! new field has a default.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,7 +47,7 @@ pub(super) struct SubmitBody<'a> {
     pub(super) view: View,
 }
 
-/// Any command. Those that earlier versions know are sent with the bodies below.
+/// The body for any command. Commands that earlier versions know are sent with the specific bodies below instead.
 #[derive(Serialize, Deserialize)]
 pub(super) struct CommandBody<'a> {
     pub(super) command: Cow<'a, RunCommand>,

@@ -33,14 +33,15 @@ pub(crate) fn encode(owner: &NodeName, message: &envelope::Request) -> envelope:
     body.push(0);
     body.extend(&message.body);
     envelope::Request {
-        // A request that waits must not take the place of a short one on the relay either.
+        // Keep the `WAITS` bit, so that a long poll does not use up the capacity for short requests on the relay
+        // either.
         kind: RELAY | (message.kind & WAITS),
         body,
         ..*message
     }
 }
 
-/// The owner, and the request for it.
+/// Decodes the name of the owner, and the request to send to it.
 pub(crate) fn decode(
     message: &envelope::Request,
 ) -> Result<(NodeName, envelope::Request), NotUnderstood> {
@@ -61,7 +62,7 @@ pub(crate) fn decode(
     Ok((NodeName::new(owner), request))
 }
 
-/// The relay's reply for that of the owner, which is `None` if nothing was sent to it.
+/// Wraps the owner's reply as the relay's reply. `reply` is `None` if nothing was sent to the owner.
 pub(crate) fn encode_reply(reply: Option<Reply>) -> Reply {
     let (mut bytes, code) = match reply {
         Some(Reply::Done(bytes)) => (bytes, DONE),
@@ -73,7 +74,7 @@ pub(crate) fn encode_reply(reply: Option<Reply>) -> Reply {
     Reply::Done(bytes)
 }
 
-/// The owner's reply in that of the relay; `None` if nothing was sent to the owner.
+/// Unwraps the owner's reply from the relay's reply; `None` if nothing was sent to the owner.
 pub(crate) fn decode_reply(reply: Reply) -> Option<Reply> {
     let mut bytes = match reply {
         Reply::Done(bytes) => bytes,

@@ -1,4 +1,4 @@
-//! Requests to other nodes as bytes, and back.
+//! Encodes and decodes the requests about runs that nodes send to each other.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -19,8 +19,8 @@ use super::bodies::{
 use super::{NotUnderstood, VERSION, versioned};
 use crate::protocol::{After, By, FamilyMessage, Form, NewRun, Request, View, Wait};
 
-/// The kinds of request; 1 is ownership's, and [`super::WORK`], [`super::REPORT`] and [`super::RELAY`] are taken.
-/// Earlier versions used 21 to 23 and 33, which must not get another meaning.
+/// The message kinds of requests. Shard ownership uses 1, and [`super::WORK`], [`super::REPORT`] and [`super::RELAY`]
+/// are taken too. Earlier versions used 21 to 23 and 33, which must not get another meaning.
 mod kind {
     use crane_cluster::gateway::envelope::WAITS;
 
@@ -42,12 +42,13 @@ mod kind {
     pub(super) const NEWS: u16 = WAITS | EVENTS;
     /// A submission that waits for the run's end.
     pub(super) const SUBMIT_AND_WAIT: u16 = WAITS | SUBMIT;
-    /// A submission with terms. Earlier versions would ignore those in the body, and start the run at once.
+    /// A submission that has `terms`. It has its own kind because earlier versions would ignore the terms in the body,
+    /// and start the run at once.
     pub(super) const SUBMIT_ON_TERMS: u16 = 35;
     pub(super) const SUBMIT_ON_TERMS_AND_WAIT: u16 = WAITS | SUBMIT_ON_TERMS;
 }
 
-/// A question about `run`; deadline, epoch and hops are the caller's to add.
+/// Encodes a request about `run`. The caller adds the deadline, the epoch and the hop count.
 pub(crate) fn encode(run: RunId, request: &Request) -> envelope::Request {
     let (kind, body) = match request {
         Request::Submit(new) => {
@@ -62,7 +63,7 @@ pub(crate) fn encode(run: RunId, request: &Request) -> envelope::Request {
         Request::Load(budget) if *budget == ValueBudget::default() => (kind::LOAD, vec![VERSION]),
         Request::Load(budget) => (kind::LOAD, json(budget)),
         Request::Summarize => (kind::SUMMARIZE, vec![VERSION]),
-        // Earlier versions read no more than the version of it, and return the summary.
+        // Earlier versions read only the version byte of this body, and return the summary.
         Request::Outcome => (kind::SUMMARIZE, json(&View::Outcome)),
         Request::Command(command, by) => encode_command(command, by),
         Request::CommandIf(precondition, command, by) => {
@@ -125,8 +126,8 @@ fn trace_of(request: &Request) -> Option<Trace> {
     })
 }
 
-/// A command that earlier versions know keeps the message that they understand. Any other has the general one, which
-/// they refuse without doing anything.
+/// Encodes a command. One that earlier versions know uses the message that they understand. Any other uses the general
+/// message, which they refuse without doing anything.
 fn encode_command(command: &RunCommand, by: &By) -> (u16, Vec<u8>) {
     let control = |control| (kind::ORDER, json(&OrderBody::Control(control, by.clone())));
     match command {
@@ -161,7 +162,7 @@ fn command_if(precondition: Option<Precondition>, command: &RunCommand, by: &By)
     (kind::COMMAND, json(&body))
 }
 
-/// Earlier versions read no more than the version of it.
+/// The body of a cancellation. Earlier versions read only its version byte.
 fn cancel(by: &By) -> Vec<u8> {
     match by {
         None => vec![VERSION],
@@ -170,7 +171,7 @@ fn cancel(by: &By) -> Vec<u8> {
 }
 
 fn retry(options: &RetryOptions, by: &By) -> Vec<u8> {
-    // As earlier versions sent it, and understand it.
+    // Use the form that earlier versions send and understand.
     if *options == RetryOptions::default() && by.is_none() {
         return vec![VERSION];
     }
@@ -347,7 +348,7 @@ impl Request {
                 order: None,
                 terms: body.terms,
             },
-            // The node that waits for this response has its own limit of time.
+            // The requesting node enforces its own timeout.
             wait: (body.wait_ms > 0).then(|| {
                 let at_most = Duration::from_millis(body.wait_ms);
                 Wait::new(at_most, std::future::pending())
@@ -360,8 +361,8 @@ impl Request {
 
 fn json(body: &impl Serialize) -> Vec<u8> {
     let mut bytes = vec![VERSION];
-    // Memory is the only sink, and every key is a text, so that this cannot fail; were it to, the
-    // body is cut short, which no node understands.
+    // This cannot fail, since it writes to memory and every key is a string. If it did, the body would be truncated,
+    // and no node would accept it.
     if let Err(error) = serde_json::to_writer(&mut bytes, body) {
         tracing::error!(%error, "a question cannot be written");
     }

@@ -1,4 +1,4 @@
-//! Answers.
+//! Encodes and decodes the responses that nodes send to each other's requests about runs.
 
 use bytes::Bytes;
 use crane_core::{RunStatus, Seq};
@@ -15,7 +15,7 @@ mod code {
     pub(super) const REFUSED: u8 = 3;
 }
 
-/// An answer about a run.
+/// Encodes a response for another node.
 pub(crate) fn encode_response(response: &Response) -> Vec<u8> {
     match response {
         Response::Run(rendered) => {
@@ -48,7 +48,7 @@ pub(crate) fn encode_response(response: &Response) -> Vec<u8> {
     }
 }
 
-/// An answer about a run.
+/// Decodes the response of another node.
 pub(crate) fn decode_response(bytes: Vec<u8>) -> Result<Response, NotUnderstood> {
     let bytes = Bytes::from(bytes);
     let mut rest = Reader(versioned(&bytes)?);
@@ -92,7 +92,7 @@ fn status(number: u8) -> Result<RunStatus, NotUnderstood> {
 
 fn with_json(code: u8, value: &impl Serialize) -> Vec<u8> {
     let mut bytes = vec![VERSION, code];
-    // Memory is the only sink, and every key is a text: this cannot fail.
+    // This cannot fail, since it writes to memory and every key is a string.
     if let Err(error) = serde_json::to_writer(&mut bytes, value) {
         tracing::error!(%error, "an answer cannot be written");
     }
@@ -107,7 +107,7 @@ fn unknown(code: u8) -> NotUnderstood {
     NotUnderstood::new(format!("answer {code} is not known"))
 }
 
-/// Takes fields off the front.
+/// Reads fields one by one from the front of a byte slice.
 struct Reader<'a>(&'a [u8]);
 
 impl Reader<'_> {

@@ -1,4 +1,5 @@
-//! What surrounds every request: one layer, since each one is cloned and boxed for every request.
+//! The middleware around every request: request id, access control, connection limits, parameter checks, time limit and
+//! metrics. It is a single layer, since each layer is cloned and boxed for every request.
 //!
 //! ```text
 //!   request ──> id ──> access (auth.rs) ──> room (room.rs) ──> known parameters (query.rs) ──> handler, in time
@@ -105,7 +106,7 @@ impl Route {
 }
 
 impl Middleware {
-    /// The rules of this configuration for the routes of the document.
+    /// Builds the middleware from the configuration, for the routes of the OpenAPI document.
     pub(super) fn new(config: &ApiConfig, document: &OpenApi, api: Option<Api>) -> Self {
         measure::describe();
         let routes = document.paths.paths.iter().map(|(path, item)| {
@@ -115,11 +116,11 @@ impl Middleware {
                 parameters: match path.as_str() {
                     // Mail services, chats and the senders of webhooks add parameters of their own.
                     links::ROUTE | follow_links::ROUTE | hooks::ROUTE => Parameters::default(),
-                    // So do the clients of providers; the proxy drops those that it does not know.
+                    // The clients of model providers add parameters too. The proxy drops those that it does not know.
                     proxy::DOCUMENTED => Parameters::default(),
                     _ => Parameters::of(item),
                 },
-                // The model proxy needs no token either, but serves workers.
+                // The model proxy needs no token either, but its callers are workers, so they do not count as guests.
                 is_public: roles::is_public(path) && path != proxy::DOCUMENTED,
             };
             let matched = match path.as_str() {
@@ -151,13 +152,13 @@ impl Rules {
         Arc::clone(route.unwrap_or(&self.unmatched))
     }
 
-    /// How long a request may take: one that waits for its run, a plan or tasks has that wait on top.
+    /// The time limit of a request. One that waits for its run, a plan or tasks gets that wait in addition.
     fn allowed(&self, request: &Request) -> Duration {
         let path = request.uri().path().strip_prefix(crane_api_types::BASE);
         let checks_model = request.method() == Method::POST
             && path.is_some_and(|path| path.starts_with("/models/") && path.ends_with("/checks"));
         if checks_model || proxy::address(request.uri().path()).is_some() {
-            // It waits for its model like any step, and has the timeout of that model.
+            // A proxied request waits for its model like any step, under that model's timeout.
             return limits::LONGEST_DURATION;
         }
         let query = request.uri().query();
@@ -171,7 +172,7 @@ impl Rules {
         }
     }
 
-    /// Whose memory large bodies take.
+    /// The runtime whose memory budget large bodies count against.
     fn runtime(&self) -> Option<&Runtime> {
         self.api.as_ref().map(|api| api.node.runtime())
     }
@@ -236,7 +237,8 @@ impl Rules {
         ))
     }
 
-    /// The part of the check of access that may wait. Returns what the response is subject to.
+    /// The part of the access check that may wait. Returns the token's expiry and, for a bound caller, the filter and
+    /// the permits that apply to the response.
     async fn admit(
         &self,
         checked: Checked,
@@ -249,7 +251,7 @@ impl Rules {
             Checked::Admitted(admitted) => Ok(admitted),
             Checked::Unverified(token) => token.verify(api.issuers()).await,
         };
-        // The details of health are those of all tenants.
+        // The details of health cover all tenants, so only an unbound caller is identified to the handler.
         let is_unbound = admitted
             .as_ref()
             .is_ok_and(|admitted| admitted.bound.is_none());
@@ -339,14 +341,15 @@ where
             match checked {
                 Checked::Anonymous => {}
                 Checked::Admitted(admitted) if admitted.bound.is_none() => {
-                    // A node without tokens admits every request.
+                    // A node without tokens admits every request, so a public route must not be marked as the
+                    // installation's own.
                     if !is_public {
                         room::note_own(request.extensions());
                     }
                     expiry = admitted.enter(request.extensions_mut());
                 }
                 Checked::Admitted(_) | Checked::Unverified(_) => {
-                    // The one that is ready goes with the request.
+                    // The service that was polled to readiness goes with the request, and its clone stays here.
                     let spare = self.inner.clone();
                     let inner = std::mem::replace(&mut self.inner, spare);
                     let (rules, parameters) = (Arc::clone(&rules), parameters(&request));
@@ -375,8 +378,8 @@ where
 /// The response of a handler in the making.
 type Handling<F> = Either<BoxFuture<'static, Response>, InTime<F>>;
 
-/// Nothing behind this layer can log a token. At the model proxy, the header has a client's key for its provider,
-/// and in a chat it has the pass.
+/// Hides the `Authorization` header, so that nothing behind this layer can log a token. At the model proxy the header
+/// has a client's key for its provider, and in a chat it has the pass.
 fn hide_authorization(request: &mut Request) {
     let path = request.uri().path();
     if proxy::address(path).is_none() && !path.starts_with(passes::PATH) {

@@ -1,4 +1,4 @@
-//! What the handlers share: the node, its limits, and where it is in its life.
+//! `Api`, the state that all handlers share: the node, its limits, and its lifecycle phase.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -48,11 +48,11 @@ pub struct Parts {
     pub node: Node,
     /// What the node calls itself in a run's `node`.
     pub name: String,
-    /// Its bounds.
+    /// The node's limits.
     pub limits: Limits,
-    /// Who may come in, from where, and for how long.
+    /// The API's settings, such as tokens, origins and timeouts.
     pub config: ApiConfig,
-    /// Where it is in its life.
+    /// The node's lifecycle phase.
     pub life: Life,
 }
 
@@ -84,7 +84,7 @@ impl Api {
     /// A wait for the end of a run, which is over early when this node stops.
     pub(super) fn wait(&self, at_most: Duration) -> Wait {
         let phase = match self.node.router().runs_move() {
-            // Another node continues the run, and this one learns of its end.
+            // Another node continues the run while this one drains, so callers can wait until this node closes.
             true => Phase::Closing,
             false => Phase::Draining,
         };

@@ -1,4 +1,4 @@
-//! Where a node listens for others, and where they reach it.
+//! Resolves the address on which a node listens for other nodes, and the address that it advertises to them.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 
@@ -40,7 +40,7 @@ pub(super) async fn find(config: &ClusterConfig) -> Result<Addresses, StartError
     })
 }
 
-/// A port of this machine that is free for both.
+/// Finds a local port that is free for both UDP and TCP.
 fn free_port() -> std::io::Result<SocketAddr> {
     let mut tries = 0;
     loop {
@@ -54,7 +54,7 @@ fn free_port() -> std::io::Result<SocketAddr> {
     }
 }
 
-/// An address behind `name`, of the family of `listen` if there is one.
+/// Resolves `name`, and prefers an address of the same IP family as `listen`.
 async fn resolve(name: &str, listen: SocketAddr) -> Result<SocketAddr, StartError> {
     let begun = Instant::now();
     loop {

@@ -1,4 +1,5 @@
-//! Requests of other nodes, by whose business they are.
+//! Dispatches the requests of other nodes by their kind. Messages about shard ownership and the order to drain are
+//! handled here, and the rest is passed on.
 
 use std::sync::Arc;
 
@@ -11,12 +12,12 @@ use futures_util::future::BoxFuture;
 use super::link::Link;
 use crate::life::{Life, Phase};
 
-/// The order to drain.
+/// The message kind of the order to drain.
 pub(super) const DRAIN: u16 = 2;
-/// Kinds of requests from here on are not the cluster's own.
+/// Message kinds from this number on do not belong to the cluster itself.
 const FIRST_FREE_KIND: u16 = 16;
 
-/// Takes what is the cluster's own and hands the rest on.
+/// Handles the cluster's own requests, and passes all others to `rest`.
 pub(super) struct Switch {
     pub(super) link: Arc<Link>,
     pub(super) life: Life,

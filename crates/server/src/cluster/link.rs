@@ -1,5 +1,6 @@
-//! The link between the runtime and ownership: cheap, usable from any thread, and also while ownership
-//! is being started again.
+//! Connects the runtime with *ownership*, the task that decides which shards this node has. The runtime reads how long
+//! its lease lasts, and reports its writes. The link is cheap, works from any thread, and stays valid while ownership
+//! restarts.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{OnceLock, PoisonError, RwLock};
@@ -15,10 +16,10 @@ use tokio::time::Instant;
 /// Carries events to ownership, and the time left of the lease to the runtime.
 #[derive(Debug, Default)]
 pub struct Link {
-    /// Steps may start until then, in nanoseconds since the machine was started.
+    /// The time until which steps may start, in nanoseconds since the machine booted.
     until: AtomicU64,
     ownership: RwLock<Option<Ownership>>,
-    /// Changes with each ownership that is started.
+    /// Changes each time that ownership is started.
     started: watch::Sender<u64>,
     drain_by: OnceLock<Instant>,
 }
@@ -47,7 +48,7 @@ impl Link {
         self.send(Event::JournalWrite { ok });
     }
 
-    /// Sends an event to ownership, if there is any.
+    /// Sends an event to ownership, if that has been started.
     pub(super) fn send(&self, event: Event) {
         if let Some(ownership) = self.ownership() {
             ownership.send(event);
@@ -74,11 +75,12 @@ impl Link {
         Some(standing.borrow().clone())
     }
 
-    /// Waits until the node is in `phase`, across restarts of ownership; returns at once without one.
+    /// Waits until the node is in `phase`, across restarts of ownership. Returns at once if ownership was never
+    /// started.
     pub(super) async fn reached(&self, phase: Phase) {
         let mut started = self.started.subscribe();
         loop {
-            // Before it looks, so that one that is started in between is not missed.
+            // Mark this before reading `ownership`, so that a restart in between is not missed.
             started.mark_unchanged();
             let Some(ownership) = self.ownership() else {
                 return;
@@ -90,7 +92,8 @@ impl Link {
                     if is_reached {
                         return;
                     }
-                    // That one has ended before it; the next one gets the order to drain as well.
+                    // This instance of ownership ended before it reached the phase. The next one also gets the order to
+                    // drain.
                     let _ = started.changed().await;
                 }
                 _ = started.changed() => {}

@@ -10,7 +10,7 @@ use crane_core::{Epoch, NodeName};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-/// How long a message is tried: later it would be out of date.
+/// How long delivery of a message is attempted. After that the message would be out of date.
 const DEADLINE: Duration = Duration::from_secs(1);
 
 /// Sends through the sessions of the gateway.

@@ -1,4 +1,4 @@
-//! What one node orders another to do.
+//! Sends an operator's command to another node, such as the order to drain.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ const ORDER: Duration = Duration::from_secs(5);
 /// Why an order did not reach its node.
 #[derive(Debug, thiserror::Error)]
 pub enum OrderError {
-    /// Nobody is called that.
+    /// No node has this name.
     #[error("there is no node {0} in the cluster")]
     Unknown(NodeName),
     /// It is down, or has left.
@@ -23,9 +23,9 @@ pub enum OrderError {
     /// It did not answer, or not as expected.
     #[error("node {node} was not reached: {reason}")]
     NotReached {
-        /// Which.
+        /// The node's name.
         node: NodeName,
-        /// Why.
+        /// Why it was not reached.
         reason: String,
     },
 }

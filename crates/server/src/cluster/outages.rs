@@ -1,4 +1,4 @@
-//! What is wrong with the cluster as this node sees it, and since when: for health, readiness and the metrics.
+//! Tracks which problems this node sees in the cluster and for how long, for health, readiness and the metrics.
 //!
 //! A takeover leaves shards without an owner for a moment, and that must not take the other nodes out of the load
 //! balancer. So a node stays ready unless it keeps losing its lease, or cannot reach most shards for a long time.
@@ -11,9 +11,9 @@ use crane_core::ids::SHARD_COUNT;
 use crane_core::{Generation, NodeName, limits};
 use tokio::time::Instant;
 
-/// The number of leases within which a takeover is complete, with a margin.
+/// The number of lease periods within which a takeover is complete, with a margin.
 const TAKEOVER_LEASES: u32 = 4;
-/// The number of leases for which a node is not ready after a repeated loss.
+/// The number of lease periods for which a node is not ready after it repeatedly lost its lease.
 const PROBATION_LEASES: u32 = 2;
 
 /// The cluster at one moment.
@@ -41,7 +41,7 @@ impl Since {
     }
 }
 
-/// What the observations so far add up to.
+/// The history of outages, accumulated from the observations so far.
 #[derive(Debug, Default)]
 pub(super) struct Outages {
     last: Observation,
@@ -59,7 +59,7 @@ impl Outages {
         }
         self.some_unowned.note(seen.unowned > 0);
         let is_most = 2 * seen.unowned > usize::from(SHARD_COUNT);
-        // Without a lease it can take no shards, so the time for a takeover begins with the next one.
+        // A node without a lease can take no shards, so the time allowed for a takeover starts with its next lease.
         self.most_unowned.note(is_most && seen.generation.is_some());
         for node in seen.unreachable.keys() {
             self.links_down.entry(node.clone()).or_default();

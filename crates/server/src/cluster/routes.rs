@@ -1,5 +1,5 @@
-//! The shard table as requests use it: as ownership has read it, with the changes that other nodes have
-//! reported since.
+//! The cached table of shard owners by which requests are routed. It is the table that ownership last read from the
+//! store, plus the changes that other nodes have reported since.
 
 use std::sync::{PoisonError, RwLock};
 
@@ -33,7 +33,7 @@ impl Routes {
         }
         let mut changed = false;
         for (row, read) in rows.iter_mut().zip(read) {
-            // In the same epoch the table knows best.
+            // Within the same epoch, the store's table overrides what other nodes reported.
             if row.epoch <= read.epoch && row != read {
                 row.clone_from(read);
                 changed = true;

@@ -1,4 +1,4 @@
-//! From an address to a working node of a cluster, in order.
+//! Starts the parts of a cluster node in order: first gossip, then the gateway and shard ownership.
 
 use std::fmt;
 use std::sync::Arc;
@@ -27,10 +27,11 @@ use super::{Cluster, Inner, StoreKind};
 use crate::config::{ClusterConfig, ClusterTls};
 use crate::life::Life;
 
-/// The DNS name in the certificate of each node, by which nodes know their own.
+/// The DNS name in the certificate of each node, by which nodes recognize each other.
 const CERTIFICATE_NAME: &str = "crane";
 
-/// How long a node without gossip or gateway stays: others do not reach its shards.
+/// How long gossip or the gateway may fail to start before the node leaves, since others cannot reach its shards
+/// without them.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 const GOSSIP: Supervised = Supervised {
@@ -41,20 +42,20 @@ const GATEWAY: Supervised = Supervised {
     name: "the gateway",
     patience: Some(PATIENCE),
 };
-/// It does not start while the store is unavailable. The node stays then, for as long as that takes.
+/// Ownership cannot start while the store is unavailable. The node keeps trying for as long as that lasts.
 const OWNERSHIP: Supervised = Supervised {
     name: "ownership",
     patience: None,
 };
 
-/// What a node joins with.
+/// The options with which a node joins a cluster.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Its name.
     pub node: NodeName,
-    /// Which life of it; higher at each start.
+    /// The node's incarnation number, which is higher at each start.
     pub generation: Generation,
-    /// What it has in common with others.
+    /// The kind of store that the nodes share.
     pub store: StoreKind,
     /// The id of the common store, which no other store has.
     pub identity: String,
@@ -70,28 +71,28 @@ pub struct Options {
     pub drain_timeout: Duration,
 }
 
-/// What ownership works with.
+/// The parts of the node that shard ownership works with.
 #[derive(Clone)]
 pub struct Shared {
     /// The store.
     pub store: Arc<dyn Leases>,
     /// The runtime.
     pub host: Arc<dyn RunHost>,
-    /// What the runtime has open.
+    /// Returns the shards that the runtime has open, with their epochs.
     pub owned: Arc<dyn Fn() -> Vec<Fence> + Send + Sync>,
 }
 
 /// The TCP port of `cluster.listen`, which a replicated store needs before the cluster is formed.
 #[derive(Debug)]
 pub struct Port {
-    /// Its listener, and the way to other nodes.
+    /// The port's listener, which also connects to other nodes.
     pub streams: Arc<Streams>,
     /// Host and port at which other nodes reach it.
     pub address: String,
 }
 
 impl Port {
-    /// Listens on it.
+    /// Binds the port.
     ///
     /// # Errors
     /// As [`Cluster::form`].
@@ -107,8 +108,8 @@ impl Port {
 }
 
 impl Options {
-    /// By what nodes of this cluster know each other: nodes with another store are
-    /// strangers, though their id be the same. Together they would accept a run twice.
+    /// The string by which the nodes of this cluster recognize each other. It includes the store's identity, so nodes
+    /// with another store are ignored even if they have the same cluster id. Together they could accept a run twice.
     fn domain(&self) -> String {
         let (id, mode) = (&self.config.id, self.store.as_str());
         format!("{id} {mode} {}", self.identity)
@@ -124,10 +125,10 @@ impl fmt::Debug for Shared {
 /// Why a node did not join.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The system has no port.
+    /// No free port was found.
     #[error("there is no free port for the cluster: {0}")]
     Port(std::io::Error),
-    /// Nobody knows where the node is.
+    /// The advertised host name cannot be resolved.
     #[error("cluster.advertise is {name}, which is not found: {error}")]
     Advertise {
         /// The name.
@@ -135,19 +136,19 @@ pub enum StartError {
         /// The error of the resolver.
         error: String,
     },
-    /// The secrets do not do.
+    /// The cluster's secrets are not usable.
     #[error(transparent)]
     Secret(#[from] secret::Error),
-    /// The certificates do not do.
+    /// The cluster's certificates are not usable.
     #[error(transparent)]
     Tls(#[from] gateway::tls::Error),
     /// The port of the cluster is taken.
     #[error(transparent)]
     Listen(#[from] streams::Error),
-    /// Gossip.
+    /// Gossip did not start.
     #[error(transparent)]
     Gossip(#[from] gossip::Error),
-    /// The gateway.
+    /// The gateway did not start.
     #[error(transparent)]
     Gateway(#[from] gateway::Error),
 }
@@ -176,7 +177,7 @@ fn secrets(config: &ClusterConfig, addresses: &Addresses) -> Result<Secrets, sec
 fn boot_id() -> String {
     let mut bytes = [0; 8];
     if getrandom::fill(&mut bytes).is_err() {
-        // Without the system's random numbers, two lives on this machine differ in this.
+        // Without random numbers, the process id tells two incarnations on this machine apart.
         bytes = u64::from(std::process::id()).to_be_bytes();
     }
     format!("{:016x}", u64::from_be_bytes(bytes))
@@ -246,7 +247,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Does `work`, which is gossip's; `alive` goes with the last of it.
+    /// Runs and supervises the gossip task `work`. `alive` is dropped when gossip has ended for good.
     fn keep_gossiping(
         &self,
         options: gossip::Options,

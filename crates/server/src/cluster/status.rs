@@ -15,7 +15,7 @@ use super::{Cluster, StoreKind};
 pub struct Status {
     /// Id of the cluster.
     pub id: String,
-    /// What its nodes have in common.
+    /// The kind of store that the nodes share.
     pub store: StoreKind,
     /// The node that reports it.
     pub me: NodeName,
@@ -30,13 +30,13 @@ pub struct Status {
 pub struct MemberStatus {
     /// Its name.
     pub node: NodeName,
-    /// How it looks.
+    /// Whether gossip considers the node alive.
     pub liveness: Liveness,
-    /// Where it is in its life, as it publishes it.
+    /// The lifecycle phase that the node publishes.
     pub phase: Phase,
     /// The generation of its lease.
     pub generation: Option<Generation>,
-    /// Shards that it owns in this life, as far as is known.
+    /// How many shards the node's current incarnation owns, as far as is known.
     pub shards: usize,
     /// Whether this node has a session with it.
     pub connected: bool,
@@ -49,11 +49,11 @@ pub struct MemberStatus {
 /// A shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShardStatus {
-    /// Which.
+    /// The shard's id.
     pub shard: ShardId,
     /// Who owns it.
     pub owner: Option<Owner>,
-    /// In which epoch.
+    /// The shard's ownership epoch.
     pub epoch: Epoch,
 }
 

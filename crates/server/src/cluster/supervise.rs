@@ -45,7 +45,7 @@ pub(super) struct Supervised {
 }
 
 impl Supervised {
-    /// Runs `work`, and each time it ends the work that `again` makes, while `wanted` returns true.
+    /// Runs `work`. Each time it ends, runs the replacement that `again` creates, for as long as `wanted` returns true.
     pub(super) async fn keep_going<F>(
         self,
         health: &TaskHealth,

@@ -1,4 +1,4 @@
-//! The cluster of this node, as the router sees it.
+//! Implements the router's trait `ClusterView` for this node's `Cluster`.
 
 use crane_cluster::Owner;
 use crane_cluster::gateway::CallError;

@@ -46,7 +46,8 @@ impl Cluster {
         let members = known.members.iter();
         let is_unowned = |place: &Place| match place {
             Place::Local(_) => false,
-            // A node that has started during a partition has never heard of the others. A standby never does.
+            // A node that started during a partition has never heard of the others, so their shards count as unowned.
+            // That does not apply to a standby, which never hears of others.
             Place::Remote { node, .. } => {
                 self.0.options.config.listen.is_some()
                     && known.members.iter().all(|member| member.node != *node)
@@ -75,7 +76,7 @@ impl Cluster {
         self.outages().obstacle(self.lease())
     }
 
-    /// What health has to say about unowned shards and lost leases.
+    /// The warning for the health check about unowned shards and lost leases, if there is one.
     pub(crate) fn warning(&self) -> Option<String> {
         self.outages().warning(self.lease())
     }

@@ -1,4 +1,4 @@
-//! The tasks of gateway and ownership, and the data that goes between them.
+//! The background tasks that run the gateway and shard ownership, and that pass updates between them and gossip.
 //!
 //! ```text
 //!   members ──> wanted sessions        refused ──> gone (ownership)
@@ -33,7 +33,7 @@ pub(super) struct GatewayParts {
     pub(super) dispatch: Arc<dyn Dispatch>,
 }
 
-/// A gateway at work; the future ends when the gateway has.
+/// Starts a gateway. The returned future ends when the gateway has stopped.
 pub(super) async fn gateway(parts: GatewayParts) -> Result<BoxFuture<'static, ()>, gateway::Error> {
     let GatewayParts { cluster, dispatch } = parts;
     let (sender, refused) = mpsc::channel(limits::GONE_PROCESSES);
@@ -50,14 +50,14 @@ pub(super) async fn gateway(parts: GatewayParts) -> Result<BoxFuture<'static, ()
     Ok(work.boxed())
 }
 
-/// Wants sessions with all that gossip lists, for as long as there is gossip.
+/// Tells the gateway to keep sessions with all members that gossip lists, for as long as gossip runs.
 async fn follow_members(cluster: &Cluster, gateway: &Gateway) {
     let mut members = cluster.members();
     members.mark_changed();
     while members.changed().await.is_ok() {
         let known = members.borrow_and_update().clone();
         if cluster.is_leaving() {
-            // Others let go of this node: it does not come back to them.
+            // This node is leaving, so it must not reconnect when the others drop it.
             gateway.want(Vec::new());
         } else {
             gateway.want(known.members.iter().map(wanted).collect());
@@ -66,7 +66,7 @@ async fn follow_members(cluster: &Cluster, gateway: &Gateway) {
     }
 }
 
-/// The end of a connection is the first sign of a killed process.
+/// Hurries gossip whenever a connection changes, since a closed connection is the first sign of a killed process.
 async fn hurry_gossip(cluster: &Cluster) {
     let mut changes = cluster.peers().changes();
     while changes.changed().await.is_ok() {
@@ -83,7 +83,8 @@ fn wanted(member: &Member) -> Wanted {
     }
 }
 
-/// A process that nobody listens for any more need not be waited for until its lease is over.
+/// Tells ownership that a node is gone when it refuses connections. Its process no longer listens, so the takeover need
+/// not wait for its lease to expire.
 async fn note_refused(cluster: &Cluster, mut refused: mpsc::Receiver<Refused>) {
     while let Some(Refused { node, boot }) = refused.recv().await {
         let members = cluster.members().borrow().clone();
@@ -97,7 +98,7 @@ async fn note_refused(cluster: &Cluster, mut refused: mpsc::Receiver<Refused>) {
     }
 }
 
-/// Ownership at work; the future ends when this node has left, or ownership has failed.
+/// Starts ownership. The returned future ends when this node has left, or ownership has failed.
 pub(super) fn ownership(cluster: &Cluster, shared: &Shared) -> BoxFuture<'static, ()> {
     let inner = &cluster.0;
     let parts = Parts {
@@ -124,10 +125,9 @@ pub(super) fn ownership(cluster: &Cluster, shared: &Shared) -> BoxFuture<'static
     work.boxed()
 }
 
-/// Starts ownership again after it has failed. The shards of this life are stopped and given back
-/// first: a new machine must not open them again in the same epoch. What that is, the store knows; the
-/// runtime does not count what it has closed already, and an earlier try may have stopped it without
-/// giving it back.
+/// Restarts ownership after it failed. The shards of this incarnation are stopped and released first, since a new state
+/// machine must not open them again in the same epoch. The store says which shards to release: the runtime does not
+/// list those that it has already closed, and an earlier attempt may have stopped a shard without releasing it.
 pub(super) async fn ownership_again(
     cluster: Cluster,
     shared: Shared,
@@ -154,7 +154,7 @@ async fn give_back(store: &dyn Leases) -> Result<(), Error> {
     store.release(mine.collect()).await
 }
 
-/// Keeps the routes as ownership has read the table.
+/// Merges each shard table that ownership reads into the routing table.
 async fn follow_ownership(cluster: &Cluster, ownership: &Ownership) {
     let (mut table, mut standing) = (ownership.table(), ownership.standing());
     loop {
@@ -165,7 +165,7 @@ async fn follow_ownership(cluster: &Cluster, ownership: &Ownership) {
                 cluster.note_change();
             }
             Ok(()) = standing.changed() => cluster.note_change(),
-            // Both end with ownership, which is seen elsewhere.
+            // Both channels close when ownership ends, which the caller notices.
             else => std::future::pending().await,
         }
     }

@@ -1,7 +1,8 @@
-//! [`ConfiguredModels`] as the released [`ModelsConfig`], in which nothing can get a field.
+//! Converts between [`ConfiguredModels`] and the released [`ModelsConfig`], whose types cannot get new fields.
 //!
-//! What has no field there is a further entry of `models`. A tier of a price is the entry `NAME above TOKENS`, which is
-//! the model at the tier's rates. The stand-in of a testing kit is the entry `*`.
+//! Settings that have no field there are encoded as extra entries of `models`. A price tier is the entry `NAME above
+//! TOKENS`, which is the model at the tier's rates. The testing kit's stand-in, which answers for all other model
+//! names, is the entry `*`.
 
 use std::sync::Arc;
 

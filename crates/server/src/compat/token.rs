@@ -1,4 +1,4 @@
-//! The released [`Caller`] and its role, which lacks `approve`, as a [`Principal`] and back.
+//! Converts between the node's [`Principal`] and the released [`Caller`], whose role has no variant for `approve`.
 
 use crane_api_types::Role as ReleasedRole;
 use crane_core::ToolName;

@@ -142,7 +142,7 @@ fn filled(text: &str) -> Result<String, String> {
     }
 }
 
-/// Never repeats the value.
+/// Parses a secret. An error never repeats the value.
 fn secret(value: &Value) -> Result<Option<Hidden>, String> {
     let text = value.text().map_err(|_| "must be a string".to_owned())?;
     if text.starts_with("secret://") {

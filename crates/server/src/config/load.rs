@@ -22,7 +22,7 @@ impl Config {
     /// All errors of the configuration together.
     pub fn load(sources: Sources) -> Result<Loaded, Refused> {
         let variables = std::env::vars_os().filter_map(|(name, value)| {
-            // The names of Crane's variables are UTF-8.
+            // A variable whose name is not UTF-8 is not one of Crane's.
             let name = name.into_string().ok()?;
             Some((name, value.to_string_lossy().into_owned()))
         });

@@ -103,7 +103,7 @@ fn table(
         Some(name) => Err(format!("unknown secret \"{name}\"; add [secrets.{name}]")),
         None => Ok(text.to_owned()),
     };
-    // A value without a reference may be a credential itself.
+    // A value that refers to no secret may itself be a credential, so it is masked.
     let show = |text: &String| secret_names(text).next().map_or("***", |_| text).to_owned();
     let (table, mut values) = (format!("{server}.{name}"), Vec::new());
     for key in reader.keys(&table) {

@@ -22,10 +22,10 @@ pub(crate) use configured::{ConfiguredModel, ConfiguredModels};
 
 /// Longest name of a model, or of a label with a budget, in bytes.
 const NAME_BYTES: usize = 64;
-/// What `timeout` and `silence` may be.
+/// The allowed range of `timeout` and `silence`.
 const TIMES: RangeInclusive<Duration> =
     Duration::from_millis(100)..=Duration::from_secs(24 * 3_600);
-/// What a number of tokens or requests may be.
+/// The allowed range of a number of tokens or requests.
 const COUNTS: RangeInclusive<u64> = 1..=1_000_000_000_000;
 const SECRET: &str = "secret://";
 
@@ -95,7 +95,7 @@ pub(super) fn read(reader: &mut Reader) -> ModelsConfig {
 
 /// Reads `models.default`. Without it, the default is the only model that steps can call, if there is just one.
 fn default_models(reader: &mut Reader, names: &[String]) -> Vec<Arc<str>> {
-    // An entry for any model serves only the proxy, whose requests name one.
+    // An entry with `model = "*"` serves only the proxy, whose requests name their model.
     let is_any = |name: &&String| reader.json(&["models", name, "model"]) == Provider::ANY_MODEL;
     let callable: Vec<&String> = names.iter().filter(|name| !is_any(name)).collect();
     let only = match callable.as_slice() {

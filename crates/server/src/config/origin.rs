@@ -54,7 +54,7 @@ impl fmt::Display for Finding {
             problem,
         } = self;
         match (origin, name.as_str()) {
-            // A setting that is missing has no place.
+            // A setting that is missing has no origin to show.
             (Origin::Default, name) => write!(f, "{name}: {problem}"),
             (origin, "") => write!(f, "{origin}: {problem}"),
             (origin, name) => write!(f, "{origin}: {name}: {problem}"),

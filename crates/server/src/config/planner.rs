@@ -1,4 +1,4 @@
-//! `[planner]`: the models that make plans of prompts.
+//! `[planner]`: the models that turn prompts into plans.
 
 use std::sync::Arc;
 
@@ -7,10 +7,10 @@ use crane_actors::planner::ModelPlanner;
 use super::reader::Reader;
 use crate::plan_file;
 
-/// Who makes plans of prompts.
+/// The settings that decide whether a model or the rule-based planner turns a prompt into a plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlannerConfig {
-    /// In the order of failover; without any, only the rules make plans.
+    /// The models, in the order of failover. If there are none, only the rule-based planner is used.
     pub models: Vec<Arc<str>>,
     /// Whether they are asked before the rules.
     pub prefers_model: bool,

@@ -10,10 +10,10 @@ use crane_tools::http::{Allowed, Proxy};
 use super::secrets::Variables;
 use super::value::Value;
 
-/// Settings by name: the variable and its value.
+/// Maps the name of a setting to the environment variable that supplies it, and its value.
 pub(super) type Ambient = BTreeMap<&'static str, (String, Value)>;
 
-/// The settings that the environment has; the other part is a warning about a proxy that cannot be used.
+/// Returns the settings that the environment supplies, and a warning if its proxy cannot be used.
 pub(super) fn read(variables: &Variables) -> (Ambient, Option<String>) {
     let mut settings = Ambient::new();
     let Some((variable, given)) = find(variables, &["HTTPS_PROXY", "HTTP_PROXY"]) else {

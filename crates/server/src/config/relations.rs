@@ -51,7 +51,8 @@ pub(super) fn check(reader: &mut Reader, config: &Config) {
     check_limits(reader, config);
 }
 
-/// Without the label, no run has a tenant to which a caller could be bound.
+/// Checks that `tenants.label` is set if callers are bound. Without it, no run has a tenant to which a caller could be
+/// bound.
 fn check_tenants(reader: &mut Reader, config: &Config) {
     let problem = match config.tenant_label.as_deref() {
         None => "requires tenants.label; set that to the label whose values are the tenants",

@@ -129,7 +129,7 @@ fn problem_of(source: &Source) -> Option<String> {
         Source::Value(value) => value.clone().err(),
         // Checking a configuration starts no program.
         Source::Command(_) => None,
-        // A pipe would be empty afterwards.
+        // Reading a pipe here would consume its content.
         Source::File(path) if !path.is_file() => None,
         Source::File(path) => {
             let value = secrets::value_of_file(std::fs::read(path).ok()?);

@@ -154,7 +154,7 @@ fn limits(mut section: Section<'_>) -> Limits {
 
 fn store(mut store: Section<'_>) -> (StoreConfig, Vec<cluster::Complaint>) {
     let default = embedded::Options::new("", Arc::new(|| Timestamp(0)));
-    // Two segments of the journal, so that accepted runs can finish.
+    // The reserve is at least two journal segments, so that accepted runs can finish.
     let reserve = 2 * default.segment_bytes;
     let history = u64::from(default.history_segment_bytes);
     let (postgres, wrong) = cluster::postgres(&mut store);

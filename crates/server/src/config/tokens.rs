@@ -183,7 +183,7 @@ pub(super) fn lists(section: &mut Section<'_>) -> Lists {
     ["tools", "calls"].map(names)
 }
 
-/// Never repeats the text: it may be the token itself.
+/// Parses the hash of a token. An error never repeats the text, which may be the token itself.
 fn hash(text: &str) -> Result<TokenHash, String> {
     match text.parse::<Entry>() {
         Ok(entry) if !entry.is_plain => Ok(entry.hash),

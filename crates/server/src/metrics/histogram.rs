@@ -9,7 +9,7 @@ use metrics::HistogramFn;
 
 /// Most bounds of a histogram.
 pub(super) const MOST_BOUNDS: usize = 22;
-/// Threads count in so many places, so that they seldom write to the same cache line.
+/// The counts are split into this many stripes, so that threads seldom write to the same cache line.
 const STRIPES: usize = 8;
 
 /// The samples of one metric with one set of labels.

@@ -22,12 +22,12 @@ pub(super) struct Finding {
     pub(super) advice: Option<ModelAdvice>,
 }
 
-/// What an answer lacks although the provider accepted its request.
+/// How an answer failed its task, although the provider accepted the request.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Miss {
     /// It is empty, invalid or declined.
     Answer,
-    /// It reached its limit before it was of any use.
+    /// The answer reached its token limit before it was of any use.
     Room,
     Stream,
     Schema,

@@ -1,4 +1,5 @@
-//! The requests of a model's checks: each goes the way of a step's request, and all stay within the announced budget.
+//! Sends the requests of a model's checks. Each takes the same path as a step's request, and together they stay within
+//! the budget that was announced to the user.
 
 use std::mem::take;
 use std::sync::Arc;
@@ -50,7 +51,7 @@ pub(super) struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
-    /// The error is the message about an unknown model.
+    /// Starts a session for the model `name`. The error is the message about an unknown model.
     pub(super) fn new(runtime: &'a Runtime, name: &str) -> Result<Self, String> {
         let model = runtime.models().into_iter().find(|it| &*it.name == name);
         let model = model.ok_or_else(|| model_view::unknown(runtime, name))?;
@@ -121,13 +122,14 @@ impl<'a> Session<'a> {
         self.runtime.fits_schema(schema, value)
     }
 
-    /// Sends a request once, and again only in a form that Crane has learned from its refusal.
+    /// Sends a request once. It is repeated only in an adapted form that Crane learned from the provider's refusal.
     pub(super) async fn ask(&mut self, request: &ModelRequest) -> Result<Answer, Box<Finding>> {
         let call = self.call(request);
         if !self.can_afford(&call) {
             return Err(Finding::too_costly());
         }
-        // An open breaker is reported at once. Later requests wait, since the earlier ones use up the model's rate.
+        // The first check does not wait, so that an open breaker is reported at once. Later ones wait, since the
+        // earlier requests use up the model's rate limit.
         let wait = match self.checks.is_empty() {
             true => Duration::ZERO,
             false => limits::MODEL_CHECK_WAIT,

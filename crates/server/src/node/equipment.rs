@@ -1,4 +1,4 @@
-//! What the steps of a node can call.
+//! Sets up a node's `Equipment`: the tools, models and MCP servers that its steps can call.
 
 use std::fmt;
 use std::sync::Arc;

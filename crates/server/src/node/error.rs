@@ -17,7 +17,7 @@ pub enum OpenError {
     /// The system refused a thread.
     #[error("the store cannot be opened: {0}")]
     Thread(String),
-    /// The runs are where nodes share them.
+    /// The runs are in PostgreSQL, which only a serving node can open.
     #[error(
         "the runs are in PostgreSQL (store.url), where only serving nodes work: ask one of them with \
          --server"
@@ -26,17 +26,17 @@ pub enum OpenError {
     /// The database was not reachable for as long as a node waits for it.
     #[error("{error}; it was tried for {patience}")]
     Away {
-        /// How long that was, for people.
+        /// How long the node waited, as readable text.
         patience: String,
         /// The last error of the store.
         error: crane_store::Error,
     },
-    /// There is such a node already.
+    /// Another living node already has this name.
     #[error(
         "a node called {0} is alive in this cluster already; give this one another name (node.name)"
     )]
     NameTaken(String),
-    /// The cluster.
+    /// The node could not join its cluster.
     #[error(transparent)]
     Cluster(#[from] cluster::StartError),
 }

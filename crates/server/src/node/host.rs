@@ -1,4 +1,4 @@
-//! The runtime as ownership sees it: shards that are opened, stopped and closed.
+//! The adapter through which the cluster's shard ownership opens, stops and closes shards of the runtime.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

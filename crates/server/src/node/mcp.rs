@@ -1,4 +1,4 @@
-//! The processes of MCP servers: their environment, their log and their end.
+//! Starts the processes of MCP servers, restricts their environment, logs their output, and ends them.
 
 use std::io;
 use std::process::Command;
@@ -23,7 +23,7 @@ pub(super) async fn start(config: &Config) -> McpServers {
     McpServers::start(&config.mcp, Arc::new(GuardedLauncher::default())).await
 }
 
-/// Starts its guard with the first process.
+/// Launches MCP servers under a `ProcessGuard`, which is started with the first of them.
 #[derive(Default)]
 struct GuardedLauncher(Mutex<Option<ProcessGuard>>);
 
@@ -80,7 +80,8 @@ impl ServerProcess for ServerChild {
                 let status = self.group.wait().await;
                 self.ending =
                     Some(status.map_or_else(|error| format!("was lost: {error}"), process::ending));
-                // Its last lines explain why. A process that has left the group may keep the pipe open.
+                // Wait briefly for the server's last log lines, which explain its end. A process that left the group
+                // may keep the pipe open.
                 let _ = tokio::time::timeout(limits::MCP_GRACE, self.log.join_next()).await;
             }
             self.ending.clone().unwrap_or_default()

@@ -1,5 +1,5 @@
-//! Publishes the state of this node by gossip: load, open breakers, whether it reaches its store. And
-//! follows the breakers of the other nodes: a tool whose breaker is open there is on trial here.
+//! Publishes this node's state by gossip: its load, its open circuit breakers, and whether it reaches its store. Also
+//! follows the breakers of the other nodes: a tool whose breaker is open there gets only trial calls here.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::cluster::Cluster;
 
-/// How often.
+/// How often the state is published.
 const EVERY: Duration = Duration::from_secs(1);
 
 /// Publishes this node's state and follows the other nodes' breakers, until it is dropped.
@@ -76,12 +76,12 @@ fn reaches_store(runtime: &Runtime) -> bool {
     )
 }
 
-/// What was advised already: advice is given once for each time that a breaker opens.
+/// The open breakers of other nodes that were already reported to the runtime, so that each opening is reported once.
 #[derive(Debug, Default)]
 struct Advice(BTreeMap<(NodeName, String), i64>);
 
 impl Advice {
-    /// The breakers of others that have opened since: tool, and until when.
+    /// The breakers that other nodes opened since the last call, each as the tool and the time until which it is open.
     fn of(&mut self, members: &Members, now: Timestamp) -> Vec<(String, Timestamp)> {
         let mut known = BTreeMap::new();
         let mut news = Vec::new();
@@ -107,7 +107,7 @@ impl Advice {
     }
 }
 
-/// Time of all processors that the process has used.
+/// Measures the process's CPU usage.
 struct Cpu {
     at: Instant,
     used: Duration,
@@ -124,7 +124,7 @@ impl Cpu {
         }
     }
 
-    /// Of all processors, since it was asked last.
+    /// The CPU usage since the last call, in percent of all processors.
     fn percent(&mut self) -> u32 {
         let (at, used) = (Instant::now(), processor_time());
         let possible = (at - self.at).as_millis() * u128::from(self.cores);

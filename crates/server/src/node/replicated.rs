@@ -43,8 +43,8 @@ pub(super) async fn open(
     ))
 }
 
-/// Refuses the directory of a node whose cluster had a store on each node. The operator has to choose the one that
-/// stays, since founding a cluster changes it for good.
+/// Refuses a data directory from an older kind of cluster, in which each node had its own store. The operator has to
+/// choose which store to keep, since founding a replicated cluster changes it for good.
 fn refuse_separate_store(data: &Path) -> Result<(), Error> {
     let file = data.join("generation");
     if !file.exists() {

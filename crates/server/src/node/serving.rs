@@ -1,4 +1,4 @@
-//! A node while it serves, and its orderly stop.
+//! Watches a node while it serves, and shuts it down in order.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use super::Node;
 use crate::life::{Life, Phase};
 use crate::output;
 
-/// Why a node has stopped, if not in order and on request.
+/// Why a node stopped, other than by a requested, orderly shutdown.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Stop {
@@ -18,14 +18,15 @@ pub enum Stop {
     Failed(Arc<str>),
     /// Other nodes cannot reach this one any more, for this reason. It has left in order.
     CutOff(String),
-    /// The listener has ended unasked.
+    /// The listener ended unexpectedly.
     Deaf,
     /// The last writes are not durable.
     Closing(crane_store::Error),
 }
 
 impl Node {
-    /// Keeps the schedules until `life` moves on or the node fails, and then closes everything in order.
+    /// Runs the schedules until `life` leaves the serving phase or the node fails, and then shuts everything down in
+    /// order.
     ///
     /// `stop_workers` is first polled when the stop begins. `connections` ends when the last connection has, after
     /// [`Phase::Closing`].
@@ -68,8 +69,8 @@ impl Node {
         }
     }
 
-    /// Requests that arrived in time get their response: a node of a cluster can forward them until its own connections
-    /// have ended.
+    /// Shuts the node down. Requests that arrived in time still get their response: a node of a cluster can forward
+    /// them until its own connections have ended.
     async fn stop(
         &self,
         life: &Life,

@@ -1,5 +1,5 @@
-//! Opening the database that nodes share: waited for, for a while, and never without a lease under a
-//! name of one's own.
+//! Opens the PostgreSQL database that the nodes share. It waits a limited time for the database, and then takes a lease
+//! under a name that no other living node has.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use super::{Joined, OpenError};
 use crate::config::{Config, PostgresConfig};
 use crate::output;
 
-/// Opens the store, which may come up in a while, and joins.
+/// Opens the store, retrying for a while if it is unavailable, and takes a lease.
 pub(super) async fn open(
     config: &Config,
     postgres: &PostgresConfig,
@@ -73,8 +73,8 @@ pub(super) async fn join(store: Arc<dyn Leases>, config: &Config) -> Result<Join
     Ok(Joined::of(store).await?)
 }
 
-/// Refuses a name that another living node has. A node that was killed a moment ago has left its
-/// lease; but nobody renews that.
+/// Refuses a name that another living node has. A node that was just killed also leaves a lease behind, so only a lease
+/// that is being renewed counts.
 async fn check_name(store: &dyn Leases, name: &str, ttl: Duration) -> Result<(), OpenError> {
     let before = namesakes(store, name).await?;
     if before.is_empty() {

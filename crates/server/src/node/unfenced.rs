@@ -1,11 +1,10 @@
-//! The negative control of the tests of clusters: a node that does not notice that its shards are
-//! no longer its own. Without fences the checker must find what they are there to prevent, or it
-//! proves nothing.
+//! A switch that turns fencing off, as the negative control of the cluster tests. The node then does not notice that it
+//! has lost its shards. The tests' checker must detect the faults that fences prevent, or else it proves nothing.
 //!
-//! It is asked for by a variable that is only looked at in builds with debug assertions, and no
-//! build for use has any of it.
+//! The switch is the variable `CRANE_TEST_UNFENCED`. It is read only in builds with debug assertions, so no production
+//! build has it.
 
-/// Whether it is asked for.
+/// Whether the environment turns fencing off.
 #[cfg(debug_assertions)]
 #[allow(
     clippy::disallowed_methods,
@@ -15,7 +14,7 @@ pub(super) fn is_asked_for() -> bool {
     std::env::var_os("CRANE_TEST_UNFENCED").is_some_and(|value| value == "1")
 }
 
-/// Never.
+/// Without debug assertions, fencing is never turned off.
 #[cfg(not(debug_assertions))]
 pub(super) const fn is_asked_for() -> bool {
     false

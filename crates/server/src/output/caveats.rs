@@ -1,4 +1,5 @@
-//! What a person should know of a run even if it has completed: its warnings, and what a model has not seen.
+//! Formats the warnings that a person should see even if a run completed: the run's own warnings, and chat history that
+//! a model did not get.
 
 use crane_core::warning::Warning;
 use crane_core::{Run, StepIndex};

@@ -1,4 +1,5 @@
-//! A workflow that is held, as text: the recorded call and the new one side by side.
+//! Formats why a workflow is held for a person: its replay made other calls than were recorded (a *divergence*). The
+//! recorded call and the new one are shown side by side.
 //!
 //! ```text
 //!             RECORDED        NEW
@@ -22,7 +23,7 @@ const NAME_CHARS: usize = 24;
 const INPUT_CHARS: usize = 160;
 /// Members that are equal are left out of an input with more than this many.
 const MEMBERS: usize = 12;
-/// For two calls that look the same. The record has only a hash of the rest.
+/// The note for two calls that look the same. They differ in a part of which the record has only a hash.
 const UNSEEN: &str =
     "  they differ in what is not shown, such as the id that the model has given the tool call";
 
@@ -32,7 +33,7 @@ pub fn describe(divergence: &Divergence) -> String {
     let recorded = divergence.recorded.as_slice();
     let twin = divergence.call.as_ref().and_then(|new| {
         let same = recorded.iter().position(|old| old.target == new.target);
-        // Without a result to keep, the new call stands for none of another target.
+        // A recorded call of another target is paired with the new call only if it has a result that could be kept.
         let first = recorded.first().filter(|_| divergence.may_keep);
         Some((same.or(first.map(|_| 0))?, new))
     });
@@ -62,7 +63,7 @@ pub fn describe(divergence: &Divergence) -> String {
     lines.join("\n")
 }
 
-/// The answers that the hold takes, each with what it does.
+/// The answers that a person can give to the held workflow, each with what it does.
 pub fn choices(divergence: &Divergence) -> Vec<(&'static str, &'static str)> {
     let fail = ("fail", "fail the workflow");
     if divergence.error.is_some() {

@@ -11,7 +11,8 @@ use std::sync::LazyLock;
 
 use crane_core::foreign;
 
-/// It has the form of a style, so that it has no width for those who measure and cut colored text.
+/// The random mark that precedes Crane's own styles. It has the form of a style itself, so that it has no width for
+/// code that measures and cuts colored text.
 static MARK: LazyLock<String> = LazyLock::new(|| {
     let random = RandomState::new().hash_one(());
     let [a, b, c, d] = [0, 16, 32, 48].map(|shift| 1_000 + (random >> shift) % 9_000);

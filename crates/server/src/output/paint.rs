@@ -1,4 +1,4 @@
-//! How times, durations, statuses and long texts look.
+//! Formats and colors times, durations, statuses and long texts for the terminal.
 
 use std::fmt::Display;
 use std::time::Duration;

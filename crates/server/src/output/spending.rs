@@ -1,4 +1,4 @@
-//! How tokens, costs and budgets look.
+//! Formats tokens, costs and budgets for the terminal.
 
 use std::time::Duration;
 

@@ -61,7 +61,7 @@ impl Table {
             is_cut = last.trim().chars().count() > chars;
             *last = one_line(last, chars);
         }
-        // Before the columns are measured, and so that no cell adds a row.
+        // Cells are filtered before the columns are measured, and so that no cell can add a line.
         for cell in &mut cells {
             *cell = escaped(cell).replace(['\n', '\t'], " ");
         }

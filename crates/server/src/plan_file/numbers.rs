@@ -1,4 +1,4 @@
-//! Finds numbers that a document writes in a way that their value does not keep: `01234`, `+49301234567`,
+//! Finds numbers that lose information when they are parsed, such as `01234`, `+49301234567` and
 //! `123456789012345678901234567890`. They are meant as strings, and only lack their quotes.
 
 use std::fmt;
@@ -44,8 +44,8 @@ pub(super) fn in_json(text: &str) -> Option<(Position, String)> {
     Some((position, lost(&text[place])?))
 }
 
-/// Whether a value may have been written with more than it keeps. That is rare, so only then the
-/// document is read a second time.
+/// Whether parsing may have lost a part of this number as it was written. That is rare, so only then is the document
+/// read a second time.
 pub(super) fn is_suspicious(value: f64) -> bool {
     // 01234 is read as 1234.0.
     value.fract() == 0.0 || format!("{value:e}").len() > 15

@@ -1,4 +1,5 @@
-//! Where in a file something stands: a second, located reading, made only when there are findings.
+//! Finds the line and column of a value in a plan file. That takes a second parse, which is made only when there are
+//! findings to report.
 
 use std::fmt;
 
@@ -52,7 +53,7 @@ impl Positions {
     }
 }
 
-/// The shape of a document: what can be entered, without the values.
+/// The structure of a document: its maps and lists, without the values.
 #[derive(Debug)]
 enum Tree {
     Leaf,

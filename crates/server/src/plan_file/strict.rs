@@ -1,4 +1,5 @@
-//! YAML and JSON with the same strictness: text keys, each once, one document, bounded expansion.
+//! Parses YAML and JSON with the same strict rules: keys are strings and unique, there is one document, and the
+//! expansion of aliases is bounded.
 
 use std::cell::Cell;
 use std::fmt;
@@ -12,7 +13,7 @@ use serde_saphyr::{Error, MessageFormatter, UserMessageFormatter};
 
 use super::{Position, numbers};
 
-/// Nodes of a document; a plan of 10,000 steps has about 200,000.
+/// The most nodes that a document may have. A plan of 10,000 steps has about 200,000.
 const NODES: usize = 2_000_000;
 /// Nodes that aliases may repeat.
 const REPEATED_NODES: usize = 200_000;
@@ -185,9 +186,9 @@ fn too_deep() -> String {
 
 /// What is known of a document while it is read.
 struct State {
-    /// Bytes of strings that it may still have.
+    /// How many more bytes of strings the document may have.
     left: Cell<usize>,
-    /// Whether it may have a number that lost something.
+    /// Whether the document may have a number that lost information in parsing.
     is_suspicious: Cell<bool>,
 }
 
@@ -204,7 +205,7 @@ impl State {
 #[derive(Clone, Copy)]
 struct Build<'a> {
     state: &'a State,
-    /// Levels it may still go down; every level takes stack.
+    /// How many more levels of nesting are allowed. Each level uses stack.
     levels: usize,
 }
 

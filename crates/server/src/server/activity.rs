@@ -1,4 +1,4 @@
-//! What a connection waits for: its client or the node.
+//! Tracks whether each connection waits for its client or for the node, so that the listener can time out slow clients.
 //!
 //! ```text
 //!   accepted ──> first head ──> requests in progress ──> idle ──> requests in progress ...
@@ -41,7 +41,7 @@ pub(super) struct Activity {
     has_served: AtomicBool,
     /// Whether the last write found the client's window full.
     is_blocked: AtomicBool,
-    /// How many of the requests in progress are guests.
+    /// How many of the requests in progress come from outside of the installation (*guests*).
     pub(super) guests: AtomicU32,
     /// Whether a worker or a token without a tenant has used the connection.
     is_own: AtomicBool,
@@ -56,7 +56,7 @@ pub(super) struct InProgress {
 }
 
 impl InProgress {
-    /// Its response has begun and has no known end.
+    /// Marks the request as a stream, whose response has begun and has no known end.
     pub(super) fn streams(&mut self) {
         self.is_stream = true;
         self.activity.streams.fetch_add(1, Ordering::Relaxed);
@@ -105,7 +105,7 @@ impl Drop for InProgress {
 }
 
 impl Activity {
-    /// Of a connection that was just accepted.
+    /// The state of a connection that was just accepted.
     pub(super) fn new() -> Self {
         Self {
             start: Instant::now(),
@@ -130,7 +130,7 @@ impl Activity {
         }
     }
 
-    /// A write was, or was not, accepted by the socket.
+    /// Records whether the socket accepted a write.
     pub(super) fn wrote(&self, is_accepted: bool) {
         if self.is_blocked.load(Ordering::Relaxed) == is_accepted {
             self.waits_from_now();

@@ -1,4 +1,4 @@
-//! One connection, from its handshake to its last byte.
+//! Serves one connection: the TLS handshake, HTTP/1.1 or HTTP/2, and its shutdown.
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -34,7 +34,7 @@ pub(super) struct Shared {
     pub(super) places: Arc<Places>,
 }
 
-/// HTTP/1.1 and HTTP/2, as the client begins. The listener cuts slow clients.
+/// The builder for connections, which use HTTP/1.1 or HTTP/2 as the client chooses. The listener cuts off slow clients.
 pub(super) fn http(limits: &RequestLimits) -> auto::Builder<TokioExecutor> {
     let mut http = auto::Builder::new(TokioExecutor::new());
     http.http1()

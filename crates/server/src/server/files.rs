@@ -1,6 +1,7 @@
-//! How many files, and so connections, the system lets this process have open.
+//! Raises the process's limit on open files, and computes how many connections fit within it.
 
-/// Files that are not connections of clients: the store's, those of the `http` tool, the streams.
+/// The file descriptors reserved for everything but the connections of clients: the store, the `http` tool and the
+/// streams.
 const OTHERS: u64 = 512;
 
 /// Raises the limit as far as the system allows and `connections` need, and returns it.
@@ -11,7 +12,7 @@ pub(crate) fn raise_limit(connections: usize) -> u64 {
 /// Raises the limit, and gives how many connections there can be.
 pub(super) fn room_for(connections: usize) -> usize {
     let allowed = raise_limit(connections);
-    // Where there is not even room for the others, half is better than none.
+    // If the limit is too low for that reserve, connections still get half of it.
     let room = allowed.saturating_sub(OTHERS).max(allowed / 2).max(1);
     let room = usize::try_from(room).unwrap_or(usize::MAX);
     if room < connections {

@@ -1,4 +1,5 @@
-//! The places for connections, of which some are kept from guests.
+//! Counts the listener's connection slots (*places*), and reserves some of them so that outside callers cannot take
+//! all.
 //!
 //! A *guest* is a request that anybody outside of the installation can send: one with a pass, a link or a token that is
 //! bound to a tenant, or one that needs no token. The API decides which requests are guests.
@@ -52,7 +53,7 @@ impl Places {
         self.all - self.kept()
     }
 
-    /// Whether a guest that is in progress may become a stream.
+    /// Whether there is room for a guest request in progress to become a stream.
     pub(crate) fn have_room_for_stream(&self) -> bool {
         self.of_guests.load(Ordering::Relaxed) <= self.for_streams()
     }

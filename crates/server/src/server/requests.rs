@@ -1,4 +1,5 @@
-//! From hyper's requests to the API's and back, within the bounds of heads and bodies.
+//! Passes hyper's requests to the API and its responses back, and enforces the limits on request heads and on the time
+//! that bodies take.
 
 use std::convert::Infallible;
 use std::io;
@@ -20,14 +21,14 @@ use tower::Service as _;
 use super::activity::{ClientWatch, InProgress};
 use super::window;
 
-/// What requests may send.
+/// The limits on the size and the timing of requests.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RequestLimits {
     /// Bytes of a head.
     pub(super) head_bytes: usize,
     /// How long a body may take, beside the time that its bytes take at `body_rate`.
     pub(super) body: Duration,
-    /// Bytes of a body that may take a second more.
+    /// The slowest accepted rate: each this many bytes of a body add a second to its time.
     pub(super) body_rate: u64,
     /// How far a body can be ahead of that rate, so that a fast start does not pay for a long stall.
     pub(super) body_lead: Duration,
@@ -61,7 +62,7 @@ impl hyper::service::Service<Request<Incoming>> for Requests {
         request.extensions_mut().insert(self.client.clone());
         Either::Left(Answering {
             window_timeout: (request.version() == Version::HTTP_2).then_some(self.limits.write),
-            // A router is always ready.
+            // A router is always ready, so `poll_ready` is skipped.
             route: self.router.clone().call(request),
             in_progress: Some(self.client.activity.begin()),
         })
@@ -78,7 +79,7 @@ fn head_bytes<B>(request: &Request<B>) -> usize {
 }
 
 pin_project! {
-    /// An answer in the making.
+    /// The future of a response.
     pub(super) struct Answering {
         #[pin]
         route: RouteFuture<Infallible>,
@@ -112,13 +113,14 @@ impl Future for Answering {
     }
 }
 
-/// The body of a request, which has to come in time. One that came with its head costs no timer.
+/// A request body with a deadline. A body that arrived together with its head needs no timer.
 #[derive(Debug)]
 struct Received {
     incoming: Incoming,
     limits: RequestLimits,
     deadline: Instant,
-    /// Since when the node has not asked for more, such as while it waits for memory. That is not the client's time.
+    /// Since when the node has not polled the body, for example while it waits for memory. That time does not count
+    /// against the client.
     unasked_since: Option<Instant>,
     bytes: u64,
     timeout: Option<Pin<Box<Sleep>>>,

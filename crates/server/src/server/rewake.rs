@@ -1,6 +1,6 @@
-//! Polls a future again at once if it has woken itself.
+//! An optimization that polls a future again at once if it woke itself during a poll.
 //!
-//! hyper hands each request's body to its own task through a channel. tokio takes such a wake for a yield, and rouses
+//! hyper hands each request's body to its own task through a channel. tokio treats such a wake as a yield, and wakes
 //! another thread that then finds nothing to do.
 
 use std::future::poll_fn;

@@ -1,8 +1,9 @@
-//! The bytes of a connection, with a note of blocked writes and a patient end.
+//! Wraps a connection's socket to record blocked writes, to notice a client that leaves an event stream, and to linger
+//! before it closes.
 //!
-//! **The end of what a client sends** is not the end of its interest: it may close its side after the
-//! request and read on, so HTTP/1.1 does not look for that end while it answers. A client that leaves a
-//! stream of events looks the same; there the end is looked for here, since nobody reads half of a stream.
+//! A client may close its side after the request and still read the response, so HTTP/1.1 does not watch for the end of
+//! input while it answers. A client that leaves an event stream looks the same. During such a stream this wrapper
+//! treats the end of input as a disconnect, since no client reads a stream half-closed.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -16,7 +17,7 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use super::activity::Activity;
 
-/// How long a client that is still sending is listened to after its answer.
+/// How long input is still read from a client after its last response.
 const LINGER: Duration = Duration::from_secs(5);
 /// How long it may pause in that time.
 const LINGER_PAUSE: Duration = Duration::from_secs(1);
@@ -26,7 +27,7 @@ const LINGER_PAUSE: Duration = Duration::from_secs(1);
 pub(super) struct Stream<T> {
     inner: T,
     activity: Arc<Activity>,
-    /// What came while a stream was sent.
+    /// Bytes that arrived while a stream was being sent, kept for the next read.
     ahead: BytesMut,
     /// From the end of the last answer on: when to stop listening.
     linger: Option<(Instant, Pin<Box<Sleep>>)>,
@@ -64,7 +65,7 @@ impl<T: AsyncRead + Unpin> AsyncRead for Stream<T> {
 }
 
 impl<T: AsyncRead + Unpin> Stream<T> {
-    /// Fails when the client has left a stream.
+    /// Fails if the client disconnected while a stream is being sent.
     fn check_reader(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         if !self.activity.is_streaming() || !self.ahead.is_empty() {
             return Ok(());
@@ -77,7 +78,7 @@ impl<T: AsyncRead + Unpin> Stream<T> {
                 return Err(io::ErrorKind::ConnectionReset.into());
             }
             self.ahead.extend_from_slice(buffer.filled());
-            // HTTP/2 reads while it writes.
+            // HTTP/2 reads while it writes, so wake the task to pick these bytes up.
             cx.waker().wake_by_ref();
         }
         Ok(())
@@ -113,9 +114,8 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Stream<T> {
         self.wrote(flushed)
     }
 
-    /// Ends this side, and then listens to the client for a moment. A socket that is closed with
-    /// bytes unread resets the connection, and the client would lose the answer that refuses a body or
-    /// a head before it was read.
+    /// Shuts down the write side, and then reads from the client for a moment. Closing a socket with unread bytes
+    /// resets the connection, and the client would lose a response that refused its body or head unread.
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Self { inner, linger, .. } = &mut *self;
         let (end, pause) = match linger {

@@ -1,4 +1,5 @@
-//! TLS: from two files to what answers handshakes. The files may be read again while it runs.
+//! Loads the API's TLS certificate and key, and provides the acceptor for handshakes. The files can be reloaded while
+//! the node runs.
 
 use std::fmt;
 use std::path::Path;
@@ -17,7 +18,7 @@ pub(crate) const CERT: &str = "api.tls_cert";
 /// The setting of the key.
 pub(crate) const KEY: &str = "api.tls_key";
 
-/// Why there is no TLS.
+/// Why a TLS file cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{setting}: {file} {problem}")]
 pub struct Error {
@@ -82,7 +83,8 @@ pub(crate) fn private_key(
     })
 }
 
-/// What a server makes of a chain and the key of its first certificate, which a setting names.
+/// Builds a server configuration from a certificate chain and the private key of its first certificate, which a setting
+/// names.
 pub(crate) fn fitting(
     setting: &'static str,
     (cert, key): (&Path, &Path),
@@ -125,7 +127,7 @@ fn read(setting: &'static str, file: &Path) -> Result<Vec<u8>, Error> {
         .map_err(|error| Error::new(setting, file, format!("cannot be read: {error}")))
 }
 
-/// What handshakes are answered with, until it is replaced. Clones share it.
+/// The current TLS configuration, which `reload` replaces. Clones share it.
 #[derive(Clone)]
 pub struct Tls {
     files: TlsFiles,
@@ -164,7 +166,7 @@ impl Tls {
         Ok(())
     }
 
-    /// For the next handshake.
+    /// The acceptor for the next handshake.
     pub(super) fn acceptor(&self) -> TlsAcceptor {
         let acceptor = self.acceptor.read();
         acceptor.unwrap_or_else(PoisonError::into_inner).clone()

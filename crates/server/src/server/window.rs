@@ -1,7 +1,8 @@
-//! `write_timeout` for one response of HTTP/2.
+//! Enforces `write_timeout` for a single HTTP/2 response.
 //!
-//! A client that keeps the window of a stream shut blocks no write, and hyper does not poll that body any more. So a
-//! task owns the body, and drops it when the time is over. The other streams of the connection go on.
+//! A client that keeps a stream's flow-control window closed blocks no write on the socket, and hyper stops polling
+//! that body. So a separate task owns the body, and drops it when the time is over. The other streams of the connection
+//! go on.
 
 use std::io;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use crane_core::limits;
 use futures_util::{StreamExt as _, stream};
 use tokio::sync::mpsc;
 
-/// The client has to take so many bytes in time.
+/// The size of the pieces, each of which the client has to accept within the timeout.
 const PIECE: usize = 32 << 10;
 
 /// A body that fails once its client has taken nothing for the `allowed` time. A small one stays as it is.

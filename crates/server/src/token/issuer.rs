@@ -1,4 +1,4 @@
-//! What the configuration says of an identity provider.
+//! The settings of an identity provider whose JWTs the node accepts, from an entry of `api.issuers`.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use super::role::Role;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Issuer {
     pub(crate) name: String,
-    /// Without a slash at its end.
+    /// The issuer's URL, without a trailing slash.
     pub(crate) url: String,
     pub(crate) audience: String,
     /// Set if the entry has a `client_id`.
@@ -27,14 +27,14 @@ pub(crate) struct Issuer {
     pub(crate) calls: Option<Arc<[ToolName]>>,
 }
 
-/// The console, or a service, as its provider knows it.
+/// The OAuth client, such as the console or a service, as it is registered with the provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Client {
     pub(crate) id: String,
     /// Whether the console offers to sign in with it.
     pub(crate) is_console: bool,
     pub(crate) secret: Option<Hidden>,
-    /// `None` leaves them to what the provider supports.
+    /// The scopes to request. `None` derives them from what the provider supports.
     pub(crate) scopes: Option<Vec<String>>,
 }
 
@@ -43,9 +43,9 @@ pub(crate) struct Client {
 pub(crate) struct ClaimNames {
     pub(crate) name: String,
     pub(crate) groups: String,
-    /// Set if callers are bound.
+    /// The claim with the tenant. If it is set, callers are bound to their tenant.
     pub(crate) tenant: Option<String>,
-    /// Whether groups that come as one string are its words.
+    /// Whether a groups claim that is one string is split into words.
     pub(crate) split_groups: bool,
     /// Whether groups get their roles regardless of the case of ASCII letters.
     pub(crate) ignore_case: bool,

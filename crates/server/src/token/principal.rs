@@ -1,4 +1,4 @@
-//! The sender of a request, with all that its token says of it.
+//! The authenticated sender of a request: its name, roles and restrictions, as its token states them.
 
 use std::sync::Arc;
 
@@ -7,13 +7,13 @@ use crane_core::approvers::identity;
 
 use super::role::{Role, Roles};
 
-/// The variable in which a testing kit gives its node a token with [`Grant::Kit`].
+/// The environment variable in which a testing kit gives its node a token with [`Grant::Kit`].
 pub(crate) const KIT_VARIABLE: &str = "_CRANE_KIT_TOKEN";
 
 /// The sender of a request. Handlers find it among the extensions of the request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Principal {
-    /// The name of the token, in the form of `by` in events. Tokens of a list have none.
+    /// The name of the token, as events record it in `by`. Tokens that are configured as a plain list have no name.
     pub(crate) name: Option<Arc<str>>,
     /// The name and the subject that an issuer gives the caller.
     pub(crate) aliases: Option<Arc<[Arc<str>]>>,
@@ -23,7 +23,7 @@ pub(crate) struct Principal {
     pub(crate) role: Role,
     /// The only tools that the caller may declare and work for; `None` for no limit.
     pub(crate) tools: Option<Arc<[ToolName]>>,
-    /// What the workflows of a caller with `tools` may call besides these: tools, workflows and stored plans.
+    /// If `tools` is set: the further tools, workflows and stored plans that the caller's workflows may call.
     pub(crate) calls: Option<Arc<[ToolName]>>,
     /// The groups for which the caller may decide approvals.
     pub(crate) groups: Option<Arc<[Arc<str>]>>,
@@ -31,12 +31,12 @@ pub(crate) struct Principal {
     pub(crate) grant: Option<Grant>,
 }
 
-/// A right over approvals that no role gives, and that no setting can.
+/// A right to decide approvals that neither a role nor a setting can give.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Grant {
     /// The caller owns an embedded node that knows no other caller, and decides any approval.
     Owner,
-    /// The caller is a testing kit, and says for whom it decides.
+    /// The caller is a testing kit, which names the person on whose behalf it decides.
     Kit,
 }
 
@@ -69,13 +69,13 @@ impl Principal {
         self.grant == Some(Grant::Owner)
     }
 
-    /// What tells it from other callers, even after a person's name has changed. It has no slash.
+    /// The identity that distinguishes this caller from others, even after a person's name changes. It contains no
+    /// slash.
     pub(crate) fn identity(&self) -> &str {
         self.name.as_deref().map_or("", identity)
     }
 
-    /// Whether the token is valid for this tool, for a caller whose role allows to declare tools and to
-    /// work for them.
+    /// Whether the token may declare and serve this tool. The caller's role is not checked here.
     pub(crate) fn may_serve(&self, tool: &ToolName) -> bool {
         let tools = self.tools.as_deref();
         tools.is_none_or(|tools| tools.contains(tool))

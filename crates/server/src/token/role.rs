@@ -44,7 +44,7 @@ impl Role {
     }
 }
 
-/// All roles of a token. Only `work` and `approve` stand apart: of any two other roles, one includes the other.
+/// All roles of a token. Apart from `work` and `approve`, the roles are ordered: of any two, one includes the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Roles {
     /// The role that allows the most.
@@ -56,7 +56,7 @@ pub(crate) struct Roles {
 }
 
 impl Roles {
-    /// The roles of a token that was given these; `None` if it was given none.
+    /// Combines the roles that a token was given; `None` if it was given none.
     pub(crate) fn of(given: &[Role]) -> Option<Self> {
         let by_width = [
             Role::Admin,

@@ -1,7 +1,11 @@
-//! A bank without idempotency keys, which loses requests and answers, fails after paying, and is sometimes slow.
+//! A simulated bank that detects double payments. It has no idempotency keys, loses requests and answers, fails after
+//! paying, and is sometimes slow.
+//!
+//! A *claim* is one numbered amount to be paid. A *look-up* is the `reconcile` call that asks whether a claim was paid,
+//! and a *rewind* is a restore of the database from a backup.
 //!
 //! Invariants: a claim is paid at most once and only after its approval, and no call is repeated while a healthy worker
-//! runs its earlier body.
+//! still runs an earlier attempt.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,28 +22,29 @@ pub(crate) const TIMEOUT: Millis = 2_000;
 
 static CLAIMS: Global<BTreeMap<u64, Claim>> = Global::new();
 
-/// An attempt, behind the number of rewinds before it, since each rewind uses the same attempts again.
+/// Orders the attempts of a payment: the number of rewinds so far, then the attempt's number, which a rewind reuses.
 type Order = (usize, u64);
 
 #[derive(Default)]
 pub(crate) struct Claim {
     pub(crate) is_approved: bool,
     pub(crate) is_paid: bool,
-    /// Whether a rewind has lost its run, so that a new one knows nothing of its attempts.
+    /// Whether a rewind lost the claim's run and it was submitted again. The new run knows nothing of the earlier
+    /// attempts.
     pub(crate) is_resent: bool,
     /// The attempts that the bank has promised not to pay any more.
     voided: BTreeSet<Order>,
-    /// Where and since when each attempt is in progress.
+    /// The machine and the start time of each attempt in progress.
     running: BTreeMap<Order, (Machine, Millis)>,
 }
 
-/// Looks at the claim in the input of a call.
+/// Calls `look` with the claim that the input of a call names.
 pub(crate) fn claim<T>(input: &Value, look: impl FnOnce(&mut Claim) -> T) -> T {
     let number = input["claim"].as_u64().expect("a payment names its claim");
     CLAIMS.with(|claims| look(claims.entry(number).or_default()))
 }
 
-/// The body of a payment. Returns its receipt, or the message of its error. A `sure` one does not fail.
+/// Makes a payment, and returns its receipt or an error message. If the input sets `sure`, no failure is injected.
 pub(crate) async fn pay(run: RunId, input: &Value, attempt: u64) -> Result<Value, &'static str> {
     let fate = match now() < setup().end && attempt < 3 && input["sure"] != true {
         true => pick(&["paid", "paid", "slow", "500", "lost", "refused"]),
@@ -99,7 +104,8 @@ pub(crate) fn receipt(input: &Value) -> Value {
     json!({ "receipt": input["claim"] })
 }
 
-/// The receipt of a claim. If it has none, neither this attempt nor one from before a rewind will pay it.
+/// Returns the claim's receipt if it was paid. Otherwise the bank promises to pay neither this attempt nor one from
+/// before a rewind.
 pub(crate) fn find_or_void(input: &Value, attempt: u64) -> Option<Value> {
     claim(input, |claim| {
         claim.voided.insert((rewinds::count(), attempt));
@@ -107,7 +113,7 @@ pub(crate) fn find_or_void(input: &Value, attempt: u64) -> Option<Value> {
     })
 }
 
-/// The output of a look-up. It cannot see the first attempt of a `hidden` claim.
+/// The output of a look-up. If the input sets `hidden`, the look-up cannot tell what happened to the first attempt.
 pub(crate) fn look_up(input: &Value, attempt: u64) -> Value {
     if input["hidden"] == true && attempt == 1 {
         return json!({ "nothing": "not found" });

@@ -1,4 +1,5 @@
-//! The faults that can explain a repeated effect or an unknown outcome (docs/adr/004 and 023). All others explain nothing.
+//! Records *excuses*: periods in which an injected fault may have made a machine lose work. The checks accept a
+//! repeated effect or an unknown outcome only if an excuse covers it (docs/adr/004 and 023).
 
 use std::ops::RangeInclusive;
 
@@ -11,28 +12,28 @@ const NOTICE: Millis = 1_000;
 
 static EXCUSES: Global<Vec<(Machine, RangeInclusive<Millis>)>> = Global::new();
 
-/// Whose fault may explain something.
+/// The machines whose excuses a check accepts.
 #[derive(Clone, Copy)]
 pub(crate) enum Culprit {
     Only(Machine),
     AnyNode,
-    /// A node that may have lost track of a worker: by a fault of its own, or by lost messages.
+    /// Any node, or the network: a node's fault or lost messages can both make the cluster lose track of a worker.
     Cluster,
 }
 
-/// From now on and for so long, a machine may lose what it has done.
+/// Records that `machine` may lose its recent work during the next `time` milliseconds.
 pub(crate) fn grant(machine: Machine, time: Millis) {
     let span = now().saturating_sub(COMMIT)..=now() + time + NOTICE;
     EXCUSES.with(|excuses| excuses.push((machine, span)));
 }
 
-/// From now on and for so long, messages between a worker and the owner of its task may be lost.
+/// Records that messages between workers and the owners of their tasks may be lost during the next `time` milliseconds.
 pub(crate) fn grant_lost_messages(time: Millis) {
     grant(OUTSIDE, time);
 }
 
 impl Culprit {
-    /// Whether it has an excuse for some moment of this time.
+    /// Whether this culprit has an excuse for any moment between `from` and `to`.
     pub(crate) fn is_excused(self, from: Millis, to: Millis) -> bool {
         let is_meant = |machine: Machine| match self {
             Self::Only(one) => machine == one,

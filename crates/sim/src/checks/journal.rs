@@ -1,4 +1,4 @@
-//! All runs as the database has stored them. Reading them here wakes no run, which a request could.
+//! The checker's own copy of every run's durable events. Checks read this copy because an API request could wake a run.
 //!
 //! Invariants: each journal folds to its summary, and each epoch has one writer.
 
@@ -17,10 +17,11 @@ static RUNS: Global<BTreeMap<RunId, Journal>> = Global::new();
 /// The runs as they were before each rewind.
 static FORMER: Global<Vec<Journal>> = Global::new();
 static WRITERS: Global<BTreeMap<Fence, Arc<Process>>> = Global::new();
-/// By their text, so that each is compiled once.
+/// Compiled plans by their text, so that each is compiled once.
 static PLANS: Global<BTreeMap<String, Arc<Plan>>> = Global::new();
 
-/// One run. It stays here when the database removes it, until its id is used again.
+/// The events and the state of one run. The copy outlives the run's removal from the database, until the id is used
+/// again.
 pub(crate) struct Journal {
     pub(crate) run: Run,
     pub(crate) entries: Vec<Entry>,
@@ -29,7 +30,7 @@ pub(crate) struct Journal {
 
 pub(crate) struct Entry {
     pub(crate) record: Record,
-    /// When it became durable.
+    /// When the event became durable.
     pub(crate) at: Millis,
     pub(crate) writer: Machine,
 }
@@ -66,7 +67,7 @@ impl Journal {
             .count()
     }
 
-    /// The node that has written last.
+    /// The node that wrote the latest event.
     pub(crate) fn owner(&self) -> Machine {
         self.entries[self.entries.len() - 1].writer
     }
@@ -106,7 +107,7 @@ impl Journal {
     }
 }
 
-/// Takes in events at the moment at which they become durable.
+/// Records and checks the events of an append at the moment when they become durable.
 pub(crate) fn appended(append: &Append, writer: &Arc<Process>, current: Epoch) {
     let (id, fence, node) = (append.run, append.fence, writer.machine);
     absorb(&append.events.bytes);
@@ -154,7 +155,8 @@ pub(crate) fn appended(append: &Append, writer: &Arc<Process>, current: Epoch) {
     );
 }
 
-/// Takes back what a rewind has lost. `kept` says how many events the database still has of a run.
+/// Drops the events that a rewind (a restore of the database) lost. `kept` returns how many events of a run the
+/// database still has.
 pub(crate) fn rewind(kept: impl Fn(RunId) -> usize) {
     for (id, former) in RUNS.with(std::mem::take) {
         let mut journal = Journal::new(id);
@@ -169,13 +171,13 @@ pub(crate) fn rewind(kept: impl Fn(RunId) -> usize) {
     }
 }
 
-/// Whether rewinds have lost all runs with a label.
+/// Whether runs with this label existed, and rewinds lost all of them.
 pub(crate) fn is_lost(name: &str, value: &str) -> bool {
     labeled(name, value).is_empty()
         && FORMER.with(|all| all.iter().any(|it| it.label(name) == Some(value)))
 }
 
-/// Looks at a run, which must be stored.
+/// Calls `look` with the journal of a run. The seed fails if the run was never stored.
 pub(crate) fn look<T>(id: RunId, look: impl FnOnce(&Journal) -> T) -> T {
     RUNS.with(|runs| {
         look(

@@ -1,7 +1,8 @@
-//! The effects of runs, as the services outside of Crane count them.
+//! Simulated external services, and a ledger of every call that runs make to them.
 //!
-//! Invariants: no effect precedes its events, an at-most-once call never repeats, any other repeat has an excuse, and
-//! caps hold.
+//! Invariants: no effect happens before its events are durable, an at-most-once call never repeats, any other repeat
+//! has an *excuse* (an injected fault that explains it), and no *cap* (a cluster-wide concurrency limit) is exceeded. A
+//! *place* is one slot of a cap.
 
 use crane_core::{Round, RunId, StepIndex, StepStatus};
 
@@ -10,17 +11,17 @@ use super::{Situation, journal};
 use crate::world::scheduler::Process;
 use crate::world::{DATABASE, Global, Machine, Millis, ensure, fail, note, now, setup, sleep};
 
-/// How long a node may need to tell the owner of the caps of a call that it has inherited.
+/// How long a node may take, after a takeover, to report an inherited call to the node that owns the caps.
 const REPORT: Millis = 1_500;
 
 static CALLS: Global<Vec<Call>> = Global::new();
 
-/// Something outside that runs call.
+/// An external service that runs can call.
 #[derive(Clone, Copy)]
 pub(crate) struct Service {
     pub(crate) name: &'static str,
     pub(crate) is_at_most_once: bool,
-    /// How many calls at once a cap allows.
+    /// The number of concurrent calls that the service's cap allows, if it has one.
     pub(crate) parallel: Option<usize>,
 }
 
@@ -33,7 +34,7 @@ pub(crate) struct Call {
     key: String,
     pub(crate) machine: Machine,
     pub(crate) from: Millis,
-    /// When it has returned, or was dropped.
+    /// When the call returned or was dropped.
     pub(crate) to: Option<Millis>,
     pub(crate) is_overdue: bool,
 }
@@ -61,7 +62,7 @@ impl Service {
         }
     }
 
-    /// Makes a call that takes so long, and returns its receipt.
+    /// Records and checks a call that lasts for `time`, and returns its receipt, which is its index in the ledger.
     pub(crate) async fn call(self, run: RunId, address: &str, key: &str, time: Millis) -> usize {
         note!("calls {} as {key} for {time} ms", self.name);
         let started = journal::look(run, |journal| {
@@ -123,7 +124,7 @@ impl Service {
         // A node that fails may forget that a worker has an idempotent task.
         let is_forgotten =
             earlier.is_in_worker() && Culprit::Cluster.is_excused(earlier.from, now());
-        // A worker that was paused begins its attempt after the one that has replaced it.
+        // A paused worker can begin its attempt after the attempt that replaced it.
         let is_overtaken = call.is_in_worker()
             && Culprit::Only(call.machine).is_excused(earlier.from, earlier.from);
         let is_explained =
@@ -159,7 +160,8 @@ impl Call {
         self.machine > DATABASE
     }
 
-    /// Whether a fault of its own machine, or the end of a shard's grace, may have lost its result.
+    /// Whether the call's result may have been lost, through a fault of its machine or because it outlasted the drain
+    /// timeout.
     pub(crate) fn may_be_lost(&self) -> bool {
         // A worker keeps a result until a node takes it.
         let to = self.to.filter(|_| !self.is_in_worker()).unwrap_or(now());
@@ -167,12 +169,12 @@ impl Call {
         is_cut_short || Culprit::Only(self.machine).is_excused(self.from, to)
     }
 
-    /// Whether the manual promises that its cap counts it (docs/worker-reference.md, "When nodes fail").
+    /// Whether the manual promises that this call counts against its cap (docs/worker-reference.md, "When nodes fail").
     fn has_place(&self, service: Service, is_new: bool) -> bool {
         if Culprit::Only(self.machine).is_excused(self.from, now()) {
             return false;
         }
-        // A task that a failure has given to two workers has one place, which the first result frees.
+        // If a failure gave a task to two workers, they share one slot, which the first result frees.
         let is_double = of_run(self.run)
             .iter()
             .any(|other| other.key == self.key && other.from != self.from);
@@ -186,7 +188,7 @@ impl Call {
             let taken = journal
                 .of_step(self.step)
                 .rfind(|entry| entry.record.event.name() == "step_taken");
-            // An attempt that was given up has no place, although its worker may go on.
+            // An abandoned attempt has no slot, although its worker may still be running it.
             let is_held = journal
                 .run
                 .step(self.step)
@@ -203,7 +205,7 @@ impl Call {
     }
 }
 
-/// The number of a call in progress, which ends when this is dropped.
+/// The ledger index of a call in progress. Dropping this records the end of the call.
 struct Open(usize);
 
 impl Drop for Open {
@@ -228,7 +230,7 @@ pub(crate) fn of_run(run: RunId) -> Vec<Call> {
     select(|call| call.run == run && call.from >= since)
 }
 
-/// The call with this receipt has exceeded its timeout.
+/// Records that the call with this receipt exceeded its timeout.
 pub(crate) fn note_overdue(receipt: usize) {
     CALLS.with(|calls| calls[receipt].is_overdue = true);
 }

@@ -1,6 +1,7 @@
-//! Compares the outcomes in a run's journal with what has happened outside.
+//! Compares the outcomes in a run's journal with the calls that the simulated services received.
 //!
-//! Invariants: an output belongs to a call of its own step, and an unknown outcome or a lost attempt has an excuse.
+//! Invariants: a step's output comes from a call of that step, and every unknown outcome or lost attempt has an
+//! *excuse*, which is an injected fault that explains it.
 
 use crane_core::plan::Step;
 use crane_core::tool::ErrorKind;
@@ -71,7 +72,8 @@ fn is_unknown(event: &Event) -> bool {
     matches!(event, Event::StepFailed { error, .. } if error.kind == ErrorKind::OutcomeUnknown)
 }
 
-/// Whether a call of a run has failed with an unknown outcome. The run no longer lists one that it has undone.
+/// Whether a call of the run failed with an unknown outcome. This reads the events, since a run stops listing such a
+/// call once it is undone.
 pub(crate) fn was_unknown(id: RunId) -> bool {
     journal::look(id, |journal| {
         journal
@@ -81,7 +83,7 @@ pub(crate) fn was_unknown(id: RunId) -> bool {
     })
 }
 
-/// Who had an attempt, and when.
+/// The node and the worker that had an attempt, and the period in which their faults could affect it.
 struct Attempt {
     node: Machine,
     worker: Option<Machine>,
@@ -90,7 +92,7 @@ struct Attempt {
 }
 
 impl Attempt {
-    /// The attempt that `end` ends.
+    /// Finds the attempt that the event `end` ended.
     fn before(journal: &Journal, step: StepIndex, end: &Entry) -> Self {
         let mut earlier = journal.entries[..end.record.seq.0 as usize].iter().rev();
         let is_own = |entry: &Entry| entry.record.step == end.record.step;
@@ -98,7 +100,7 @@ impl Attempt {
             .clone()
             .find(|entry| is_own(entry) && entry.record.event.name() == "step_started");
         let start = start.unwrap_or(end);
-        // A local call is in the worker of its function.
+        // A local call runs in the worker that runs the workflow's function.
         let is_local = journal.run.executor(step).is_inline();
         let worker = earlier.find_map(|entry| match &entry.record.event {
             Event::StepTaken { worker, .. } if is_local || is_own(entry) => {
@@ -106,7 +108,8 @@ impl Attempt {
             }
             _ => None,
         });
-        // The write of a node that has died can be under way for a lease. A dead worker gets tasks while its poll seems open.
+        // Earlier faults count too. A dead node's write can be in flight for a lease, and a dead worker gets tasks
+        // while its poll seems open.
         let from = start.at.saturating_sub(setup().lease);
         Self {
             node: start.writer,
@@ -132,7 +135,7 @@ impl Attempt {
     fn may_be_unknown(&self, call: Option<&Call>) -> bool {
         match (self.worker, call) {
             (_, Some(call)) if call.is_overdue => true,
-            // Only the worker's own fault counts: no outage voids what a living worker has done.
+            // Only a fault of the worker itself counts, since no outage may discard the result of a living worker.
             (Some(worker), _) => self.has_excuse(Culprit::Only(worker)),
             (None, Some(call)) => call.may_be_lost(),
             (None, None) => !setup().is_orderly && self.may_be_lost(),

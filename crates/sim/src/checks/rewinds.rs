@@ -1,6 +1,7 @@
-//! The rewinds so far, and the runs that they hold.
+//! Tracks *rewinds*, in which the database goes back to a backup, and the runs that are on hold after one.
 //!
-//! Invariant: in a run that a certain rewind has met, nothing expires or is undone before an operator clears it.
+//! Invariant: after a rewind that is marked as certain, nothing in a restored run expires or is undone until an
+//! operator clears the run.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +17,7 @@ pub(crate) fn count() -> usize {
     COUNT.with(|count| *count)
 }
 
-/// Counts a rewind that holds these runs.
+/// Records a rewind that puts these runs on hold.
 pub(crate) fn add(runs: Vec<RunId>) {
     COUNT.with(|count| *count += 1);
     HELD.with(|held| *held = BTreeSet::from_iter(runs));
@@ -26,12 +27,12 @@ pub(crate) fn holds(run: RunId) -> bool {
     HELD.with(|held| held.contains(&run))
 }
 
-/// An operator is about to clear these runs.
+/// Ends the hold on these runs, because an operator is about to clear them.
 pub(crate) fn release(runs: &[RunId]) {
     HELD.with(|held| held.retain(|run| !runs.contains(run)));
 }
 
-/// Sees each event as it becomes durable.
+/// Checks the invariant for an event that just became durable.
 pub(super) fn check(run: &Run, record: &Record) {
     if !holds(run.id) {
         return;
@@ -44,7 +45,7 @@ pub(super) fn check(run: &Run, record: &Record) {
             error.message
         );
     }
-    // An undo that the backup has as begun is a call like any other.
+    // Only the start of an undo is forbidden. One that had already begun in the backup continues like any other call.
     let undoes = matches!(record.event, Event::StepUndoing);
     ensure!(!undoes, run.id, "undoes a step before the clearing");
 }

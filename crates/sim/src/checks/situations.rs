@@ -1,4 +1,5 @@
-//! Rare situations. A batch in which one never occurs has not tested what depends on it.
+//! Counts how often the simulation reaches rare situations, such as a lost attempt. If a batch of seeds never reaches
+//! one, the code that handles it was not tested.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +36,7 @@ pub(crate) enum Situation {
     QuestionRepeated,
     ResultLate,
     ResultRefused,
-    // Only the profile `rewinds` meets those that begin so.
+    // Only the profile `rewinds` reaches the situations whose names begin with `Rewind`.
     RewindHeldUndo,
     RewindLostPayment,
     RewindLostRun,

@@ -1,7 +1,7 @@
-//! Requests as a patient client makes them.
+//! A simulated HTTP client that retries until a node answers, and checks every response.
 //!
-//! Invariants: no valid request gets 500 or an unexpected refusal, no response precedes its events, and an orderly restart
-//! fails no request.
+//! Invariants: no valid request gets a 500 or an unexpected refusal, no response shows events that are not yet durable,
+//! and no request fails during an orderly restart.
 
 use crane_core::RunId;
 use futures_util::future::BoxFuture;
@@ -32,7 +32,7 @@ impl Answer {
 }
 
 impl Request {
-    /// Tries once at a node. A passing refusal counts as [`Broken::Reset`].
+    /// Sends the request once to `node`. A status in `PASSING` counts as [`Broken::Reset`].
     pub(crate) fn at(&self, node: Machine) -> BoxFuture<'_, Result<Answer, Broken>> {
         Box::pin(async move {
             let answer = async { self.judge(node, self.open(node).await?).await }.await;
@@ -75,7 +75,7 @@ impl Request {
         })
     }
 
-    /// Tries at any node until one answers.
+    /// Sends the request to random nodes until one answers.
     pub(crate) async fn send(&self) -> Answer {
         let mut is_repeat = false;
         loop {
@@ -92,7 +92,7 @@ impl Request {
         }
     }
 
-    /// Tries at any node until a stream begins, or the request gets an allowed refusal.
+    /// Sends the request to random nodes until a stream begins, or a node refuses it with an expected status.
     pub(crate) async fn stream(&self) -> Response {
         loop {
             let node = setup().any_node();
@@ -119,7 +119,7 @@ impl Request {
     }
 }
 
-/// The items of a list, or none.
+/// The items of a JSON array; empty for any other value.
 pub(crate) fn items(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }

@@ -1,4 +1,5 @@
-//! The database, and the way to it.
+//! The simulated database that all nodes share, and their connections to it, which can delay, fail or lose the answer
+//! to a statement. A fault can set a *trap* in order to strike at one particular statement.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -26,13 +27,14 @@ pub(crate) static STORE: LazyLock<Arc<Database>> = LazyLock::new(|| {
 });
 static TRAPS: Global<Vec<Trap>> = Global::new();
 
-/// Sees each statement as it leaves a node, until it springs by returning the statement's fate.
+/// A hook that sees each statement as it leaves a node. It fires once, by returning the statement's fate, and is then
+/// removed.
 type Trap = Box<dyn FnMut(Machine, Statement<'_>) -> Option<Fate> + Send>;
 
-/// What becomes of a statement.
+/// The delays of a statement, and whether it is answered.
 #[derive(Clone, Copy)]
 pub(crate) struct Fate {
-    /// The delay on its way there.
+    /// The delay before the statement reaches the database.
     pub(crate) before: Millis,
     /// The delay of its answer.
     pub(crate) after: Millis,
@@ -143,7 +145,7 @@ impl Connection for Wire {
             travel(DATABASE, node).await;
             fate.reply
         };
-        // A statement that has left is carried out even if its node dies.
+        // Once sent, a statement is executed even if its node dies.
         let trip = Process::outside().tasks.spawn(timeout(setup().lease, trip));
         trip.map(|reply| reply.ok().flatten().unwrap_or(Reply::Lost))
             .boxed()
@@ -154,7 +156,7 @@ impl Connection for Wire {
     }
 }
 
-/// The way of a command on the database's own machine.
+/// A connection without delays or faults, for an operator's command on the database's own machine.
 #[derive(Debug)]
 struct Local;
 
@@ -168,7 +170,7 @@ impl Connection for Local {
     }
 }
 
-/// Goes back to a backup, and marks that as `crane store rewound` does. No node may reach the database meanwhile.
+/// Restores a backup, and marks the rewind as `crane store rewound` does. No node may reach the database meanwhile.
 pub(crate) async fn rewind(backup: &Backup, extent: Extent) {
     STORE.rewind(backup).expect("no run was removed");
     journal::rewind(|run| match STORE.contents().summary(run).now_or_never() {

@@ -1,4 +1,5 @@
-//! What must hold for a cluster at rest: every link carries a call, each node has half its share of shards, and no place stays taken.
+//! Checks that the cluster heals after the faults end: nodes can call each other, each node owns at least half of its
+//! fair share of the shards, and no slot (*place*) of a cluster-wide limit (*cap*) is still taken.
 
 use crane_cluster::ownership::protocol::Liveness;
 use crane_core::ids::SHARD_COUNT;
@@ -49,7 +50,7 @@ fn peers(node: Machine, living: &[Machine]) -> impl Iterator<Item = String> {
     peers.map(|peer| format!("n{peer}"))
 }
 
-/// How many shards a node serves, if it is a full member.
+/// How many shards a node serves, or what keeps it from being a healthy member.
 fn share_of(node: Machine, living: &[Machine]) -> Result<usize, String> {
     let server = nodes::server(node).ok_or("it does not serve")?;
     let (cluster, owned) = (server.cluster(), server.node.runtime().owned().len());

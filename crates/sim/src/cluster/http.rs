@@ -1,4 +1,4 @@
-//! One request to one node. It goes straight to the node's routes, without hyper.
+//! Simulates one HTTP request to one node. The request goes straight to the node's routes, without hyper.
 
 use std::fmt::{self, Display};
 
@@ -21,29 +21,29 @@ const SILENCE: Millis = 40_000;
 #[derive(Clone)]
 pub(crate) struct Request {
     method: &'static str,
-    /// Below `/api/v1/`, unless it begins with a slash.
+    /// The path, relative to `/api/v1/` unless it begins with a slash.
     path: String,
     headers: Vec<(&'static str, String)>,
     body: String,
     patience: Millis,
-    /// The refusals that the caller expects.
+    /// The error statuses that the caller expects.
     pub(super) allowed: &'static [u16],
 }
 
 /// Why a request has no response, or only a part of one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Broken {
-    /// It has not reached the node.
+    /// The request did not reach the node.
     Refused,
     Reset,
     TimedOut,
 }
 
-/// A response while it arrives. Dropping it closes the connection, which ends the handler.
+/// A response whose body is still arriving. Dropping it closes the connection, which ends the handler.
 pub(crate) struct Response {
     pub(crate) status: u16,
     node: Machine,
-    /// `None` is the orderly end.
+    /// The pieces of the body. `None` marks its orderly end.
     pieces: mpsc::Receiver<Option<Bytes>>,
     unread: String,
     _handler: JoinSet<Option<()>>,
@@ -176,12 +176,12 @@ impl Display for Request {
 pub(crate) struct ServerEvent {
     pub(crate) id: Option<u64>,
     pub(crate) name: String,
-    /// Its JSON, or else its text.
+    /// The event's data as JSON, or as a string if it is not JSON.
     pub(crate) data: Value,
 }
 
 impl Response {
-    /// Reads a further piece; false at the end.
+    /// Reads the next piece of the body; returns false at the end.
     async fn read(&mut self) -> Result<bool, Broken> {
         let piece = timeout(SILENCE, self.pieces.recv())
             .await

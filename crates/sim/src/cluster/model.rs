@@ -1,4 +1,5 @@
-//! A model that counts its requests. Each answer has a number of its own, and says how long the conversation was.
+//! A simulated language model that counts its requests. Each answer contains a unique number and the length of the
+//! conversation, so that workloads can check which answer they got.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -28,10 +29,10 @@ const OUTPUT: u64 = 500;
 static PROMPTS: Global<Vec<String>> = Global::new();
 static RECOVERED: Global<BTreeSet<String>> = Global::new();
 
-/// A proxied request with this member fails as in an outage, until the model has [recovered](recover) for its prompt.
+/// A proxied request with this JSON member fails as in an outage, until `recover` is called for its prompt.
 pub(crate) const UNSTEADY: &str = "seed";
 
-/// Lets the unsteady requests with this prompt be answered from now on.
+/// Ends the simulated outage for requests with this prompt.
 pub(crate) fn recover(prompt: &str) {
     RECOVERED.with(|prompts| prompts.insert(prompt.to_owned()));
 }
@@ -42,7 +43,7 @@ pub(crate) fn requests(prompt: &str) -> usize {
 }
 
 pub(super) fn add_to(options: &mut ModelOptions) {
-    // A million tokens cost a million units, so one costs one.
+    // The price is per million tokens, so one output token costs one unit.
     let price = Price {
         input: Usd(0),
         cached: Usd(0),

@@ -1,4 +1,4 @@
-//! Starts each node as `crane serve` does, and again after each end, as a service manager does.
+//! Starts each simulated node as `crane serve` does, and restarts it whenever it exits, as a service manager does.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::world::{
     Global, Machine, Millis, ensure, history, network, note, now, pick, setup, sleep, timeout,
 };
 
-/// How long a server that closes waits for its connections.
+/// How long a server that is shutting down waits for its open connections.
 const CLOSING: Millis = 5_000;
 
 static PROCESSES: Global<BTreeMap<Machine, Arc<Process>>> = Global::new();
@@ -34,7 +34,7 @@ pub(crate) struct Server {
     pub(crate) node: Node,
     pub(crate) life: Life,
     pub(super) routes: axum::Router,
-    /// Each open connection is a receiver.
+    /// Each open connection holds a receiver of this channel, so that shutdown can wait for them all.
     pub(super) connections: watch::Sender<()>,
 }
 
@@ -55,7 +55,7 @@ pub(crate) fn server(node: Machine) -> Option<Arc<Server>> {
     (!server.process.is_dead() && server.life.phase() < Phase::Closing).then_some(server)
 }
 
-/// Sets the clock of a node's machine wrong, also for its later processes.
+/// Sets the clock error of a node's machine. It persists when the node restarts.
 pub(crate) fn set_skew(node: Machine, millis: i64) {
     SKEWS.with(|skews| skews.insert(node, millis));
     process(node).set_skew(millis);
@@ -74,7 +74,7 @@ async fn keep_running(node: Machine) {
         process.set_skew(SKEWS.with(|skews| skews.get(&node).copied().unwrap_or(0)));
         PROCESSES.with(|processes| processes.insert(node, process.clone()));
         let served = process.spawn(async move {
-            // A node that never starts is found when the cluster does not heal.
+            // If a node never starts, the final health check reports it.
             if let Err(error) = serve(node).await {
                 note!("does not start: {error}");
             }
@@ -99,7 +99,7 @@ fn configure(node: Machine) -> Config {
     config.cluster.lease = Duration::from_millis(setup.lease);
     config.limits.active_runs = setup.active_runs;
     config.limits.inline_bytes = setup.inline_bytes;
-    // No step here causes a crash, however many it meets.
+    // No simulated step causes a crash, so none should fail as `poisoned`, however many crashes interrupt it.
     config.limits.lost_attempts = 50;
     config
 }
@@ -150,7 +150,8 @@ async fn serve(machine: Machine) -> Result<(), OpenError> {
     Ok(())
 }
 
-/// A node cuts off the steps that it still has at the end of its drain timeout. Only a short timeout or a fault leads there.
+/// Excuses the work that a node loses when its drain timeout expires and it aborts the remaining steps. That is
+/// acceptable only with a short timeout or after a fault.
 async fn excuse_overdue_drain(server: Arc<Server>) {
     server.life.reached(Phase::Leaving).await;
     let begun = now();

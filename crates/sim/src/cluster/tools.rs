@@ -1,4 +1,4 @@
-//! The tools that run inside the nodes, and the receiver of their notifications.
+//! The simulated tools that run inside the nodes, and the simulated receiver of the nodes' webhook notifications.
 
 use std::sync::Arc;
 
@@ -14,9 +14,9 @@ use crate::checks::{Situation, journal};
 use crate::world::{Global, below, ensure, note, sleep};
 
 pub(crate) const EFFECT: Service = Service::idempotent("effect");
-/// Each node lets one call through at a time.
+/// A tool of which each node runs only one call at a time.
 pub(crate) const NARROW: Service = Service::at_most_once("narrow");
-/// It has a rate besides.
+/// A tool with a concurrency cap, to which its workload adds a rate limit.
 pub(crate) const METERED: Service = Service::idempotent("metered").capped(2);
 const HTTP: Service = Service::idempotent("http");
 
@@ -34,7 +34,8 @@ pub(crate) fn was_notified(run: RunId) -> bool {
     RECEIVED.with(|received| received.iter().any(|(about, _)| *about == run))
 }
 
-/// Calls a service for up to `input.longest`. With `input.fails`, its first `attempt` or `round` fails without an effect.
+/// A tool that calls a service for up to `input.longest` milliseconds. If `input.fails` is `attempt` or `round`, the
+/// first attempt or round fails without an effect.
 struct Caller(Service);
 
 impl Tool for Caller {
@@ -63,7 +64,7 @@ impl Tool for Caller {
                 Some("attempt") if origin.attempt.0 == 1 => {
                     Err(ToolError::new(ErrorKind::Transient, "on purpose"))
                 }
-                // A breaker does not count this kind.
+                // Circuit breakers do not count this kind of error.
                 Some("round") if origin.round.0 == 1 => {
                     Err(ToolError::new(ErrorKind::InvalidInput, "on purpose"))
                 }

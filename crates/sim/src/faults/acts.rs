@@ -1,4 +1,5 @@
-//! The single acts of which faults and scripts consist. Each enters itself into the history, and grants its excuse.
+//! The primitive actions of faults and scripts, such as killing a node or cutting a link. Each action logs itself in
+//! the history. If it may lose work, it also records an *excuse*, so that the checks accept the loss.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,7 @@ use crate::world::history::fault;
 use crate::world::scheduler::Process;
 use crate::world::{DATABASE, Global, Machine, Millis, panics, setup};
 
-/// A run whose actor panics again and again is given up, so each is hit once.
+/// The runs whose actors already panicked. Each run is hit only once, since a node gives up a run that keeps panicking.
 static PANICKED: Global<BTreeSet<RunId>> = Global::new();
 
 fn name(machine: Machine) -> String {
@@ -53,7 +54,7 @@ fn excuse_absence(machine: Machine, time: Millis) {
     }
 }
 
-/// As SIGTERM.
+/// Begins a node's orderly shutdown, as SIGTERM does.
 pub(crate) fn drain(node: Machine) {
     if let Some(server) = nodes::server(node) {
         fault(format_args!("n{node} is drained"));
@@ -67,7 +68,7 @@ pub(crate) fn cut(node: Machine, others: impl IntoIterator<Item = Machine>, time
     fault(format_args!(
         "n{node} is cut off from the machines {others:?} for {time} ms"
     ));
-    // A cut that lasts is bypassed.
+    // Nodes route around a lasting cut, so only its beginning excuses lost messages.
     excuses::grant_lost_messages(time.min(12_000));
     others.iter().for_each(|other| sever(node, *other, time));
 }
@@ -93,19 +94,19 @@ pub(crate) fn set_clock(node: Machine, ahead: i64) {
     nodes::set_skew(node, ahead);
 }
 
-/// Lets a supervised task panic after it has been polled so often.
+/// Makes a supervised task panic after it has been polled `after` times.
 pub(crate) fn panic_task(node: Machine, task: &'static str, after: u64) {
     panics::arm(node, task, after, |node, task| {
         fault(format_args!("{task:?} panics"));
         Situation::TaskPanicked.count();
-        // Ownership gives up its shards, and a node without a gateway may be taken for dead.
+        // After a panic, the ownership task gives up its shards, and a node without a gateway may be considered dead.
         if ["ownership", "the gateway"].contains(&task) {
             excuses::grant(node, setup().lease);
         }
     });
 }
 
-/// Lets the actor of a run panic, or the shard actor above it.
+/// Makes the actor of a run panic, or the shard actor above it.
 pub(crate) fn panic_actor(node: Machine, run: RunId, is_shard: bool) {
     let Some(server) = nodes::server(node).filter(|_| PANICKED.with(|runs| runs.insert(run)))
     else {

@@ -1,7 +1,8 @@
-//! Retention, within seconds instead of days.
+//! Simulates retention, which deletes ended runs, within seconds instead of days.
 //!
-//! Real retention outlasts every message that is under way. So a run goes only when its client is done with it, no worker
-//! holds or names a task of it, and nothing has held messages back for a while.
+//! Real retention takes longer than any message stays in flight. To match that, a run is removed only when its client
+//! is done with it, no worker holds one of its tasks or lists one in a poll, and no fault has delayed messages for a
+//! while.
 
 use crane_core::RunId;
 

@@ -1,4 +1,6 @@
-//! A database that loses what it has acknowledged: by a restore while the nodes are down, or by a failover beneath them.
+//! Injects a *rewind*, in which the database loses writes that it acknowledged. This happens either as a restore while
+//! the nodes are down, or as a failover while they keep running. The rewind is then *marked*, as certain or as
+//! possible, and an operator later *clears* the mark.
 
 use std::sync::LazyLock;
 
@@ -14,17 +16,17 @@ use crate::world::conditions::Condition;
 use crate::world::scheduler::Process;
 use crate::world::{Millis, below, history, now, one_in, pick, setup, sleep};
 
-/// No node reaches the database for longer than this before it goes back.
+/// Before a rewind, the database is unreachable for longer than this.
 pub(crate) const OUTAGE: Millis = 1_000;
 
-/// Whether the marks of this seed are certain.
+/// Whether this seed marks its rewinds as certain, rather than as possible.
 pub(crate) static IS_CERTAIN: LazyLock<bool> = LazyLock::new(|| !one_in(5));
-/// Held to restore and to clear, so that no clearing is meant for an earlier mark.
+/// Locked while restoring and while clearing, so that a request to clear one mark cannot hit a later mark.
 pub(crate) static OPERATOR: Mutex<()> = Mutex::const_new(());
-/// Held from a backup until its last use.
+/// Locked from the moment a backup is taken until it is restored for the last time.
 static BACKUP: Mutex<()> = Mutex::const_new(());
 
-/// Begins while a write is on its way, so that the backup has a run between two of its moves.
+/// Takes the backup while a write is in flight, so that the backup catches a run between two of its writes.
 pub(super) fn begin(time: Millis) {
     let (mut spared, wants_new_run) = (0..below(8), one_in(3));
     database::set_trap(move |_, statement| {
@@ -37,7 +39,7 @@ pub(super) fn begin(time: Millis) {
     });
 }
 
-/// Takes a backup and goes back to it after so long, and sometimes once more.
+/// Takes a backup and restores it after `time`. Sometimes it restores the same backup again later.
 fn back_up(time: Millis) {
     let Ok(turn) = BACKUP.try_lock() else { return };
     history::fault(format_args!("a backup is taken"));
@@ -62,7 +64,7 @@ pub(crate) fn is_over() -> bool {
 async fn go_back(backup: &Backup) {
     let _turn = OPERATOR.lock().await;
     let is_offline = !*IS_CERTAIN || one_in(2);
-    // The statements of a dead node are under way for up to a lease.
+    // A dead node's statements can be in flight for up to one lease.
     let time = 100
         + if is_offline {
             setup().lease

@@ -1,4 +1,4 @@
-//! Many seeds, and the count of their rare situations.
+//! Runs a batch of seeds, and counts how many of them reach each rare situation.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -10,7 +10,7 @@ use super::seed::{self, Report};
 use crate::checks::Situation;
 use crate::world::libc;
 
-/// So many seeds of all profiles must meet every rare situation.
+/// A batch with at least this many seeds, from all profiles, must reach every rare situation.
 const THOROUGH: u64 = 200;
 
 #[derive(Default)]
@@ -39,7 +39,7 @@ impl Tally {
         }
     }
 
-    /// The situations that should have occurred in so many seeds, and have not.
+    /// The situations that a batch of this size should have reached, but did not.
     pub(super) fn missing(&self) -> Vec<&'static str> {
         let is_missing =
             |name: &&str| self.held >= THOROUGH && !self.situations.contains_key(*name);

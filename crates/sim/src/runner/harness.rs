@@ -1,4 +1,5 @@
-//! The tests that `cargo test` runs, with those arguments of the usual harness that select and list tests.
+//! A small replacement for Rust's test harness, which `cargo test` runs. It supports the standard arguments that select
+//! and list tests.
 
 use std::process::Command;
 
@@ -17,7 +18,7 @@ const WITH_VALUE: [&str; 6] = [
     "-Z",
 ];
 
-/// Decides on the reports of a test's processes.
+/// Decides from the reports of a test's processes whether the test passed.
 type Judge = Box<dyn Fn(&[Report]) -> bool>;
 
 struct Test {
@@ -129,7 +130,7 @@ fn select(arguments: &[String]) -> Vec<Test> {
     tests
 }
 
-/// Whether the arguments ask for the list of tests, which is all the help that there is.
+/// Whether the arguments ask only for the list of tests or for help, which prints the same list.
 pub(super) fn is_only_asked() -> bool {
     std::env::args().any(|argument| ["--list", "--help", "-h"].contains(&argument.as_str()))
 }

@@ -1,4 +1,4 @@
-//! The variables `CRANE_SIM_*`.
+//! Reads the simulation's options from the `CRANE_SIM_*` environment variables.
 
 use std::fmt::Display;
 use std::ops::RangeInclusive;
@@ -26,7 +26,7 @@ pub(super) struct Options {
     pub(super) is_unfenced: bool,
     pub(super) is_verbose: bool,
     pub(super) keeps_going: bool,
-    /// The narrowing variables as a shell takes them.
+    /// The variables in `NARROWING` and `REVERSE_*` that are set, as assignments for a shell command.
     pub(super) narrowing: String,
 }
 

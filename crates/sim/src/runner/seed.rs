@@ -13,7 +13,7 @@ use crate::world::scheduler::{self, Process};
 use crate::world::setup::FOR_EVER;
 use crate::world::{fail, history, libc, now, panics, sleep};
 
-/// Runs a seed in this process, which a violation ends.
+/// Runs a seed in this process. A violated invariant ends the process.
 pub(super) fn play(seed: u64, options: Options) -> bool {
     libc::limit_processor_time(600);
     let hash = scheduler::run(seed, async move {
@@ -66,7 +66,7 @@ impl Report {
     }
 }
 
-/// The command that runs a seed in a new process, with the variables of this one.
+/// The command that runs a seed in a new process, which inherits this process's environment.
 pub(super) fn command(seed: u64) -> Command {
     let mut command = Command::new("/proc/self/exe");
     command
@@ -75,7 +75,7 @@ pub(super) fn command(seed: u64) -> Command {
     command
 }
 
-/// Runs commands, one on each core, and gives their reports to `take` in their order until that returns false.
+/// Runs the commands, one per core, and passes their reports to `take` in order, until `take` returns false.
 pub(super) fn run_all(
     mut commands: impl Iterator<Item = Command>,
     mut take: impl FnMut(Report) -> bool,
@@ -88,7 +88,7 @@ pub(super) fn run_all(
             .map(Started::has_ended)
             .filter(|has_ended| !has_ended)
             .count();
-        // Each process that has ended keeps a file open until its turn.
+        // A finished process keeps a file open until its report is taken, so their number is limited.
         let room = (cores - running).min(256 - started.len());
         started.extend(commands.by_ref().take(room).map(Started::new));
         match started.pop_front_if(Started::has_ended) {

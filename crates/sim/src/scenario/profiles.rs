@@ -1,5 +1,5 @@
-//! How a seed draws its scenario. The mixed profile finds what nobody has thought of, and each narrow one makes a few
-//! features meet often.
+//! Profiles, which decide how a seed chooses its faults, workloads and setup. The mixed profile combines them at
+//! random, to find unexpected bugs. Each narrow profile makes a few features interact often.
 
 use strum::{Display, EnumString, VariantArray};
 
@@ -9,7 +9,8 @@ use crate::workloads::Workload::{self, *};
 use crate::world::setup::{START, Setup};
 use crate::world::{below, one_in, pick};
 
-/// What any profile may draw. The last fault and the last workload belong to [`Profile::Rewinds`].
+/// The faults and workloads that any profile may choose. The last fault and the last workload belong only to
+/// [`Profile::Rewinds`].
 const FAULTS: &[Fault] = Fault::VARIANTS.split_at(Rewind as usize).0;
 const WORKLOADS: &[Workload] = Workload::VARIANTS.split_at(Restores as usize).0;
 
@@ -22,13 +23,13 @@ pub(crate) enum Profile {
     Caps,
     Outages,
     Deployments,
-    /// Payments with `reconcile`, while workers and nodes die or stand still.
+    /// Payments with `reconcile`, while workers and nodes are killed or paused.
     Ledger,
     Partitions,
     Panics,
     Retention,
     Models,
-    /// Orderly restarts, which may fail no request.
+    /// Orderly restarts, during which no request may fail.
     Rolling,
     /// Orderly restarts, with calls that outlast the drain timeout.
     Drains,
@@ -38,7 +39,7 @@ pub(crate) enum Profile {
     Degraded,
     /// All workloads at once, for a few seconds.
     Everything,
-    /// Payments, while the database loses what it has acknowledged. No seed takes it by itself.
+    /// Payments, while the database loses acknowledged writes. This profile runs only when it is requested by name.
     Rewinds,
 }
 
@@ -61,7 +62,8 @@ impl Profile {
         };
         let mut setup = self.setup();
         if ending == Ending::CutLink {
-            // Calls under caps wait for as long as their owner is out of reach, and the payments of a dead worker for a while.
+            // Calls under a cap wait for as long as the cap's owner is unreachable, so those workloads are left out.
+            // The payments of a dead worker wait for the partition's grace period.
             workloads
                 .retain(|workload| ![Payments, CappedBacklog, Transfers, Rates].contains(workload));
             setup.patience += crane_core::limits::PARTITION_GRACE.as_millis() as u64;
@@ -138,7 +140,8 @@ impl Profile {
             Self::Drains => (vec![RollingRestart], vec![Gate]),
             Self::Takeover => (Vec::new(), vec![Agents]),
             Self::Degraded => {
-                // Retention waits for a calm that never comes.
+                // This workload waits for retention, which needs a period without faults. Here the last fault never
+                // ends.
                 let mut workloads = WORKLOADS.to_vec();
                 workloads.retain(|workload| *workload != ReusedKeys);
                 (some(FAULTS, 8), some(&workloads, 6))

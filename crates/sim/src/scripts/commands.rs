@@ -1,4 +1,4 @@
-//! Commands that must take effect once.
+//! Scripts that check that a command to a run takes effect exactly once, despite a panic or a handover.
 
 use futures_util::future::join_all;
 use serde_json::json;

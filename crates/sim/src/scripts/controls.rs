@@ -1,4 +1,5 @@
-//! Negative controls of the simulation itself. The patches in `reversals` are the others.
+//! Negative controls: scripts that must fail, to prove that the simulation detects violations. The patches in
+//! `reversals` serve the same purpose.
 
 use serde_json::json;
 

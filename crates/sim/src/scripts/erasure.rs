@@ -1,4 +1,4 @@
-//! An erasure, which must leave no copy.
+//! Scripts that check that erasing a run leaves no copy of it, not even a fork that is created at the same moment.
 
 use crane_store::RunStore;
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! A store that fails for a while costs time, and fails no run.
+//! Scripts that check that a temporary outage of the store delays runs, but fails none.
 
 use crane_store::memory::shared::{Reply, Statement};
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Nodes that do not reach each other.
+//! Scripts for network partitions, in which some nodes cannot reach each other.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! Undos, which must match what was done.
+//! Scripts that check that undos (compensations, such as a refund) match the effects that really happened.
 
 use serde_json::json;
 
@@ -19,8 +19,9 @@ fn program(service: Service) -> Program {
     }
 }
 
-/// A run ends while its payment waits for a worker: by a cancel, by another step, or by a budget of time. It ends before the
-/// wait is recorded, after that, or when the run is no longer loaded. A retry then pays once.
+/// A run ends while its payment is waiting for a worker, because of a cancel, another step's failure or a time budget.
+/// This happens before the wait is recorded, after that, or when the run is no longer loaded. Nothing may be refunded,
+/// and a retry pays once.
 pub(super) async fn a_payment_that_no_worker_took_is_not_refunded() {
     begin(Setup::of(1)).await;
     program(PAY).deploy(0).await;
@@ -40,7 +41,7 @@ pub(super) async fn a_payment_that_no_worker_took_is_not_refunded() {
             let run = submit(&format!("{cause}{time}"), &request).await;
             if cause == "cancel" {
                 sleep(time).await;
-                // A deployment that keeps the delivery changes nothing.
+                // Declaring the tool again, still as at-most-once, must change nothing.
                 let declaration = json!({ "idempotent": false, "description": time.to_string() });
                 Request::put("tools/pay", declaration).send().await;
                 cancel(run).await;
@@ -68,7 +69,8 @@ pub(super) async fn a_payment_that_no_worker_took_is_not_refunded() {
     }
 }
 
-/// A payment outlasts its timeout, so its refund comes first. The run shows that it was paid after all.
+/// A payment outlasts its timeout, so it is refunded before its result arrives. The run must still show that late
+/// result.
 pub(super) async fn a_late_result_outlasts_the_undo() {
     begin(Setup::of(1)).await;
     program(PAY).deploy(1).await;

@@ -1,4 +1,6 @@
-//! One attempt of a workflow's function, which makes its calls by entries (sdks/workflow-entries.md).
+//! Plays the part of an SDK for one attempt of a workflow's function. The function reports its calls and results to the
+//! node in messages called *entries* (sdks/workflow-entries.md), and gets back the *record* of its calls so far. *News*
+//! is the node's signal that the record changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,14 +18,14 @@ use crate::world::{Millis, below, fail, one_in, sleep};
 /// The output of a call, or its error.
 pub(crate) type End = Result<Value, Value>;
 
-/// Its methods return `None` once the attempt is over.
+/// One attempt of a workflow's function. Its methods return `None` once the attempt is over.
 pub(crate) struct Attempt {
     pub(crate) task: Value,
     worker: Arc<Worker>,
     news: Arc<Notify>,
     entries: u64,
     after: Value,
-    /// The latest item of each call.
+    /// The latest item of the record for each call, by the call's id.
     record: BTreeMap<String, Value>,
     reached: BTreeSet<String>,
 }
@@ -117,7 +119,8 @@ impl Attempt {
                     json!({ "suspend": true })
                 }
                 Some(item) if item["again"] != true => {
-                    // Only news ends this wait, so news that is lost leaves a run that never ends.
+                    // There is deliberately no timeout here, so that a lost notification shows up as a run that never
+                    // ends.
                     self.news.notified().await;
                     json!({})
                 }
@@ -145,7 +148,7 @@ impl Attempt {
         }
     }
 
-    /// Sends an entry, and reads the record to its end.
+    /// Sends an entry, and fetches all remaining pages of the record.
     pub(crate) async fn send(&mut self, mut entry: Value) -> Option<Value> {
         let leaves = entry["end"].is_object() || entry["suspend"] == true;
         if leaves || entry["calls"].is_array() {

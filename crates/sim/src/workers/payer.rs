@@ -1,4 +1,5 @@
-//! Calls of the [bank] with `reconcile`, and their look-ups.
+//! The worker's side of payments at the simulated [bank]: calls with `reconcile`, and the *look-ups* that find out
+//! whether such a call took effect.
 
 use std::pin::pin;
 

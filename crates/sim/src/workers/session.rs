@@ -1,6 +1,6 @@
-//! One worker's polls and the tasks that it holds.
+//! The poll loop of one simulated worker, and the tasks that it is working on.
 //!
-//! Invariant: no worker gets a task that it holds.
+//! Invariant: a worker is never given a task that it already holds.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,9 +24,9 @@ pub(crate) struct Worker {
     pub(super) session: String,
     pub(super) version: u64,
     program: Program,
-    /// The run of each task, and the bell for its news.
+    /// For each task: its run, and a `Notify` that wakes the task when the node has news for it.
     held: Global<BTreeMap<String, (RunId, Arc<Notify>)>>,
-    /// The runs whose tasks the latest poll names. While it is open, a node takes those tasks for held.
+    /// The runs whose tasks the latest poll listed. While that poll is open, the node considers those tasks held.
     named: Global<Vec<RunId>>,
     is_stopping: watch::Sender<bool>,
 }
@@ -44,7 +44,7 @@ impl Worker {
         }
     }
 
-    /// As SIGTERM: the worker finishes its tasks, and closes.
+    /// Stops the worker as SIGTERM does: it finishes its tasks and closes its session.
     pub(crate) fn stop(&self) {
         self.is_stopping.send_replace(true);
     }
@@ -77,7 +77,7 @@ impl Worker {
         }
     }
 
-    /// The tasks for the next poll.
+    /// Returns the ids of the held tasks for the next poll, and remembers their runs.
     fn name_tasks(&self) -> Vec<String> {
         let (tasks, runs) = self.held.with(|held| {
             held.iter()
@@ -112,7 +112,7 @@ impl Worker {
     }
 
     pub(super) async fn serve(self: Arc<Self>) {
-        // The silence is the time since the last answer in which no node could have heard this worker.
+        // `silence` is the time, since the last answer, during which no node could have heard from this worker.
         let (mut node, mut silence) = (setup().any_node(), 0);
         loop {
             let (holding, sent) = (self.name_tasks(), now());
@@ -140,7 +140,7 @@ impl Worker {
                     }
                 }
             }
-            // During a nap, tasks wait long enough for the journal to say so.
+            // Sometimes pause between polls, so that tasks wait long enough for the journal to record the wait.
             let naps = match self.program {
                 Program::Tool { service, .. }
                     if !service.is_at_most_once && service.parallel.is_none() =>
@@ -151,7 +151,8 @@ impl Worker {
             };
             sleep(below(if naps { 2_500 } else { 20 })).await;
         }
-        // An owner that is cut off does not learn that a task has never arrived, and nobody is left to tell it.
+        // If the run's owner is cut off now, it never learns that a task did not arrive, since this worker is about to
+        // exit.
         if Culprit::Cluster.is_excused(now(), now()) {
             excuses::grant(self.process.machine, 0);
         }

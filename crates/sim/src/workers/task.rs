@@ -1,4 +1,4 @@
-//! The call of a worker's tool, and the delivery of its result.
+//! Runs a tool's task in a simulated worker, and delivers the result to a node.
 //!
 //! Invariant: an acknowledged result is stored.
 
@@ -31,7 +31,7 @@ pub(super) async fn carry_out(worker: &Worker, service: Service, task: &Value) {
                 _ => sleep(500).await,
             }
         };
-        // A run is shown without them while the store fails.
+        // While the store is failing, a run is shown without its late results, so keep asking for a while.
         let (read, until) = (
             Request::get(format!("runs/{run}")).allow(&[404]),
             now() + 20_000,

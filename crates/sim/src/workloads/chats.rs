@@ -1,5 +1,5 @@
-//! A chat page that speaks the protocol of the AI SDK. However often it resumes, it ends with the recorded answer, also
-//! if it has stopped that.
+//! A workload that simulates a browser's chat page, which speaks the protocol of the AI SDK. However often the page
+//! resumes its stream, it must end up showing the recorded answer, even if it stopped that answer midway.
 
 use crane_core::event::AddedEvent;
 use crane_core::{Event, RunId};
@@ -69,7 +69,8 @@ async fn converse(number: usize) {
     }
 }
 
-/// The text in the record of a turn whose page has stopped it after seeing some. The stop may have come too late.
+/// The recorded answer of a turn that the page stopped after it showed `seen`. The stop may have come too late to cut
+/// the answer short.
 async fn stopped_answer(run: RunId, seen: &str) -> Value {
     steps::ended_as(run, &["cancelled", "completed"]).await;
     let records = journal::look(run, |journal| {
@@ -79,7 +80,7 @@ async fn stopped_answer(run: RunId, seen: &str) -> Value {
     for record in records {
         if let Some(AddedEvent::TextStopped { text: kept }) = record.event.added_event() {
             Situation::ChatStopped.count();
-            // An answer begins with its number, and the page may have seen that of a lost attempt.
+            // Each answer begins with a unique number. The page may have seen another answer, from a lost attempt.
             let is_same = kept.split(' ').next() == seen.split(' ').next();
             ensure!(
                 !is_same || kept.starts_with(seen),
@@ -96,14 +97,14 @@ async fn stopped_answer(run: RunId, seen: &str) -> Value {
     answer
 }
 
-/// A page with one message.
+/// A chat page that sends one message.
 struct Page<'a> {
     chat: &'a str,
     token: &'a str,
     id: &'a str,
-    /// It stops the turn once it has more bytes of the answer than this.
+    /// The page stops the turn once it has received more than this many bytes of the answer.
     stops_after: Option<usize>,
-    /// What it showed then.
+    /// The text that the page showed when it stopped the turn.
     stopped_at: Option<String>,
 }
 
@@ -127,7 +128,7 @@ impl Page<'_> {
         }
     }
 
-    /// The text of the last answer in a stream that finishes.
+    /// Reads a stream and returns the text of its last answer; `None` if the stream breaks or reports an error.
     async fn read(&mut self, mut stream: Response) -> Option<String> {
         let mut shown = String::new();
         loop {

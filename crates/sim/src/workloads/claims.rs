@@ -1,5 +1,5 @@
-//! Workflows whose code versions must not be mixed within a run: they count money in different units, and propose
-//! different amounts for an approval.
+//! A workload that checks that one run never mixes the code versions of its workflows during a rollout. The versions
+//! count money in different units, and propose different amounts for approval.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,7 +58,7 @@ async fn claim(attempt: &mut Attempt, mut input: Value) -> Option<Result<Value, 
         .await
 }
 
-/// A version gets past its first entry only with an input that it has written itself.
+/// The inner workflow. A code version may get past its first call only if the same version produced its input.
 async fn repay(attempt: &mut Attempt, input: Value) -> Option<Result<Value, Value>> {
     _ = attempt
         .call(json!({ "id": "rest", "wait": { "for": input["rest"] } }))
@@ -79,7 +79,8 @@ async fn repay(attempt: &mut Attempt, input: Value) -> Option<Result<Value, Valu
     attempt.step(PAY_OUT, json!({}), json!({}), 200).await
 }
 
-/// Each version makes a proposal of its own, and all ask with the same words.
+/// Proposes an amount, asks for approval and pays. Each version proposes something different, but all ask the same
+/// question.
 async fn offer(attempt: &mut Attempt) -> Option<Result<Value, Value>> {
     let proposal = json!({ "of": attempt.version() });
     let repeats = json!({ "if_changed": "repeat" });
@@ -124,7 +125,7 @@ async fn case(number: usize) {
     }
 }
 
-/// The proposal that is paid was there before an approval.
+/// Checks that an approval was given between the proposal that was paid and its payment.
 fn check_approval(run: RunId) {
     let calls = ledger::of_run(run);
     let input = |step| journal::look(run, |journal| journal.run.step(step)?.input.clone());

@@ -1,5 +1,5 @@
-//! A thread whose large state grows in each turn, and is the argument of a call. The state is kept in pieces, and all
-//! these values must stay whole while earlier turns are erased or removed by retention.
+//! A workload for large values that share chunks in the store. A thread's large state grows in each turn, and is also
+//! the argument of a call. All these values must stay intact while earlier turns are erased or removed by retention.
 
 use crane_core::RunId;
 use crane_core::proxy::fingerprint;

@@ -1,4 +1,4 @@
-//! A run is erased while somebody forks it. It goes with all its forks, and stays gone.
+//! A workload that erases a run while a client forks it. The run and all its forks must disappear, and stay gone.
 
 use serde_json::json;
 

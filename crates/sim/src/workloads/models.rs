@@ -1,4 +1,4 @@
-//! Plans that ask the model: conversations across runs, and budgets.
+//! Workloads whose plans call the simulated model. They check conversations that span several runs, and budgets.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! What operators do: declaring, retrying, pausing, cancelling, and looking.
+//! Workloads that act as operators: they declare tools, retry, pause and cancel runs, and read the console's pages.
 
 use serde_json::json;
 
@@ -7,7 +7,7 @@ use crate::checks::{in_time, journal};
 use crate::cluster::http::Request;
 use crate::world::{below, ensure, one_in, pick, sleep};
 
-/// Every node knows what one node has acknowledged.
+/// Checks that every node knows a declaration once one node has acknowledged it.
 pub(super) async fn declarations(number: usize) {
     let name = format!("new{number}");
     let (path, declaration, request) = match below(3) {
@@ -131,7 +131,7 @@ fn recorded_as(verb: &str) -> Option<&'static str> {
     }
 }
 
-/// The pages of the console answer at any time. That of health is left out, since it has the id of the real process.
+/// Checks that the console's pages always answer. The health page is left out, since it contains the real process id.
 pub(super) async fn views(_number: usize) {
     let page = pick(&[
         "runs?limit=5",

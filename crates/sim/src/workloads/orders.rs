@@ -1,4 +1,5 @@
-//! A workflow that pays, in three code versions, and the operator who approves its payments and decides on held runs.
+//! A workload with a paying workflow in three code versions. A simulated operator approves the payments, and decides
+//! about runs that are held because the code changed.
 
 use std::collections::BTreeMap;
 
@@ -65,7 +66,8 @@ pub(super) async fn run() {
     operator.abort();
 }
 
-/// Approves all that is asked, and decides on all held runs. Only payouts have their own approvers.
+/// Approves every request for approval, and decides about every held run. Payouts are skipped, since their workload has
+/// its own approvers.
 pub(super) async fn operate() {
     loop {
         sleep(below(2_500)).await;

@@ -1,4 +1,5 @@
-//! Payments by workers, with their refunds, and with keys that come again.
+//! Workloads in which workers make at-most-once payments. They check refunds, and idempotency keys that are reused
+//! after retention.
 
 use crane_core::{RunId, StepIndex};
 use serde_json::json;
@@ -16,7 +17,8 @@ pub(crate) const PAY: Service = Service::at_most_once("pay").capped(3);
 pub(crate) const REFUND: Service = Service::at_most_once("refund");
 const RENT: Service = Service::at_most_once("rent");
 
-/// A completed run has paid once. Any other has refunded what it has paid, or says that it does not know.
+/// Checks that a completed run paid once, and that any other run refunded what it paid or reports that it does not
+/// know.
 pub(super) async fn payments() {
     Program::Tool {
         service: PAY,

@@ -1,7 +1,9 @@
-//! Approved payments at a [bank] without idempotency keys, as steps and as tools, with every failed run retried.
+//! A workload that makes approved payments at a [bank] without idempotency keys, both as steps and as tools, and
+//! retries every failed run. A *claim* is one amount to be paid, and a *look-up* is the `reconcile` call that finds out
+//! whether it was.
 //!
-//! Invariants: each approved claim is paid and no other is, a person is asked only if the look-up cannot tell, and nothing
-//! is undone while a call is unsettled.
+//! Invariants: every approved claim is paid and no other is, a person is asked only if the look-up cannot tell, and
+//! nothing is undone while the outcome of a call is in doubt.
 
 use crane_core::event::Settled;
 use crane_core::{Run, RunId, RunStatus, StepIndex};

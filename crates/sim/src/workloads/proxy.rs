@@ -1,6 +1,6 @@
-//! A workflow that asks a model through the proxy (sdks/proxy-protocol.md). An answer that it has seen whole is the one
-//! that every replay gets, and is not paid for again. That also holds for the answer of a fallback, once the first
-//! choice works again.
+//! A workload whose workflow calls a model through the model proxy (sdks/proxy-protocol.md). Once the workflow has
+//! received a complete answer, every replay must get the same answer without paying again. That also holds for a
+//! fallback model's answer after the first model recovers.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +32,7 @@ async fn research(attempt: &mut Attempt) -> Option<()> {
     attempt
         .send(json!({ "proxy": { "key_sha256": hash, "started_ms": 0, "now_ms": 0 } }))
         .await?;
-    // The node unloads the run of a function that is quiet for long.
+    // The longest pause makes the node unload the run while its function is idle.
     sleep(below(pick(&[10, 1_000, 14_000]))).await;
     let Some(answer) = ask(run, &key, text(&attempt.task["task"])).await else {
         return attempt.send(json!({ "suspend": true })).await.map(drop);

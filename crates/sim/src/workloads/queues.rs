@@ -1,4 +1,5 @@
-//! Calls that wait: for busy workers, a cap, a narrow gate, or a rate.
+//! Workloads whose calls have to queue: for busy workers, for a cluster-wide concurrency limit (a *cap*), for a tool's
+//! limit on one node (its *gate*), or for a rate limit.
 
 use serde_json::json;
 
@@ -15,7 +16,7 @@ pub(super) const JOB: Service = Service::idempotent("job");
 pub(super) const CAPPED_JOB: Service = Service::idempotent("capped_job").capped(4);
 pub(super) const TRANSFER: Service = Service::at_most_once("transfer").capped(4);
 
-/// Tasks that outlast a takeover, and more of them than can run.
+/// Submits more tasks than can run at once, some of which last longer than a takeover.
 pub(super) async fn backlog(service: Service) {
     let (slots, workers) = if service.parallel.is_some() {
         pick(&[(1, 5), (6, 2)])
@@ -37,7 +38,7 @@ pub(super) async fn backlog(service: Service) {
     .await;
 }
 
-/// At-most-once calls wait inside the node.
+/// Makes at-most-once calls queue inside the node, for a tool that runs one call at a time.
 pub(super) async fn gate(number: usize) {
     let step = json!({ "id": "a", "tool": "narrow", "input": { "longest": 2_500 } });
     let request = chain([json!({ "id": "each", "for_each": [1, 2], "steps": [step] })]);
@@ -50,7 +51,7 @@ pub(super) async fn gate(number: usize) {
     );
 }
 
-/// In any time, no more calls start than the burst and the rate allow.
+/// Checks that in every interval, no more calls start than the burst and the rate allow.
 pub(super) async fn rates() {
     let cap =
         json!({ "on": [METERED.name], "parallel": METERED.parallel, "rate": "2/1s", "burst": 2 });
@@ -62,11 +63,11 @@ pub(super) async fn rates() {
     })
     .await;
     let mut calls = METERED.calls();
-    // A paused node starts late what it was granted in time.
+    // A paused node may start a call long after it was granted, so such calls are left out.
     calls.retain(|call| !Culprit::Only(call.machine).is_excused(call.from, call.from));
     for (at, first) in calls.iter().enumerate() {
         for (last, count) in calls[at..].iter().zip(1..) {
-            // A second is left for the way from a grant to its call.
+            // Allow one second between a grant and the start of its call.
             let time = last.from - first.from;
             ensure!(
                 count <= 2 + (time + 1_000) / 500,

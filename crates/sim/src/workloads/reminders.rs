@@ -1,4 +1,5 @@
-//! A page that reads its messages only when `/chat/updates` says so. It gets each turn that the server starts.
+//! A workload that simulates a chat page which reloads its messages only when `/chat/updates` tells it to. The page
+//! must see every turn that the server starts.
 
 use serde_json::json;
 

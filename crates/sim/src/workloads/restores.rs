@@ -1,7 +1,8 @@
-//! Payments through rewinds. Clients send lost runs again with their keys, and an operator answers and clears.
+//! A workload that makes payments while the database is *rewound* to a backup. Clients resubmit lost runs with the same
+//! idempotency keys. An operator answers questions, and *clears* the hold that a rewind puts on runs.
 //!
-//! Invariants: a completed call was paid and has its own receipt, no rewind fails a run or drops an undo, and a person is
-//! asked only about a call without a look-up. The [bank] sees that nothing is paid twice.
+//! Invariants: a completed call was paid and has its own receipt, no rewind fails a run or drops an undo, and a person
+//! is asked only about a call that has no look-up (`reconcile` call). The [bank] checks that nothing is paid twice.
 
 mod cases;
 
@@ -37,7 +38,8 @@ pub(super) async fn run() {
     operator.abort();
 }
 
-/// Clears single runs, and the whole store once the lost runs are back.
+/// Acts as the operator: clears the rewind for single runs, and for the whole store once the lost runs were
+/// resubmitted.
 async fn clear() {
     let mut cleared = 0;
     loop {
@@ -68,14 +70,14 @@ fn with_children(id: RunId) -> Vec<RunId> {
     stored.flat_map(with_children).chain([id]).collect()
 }
 
-/// Tries once and briefly, so that nothing that was decided before a rewind arrives after it.
+/// Sends a request once, with a short timeout, so that a decision made before a rewind cannot arrive after it.
 async fn order(request: Request) {
-    // A repeat gets 422 while a worker may be running the call.
+    // The answer `repeat` is refused with 422 while a worker may still be running the call.
     let request = request.allow(&[404, 409, 422]).patience(OUTAGE);
     let _ = request.at(setup().any_node()).await;
 }
 
-/// Attends to a run and its children until they have ended, and no rewind can take that back.
+/// Submits a run and looks after it and its children, until they have ended and no rewind can come any more.
 async fn case(number: usize) {
     let ((case, mut request), key) = (Case::draw(number), format!("restores{number}"));
     request["labels"] = json!({ LABEL: key });
@@ -123,7 +125,8 @@ fn is_first(run: &Run) -> bool {
     run.parent().is_none() && run.round.0 == 1
 }
 
-/// What a person does next. Approvals and retries wait until one `is_present`.
+/// The path and body of the next request that a person would send for this run. Approvals and retries are sent only if
+/// `is_present`.
 fn next_order(journal: &Journal, is_present: bool) -> Option<(String, Value)> {
     let (run, is_held) = (&journal.run, rewinds::holds(journal.run.id));
     Situation::RewindHeldUndo.count_if(is_held && run.is_undoing());

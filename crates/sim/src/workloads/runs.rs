@@ -1,4 +1,4 @@
-//! Plain runs: their submission, their streams, children and signals.
+//! Workloads for the basics of runs: submission, event streams, child runs and signals.
 
 use serde_json::json;
 
@@ -9,7 +9,8 @@ use crate::cluster::tools::EFFECT;
 use crate::faults::retention;
 use crate::world::{below, ensure, one_in, pick, setup, sleep};
 
-/// Effects around a timer, with a retry and a value that may be stored apart.
+/// Runs steps with effects before and after a timer, with a retry and a value that may be large enough to be stored as
+/// a payload.
 pub(super) async fn effects(number: usize) {
     let message = "text ".repeat(pick(&[1, 400]));
     let request = chain([
@@ -53,7 +54,7 @@ pub(super) async fn twins(number: usize) {
     completed(run).await;
 }
 
-/// A request without a key makes at most one run, whatever the nodes repeat among themselves.
+/// Checks that a request without an idempotency key creates at most one run, even if nodes resend it to each other.
 pub(super) async fn unkeyed() {
     let case = |number: usize| async move {
         let mut request = chain([effect("a")]);

@@ -1,4 +1,4 @@
-//! The steps of which workloads consist.
+//! Helpers that the workloads share: starting cases, building plans, and waiting for runs.
 
 use crane_core::RunId;
 use serde_json::{Value, json};

@@ -1,4 +1,5 @@
-//! A thread whose state is the list of all messages that have reached a completed turn.
+//! A workload that checks that a thread loses and repeats no message. The thread's state is the list of all messages
+//! that reached a completed turn.
 
 #[path = "../../../../tests/cluster/threads/rules.rs"]
 mod rules;
@@ -28,7 +29,8 @@ const THINK: Service = Service::idempotent("think");
 static RECORD: Global<Record> = Global::new();
 static ENDED: Global<Vec<Value>> = Global::new();
 
-/// Appends all messages that it gets to the state. Its own message says what it waits for.
+/// One turn of the thread, which appends every message that it gets to the state. The turn's input says what it waits
+/// for.
 async fn turn(attempt: &mut Attempt) -> Option<()> {
     let (thread, input) = (
         attempt.task["workflow"]["thread"].clone(),
@@ -70,7 +72,8 @@ pub(super) async fn run() {
     PROGRAM.deploy(2).await;
     sleep_until(START).await;
     tokio::join!(converse(0), converse(1));
-    // A last turn gets all messages that were interrupted. A stop whose sender has given up may still end it.
+    // Send a last message, whose turn collects all interrupted messages. A delayed stop may still end that turn, so
+    // repeat until one completes.
     for number in 0.. {
         until_all_have_ended().await;
         if number > 0 && ENDED.with(|ended| ended[ended.len() - 1]["status"] == "completed") {
@@ -92,7 +95,7 @@ pub(super) async fn run() {
 }
 
 async fn until_all_have_ended() {
-    // The watcher of each run reports it first if it never ends.
+    // No deadline is needed here: the task that watches a run fails the seed if the run never ends.
     let all_have_ended =
         || ENDED.with(|ended| ended.len()) == RECORD.with(|record| record.messages.len());
     while !all_have_ended() {
@@ -134,7 +137,7 @@ async fn send(sender: usize, number: usize, mut request: Value) {
     };
     RECORD.with(|record| record.messages.push(message));
     Process::outside().spawn(async move {
-        // A delayed message that is cancelled is withdrawn.
+        // Cancelling a delayed message would withdraw it, so only the others are cancelled.
         if request["delay"].is_null() && one_in(10) {
             cancel(run).await;
         }

@@ -1,4 +1,4 @@
-//! What starts runs: concurrency keys, a schedule, and a subscription.
+//! Workloads for the features that start runs: concurrency keys, schedules and subscriptions.
 
 #[path = "../../../../tests/it/service/starts.rs"]
 mod starts;
@@ -51,7 +51,7 @@ pub(super) async fn keys() {
     }
 }
 
-/// When a run had its key, by the true time.
+/// The period in which a run held its concurrency key, in simulated time without clock skew.
 fn turn_of(run: RunId) -> Option<Value> {
     journal::look(run, |journal| {
         let first = journal

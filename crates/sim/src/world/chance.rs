@@ -3,9 +3,9 @@
 use std::cell::Cell;
 
 thread_local! {
-    /// The choices of the simulation.
+    /// The generator's state for the simulation's own choices.
     static CHOICES: Cell<u64> = const { Cell::new(0) };
-    /// What the product takes for the system's randomness.
+    /// The generator's state for the bytes that Crane's code gets when it asks the system for randomness.
     static ENTROPY: Cell<u64> = const { Cell::new(0) };
 }
 
@@ -27,7 +27,7 @@ pub(super) fn entropy() -> u8 {
     ENTROPY.with(next) as u8
 }
 
-/// A number from 0 to `limit`, which is left out unless it is 0.
+/// A random number below `limit`, or 0 if `limit` is 0.
 pub(crate) fn below(limit: u64) -> u64 {
     CHOICES.with(next) % limit.max(1)
 }

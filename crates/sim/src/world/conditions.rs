@@ -1,4 +1,4 @@
-//! The faults that last for a time. They may overlap, and each ends by itself.
+//! Conditions: faults that last for a period, such as a cut link. They may overlap, and each ends by itself.
 
 use std::collections::BTreeMap;
 

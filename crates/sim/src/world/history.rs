@@ -1,4 +1,4 @@
-//! What has happened in a seed, and the report of its first violation.
+//! The log of everything that happened in a seed, and the report that is printed at its first violation.
 //!
 //! Nothing here may create a `HashMap`, since each new one shifts the random choices that follow.
 
@@ -12,7 +12,7 @@ use tracing::{Event, Level, Metadata, Subscriber, span};
 use super::scheduler::Process;
 use super::{DATABASE, Global, OUTSIDE, now};
 
-/// How many faults, and how many lines about its subject, a report has at most.
+/// The maximum number of faults, and of lines about the subject, in a report.
 const REPORTED: usize = 20;
 const WIDTH: usize = 200;
 
@@ -66,7 +66,7 @@ pub(crate) fn is_verbose() -> bool {
     OPTIONS.wait().is_verbose
 }
 
-/// Adds a line that belongs into every report.
+/// Logs a fault. Reports show faults whatever their subject is.
 pub(crate) fn fault(text: fmt::Arguments<'_>) {
     add(true, format_args!("* {text}"));
 }

@@ -1,5 +1,5 @@
-//! The functions of the C library that this program replaces, so that unchanged code obeys the seed (docs/adr/024).
-//! A process that runs no seed gets the system's answers.
+//! Replaces some functions of the C library, so that unmodified code gets its time and randomness from the seed
+//! (docs/adr/024). In a process that runs no seed, they return the system's real answers.
 
 #![allow(unsafe_code, reason = "it defines and calls C functions")]
 
@@ -82,7 +82,8 @@ extern "C" fn pthread_create(
     libc::EPERM
 }
 
-/// Ends this process after so many seconds on a processor. A loop without an await stops the simulated time.
+/// Limits this process's processor time. That catches a loop without an await, during which simulated time stands
+/// still.
 pub(crate) fn limit_processor_time(seconds: libc::rlim_t) {
     let limit = libc::rlimit {
         rlim_cur: seconds,

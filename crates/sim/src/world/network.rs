@@ -1,4 +1,4 @@
-//! Datagrams and streams between nodes. The node N is `nN:7000`, at 127.0.0.N.
+//! The simulated network, which carries datagrams and streams between nodes. Node N is `nN:7000`, at 127.0.0.N.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -13,7 +13,7 @@ use super::conditions::Condition;
 use super::scheduler::{Process, absorb};
 use super::{Global, Machine, Millis, below, one_in, sleep, timeout};
 
-/// The datagrams or connections that wait at a socket.
+/// How many datagrams or connections may wait at a socket.
 const BACKLOG: usize = 128;
 const WINDOW_BYTES: usize = 64 << 10;
 /// The gateway's `TCP_USER_TIMEOUT`.
@@ -44,7 +44,7 @@ fn is_unlucky() -> bool {
     Condition::SlowNetwork.holds() && one_in(10)
 }
 
-/// Takes the time of one message. As with TCP, a cut holds it back.
+/// Waits for as long as one message takes to travel. As with TCP, a cut link delays the message.
 pub(crate) async fn travel(from: Machine, to: Machine) {
     sleep(below(if is_unlucky() { 300 } else { 2 })).await;
     while Condition::Cut(from, to).holds() {
@@ -127,7 +127,8 @@ async fn carry(
     let mut buffer = vec![0; WINDOW_BYTES];
     loop {
         let length = source.read(&mut buffer).await.ok()?;
-        // Not the bytes: ractor_cluster sends the number of a real port, which nobody uses.
+        // Hash only the length, since the bytes vary: ractor_cluster sends the number of a real port, which nobody
+        // uses.
         absorb(&length.to_le_bytes());
         timeout(UNACKNOWLEDGED, travel(from, to)).await?;
         if length == 0 || Condition::Resets(from).holds() {

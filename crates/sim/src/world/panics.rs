@@ -1,4 +1,4 @@
-//! Panics of supervised tasks on request. Any other panic fails the seed.
+//! Injects panics into a node's supervised tasks. Any other panic fails the seed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::scheduler::{self, Process};
 use super::{Global, Machine, fail, now, setup};
 
-/// The message of the actors' own panics on request, too.
+/// The message of an injected panic. The actors use the same message when they are asked to panic.
 const ASKED: &str = "asked to panic";
 
 /// Called with the node and the task, right before the panic.
@@ -14,7 +14,7 @@ type Witness = fn(Machine, &'static str);
 type Task = (Machine, &'static str);
 
 static TASKS: Global<BTreeSet<&str>> = Global::new();
-/// How many fail points each task may still pass.
+/// For each task that is due to panic: how many more fail points it may pass, and the function to call first.
 static ARMED: Global<BTreeMap<Task, (u64, Witness)>> = Global::new();
 
 struct Simulated;
@@ -56,7 +56,7 @@ pub(crate) fn tasks() -> Vec<&'static str> {
     TASKS.with(|tasks| tasks.iter().copied().collect())
 }
 
-/// Lets a task of a node panic after it has passed so many fail points.
+/// Makes a task of a node panic after it has passed `after` fail points.
 pub(crate) fn arm(node: Machine, task: &'static str, after: u64, witness: Witness) {
     ARMED.with(|armed| armed.insert((node, task), (after, witness)));
 }

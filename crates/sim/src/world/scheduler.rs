@@ -24,9 +24,9 @@ const FIRST_UPTIME: Duration = Duration::from_secs(1_000);
 thread_local! {
     static IS_RUNNING: Cell<bool> = const { Cell::new(false) };
     static MICROS: Cell<u64> = const { Cell::new(0) };
-    /// The error of the current process's clock, in milliseconds.
+    /// The clock skew of the current process, in milliseconds.
     static SKEW: Cell<i64> = const { Cell::new(0) };
-    /// Ends the current turn.
+    /// The waker that ends the current process's turn.
     static TURN: Cell<Option<Waker>> = const { Cell::new(None) };
     /// When the process that has just parked has its next timer.
     static PARKED_UNTIL: Cell<Option<u64>> = const { Cell::new(None) };
@@ -84,7 +84,7 @@ impl Process {
         self.tasks.spawn(Box::pin(work) as BoxFuture<'static, ()>)
     }
 
-    /// As SIGKILL: the process gets no further turn.
+    /// Kills the process as SIGKILL does: it gets no further turn.
     pub(crate) fn kill(&self) {
         self.is_dead.store(true, Relaxed);
     }
@@ -93,13 +93,13 @@ impl Process {
         self.is_dead.load(Relaxed)
     }
 
-    /// As SIGSTOP and SIGCONT: its clocks run on.
+    /// Pauses the process as SIGSTOP and SIGCONT do. Its clocks keep running.
     pub(crate) fn pause(&self, time: Millis) {
         self.paused_until
             .fetch_max(MICROS.get() + time * 1_000, Relaxed);
     }
 
-    /// Sets its time of day ahead of the true one.
+    /// Sets the process's wall clock ahead of the true time by `millis`.
     pub(crate) fn set_skew(&self, millis: i64) {
         self.skew.store(millis, Relaxed);
     }
@@ -133,8 +133,8 @@ impl Slot {
     }
 }
 
-/// Runs `main` on [`OUTSIDE`], and returns the hash of all that has happened. A process can do so once, since tokio and
-/// ractor have global counters.
+/// Runs `main` on [`OUTSIDE`], and returns a hash of everything that happened. It can be called only once in a real
+/// process, since tokio and ractor have global counters.
 pub(crate) fn run(seed: u64, main: impl Future<Output = ()> + Send + 'static) -> u64 {
     chance::seed(seed);
     IS_RUNNING.set(true);
@@ -175,7 +175,7 @@ pub(crate) fn absorb(bytes: &[u8]) {
     });
 }
 
-/// Ends the turn of a process that has nothing to do for so long, or for ever.
+/// Ends the turn of a process that is idle for `time`, or indefinitely if that is `None`.
 pub(super) fn park(time: Option<Millis>) {
     if let Some(turn) = TURN.take() {
         PARKED_UNTIL.set(Some(

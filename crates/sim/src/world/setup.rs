@@ -1,4 +1,4 @@
-//! The shape of a seed's cluster, and its timetable.
+//! The settings of a seed's cluster, and the times at which load and faults begin and end.
 
 use std::sync::OnceLock;
 
@@ -14,17 +14,17 @@ static SETUP: OnceLock<Setup> = OnceLock::new();
 #[derive(Clone, Debug)]
 pub(crate) struct Setup {
     pub(crate) nodes: Machine,
-    /// The only node whose address clients and workers know.
+    /// If set, clients and workers know the address of this node only.
     pub(crate) entry: Option<Machine>,
     /// When load and faults end.
     pub(crate) end: Millis,
-    /// How long everything may take after that. The hourly sweeps must not be needed.
+    /// How long runs and the cluster may take to settle after `end`. It is too short for the hourly sweeps to help.
     pub(crate) patience: Millis,
     /// The longest time between two faults.
     pub(crate) fault_gap: Millis,
-    /// How many times the usual load each workload makes.
+    /// The factor by which each workload multiplies its usual load.
     pub(crate) load: u64,
-    /// The longest usual way to the database.
+    /// The longest delay to or from the database when there is no fault.
     pub(crate) store_delay: Millis,
     pub(crate) lease: Millis,
     pub(crate) task_lease: Millis,

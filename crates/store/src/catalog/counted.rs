@@ -1,4 +1,5 @@
-//! The runs of a filter as figures see them, a slice at a time.
+//! Scans the catalog for run statistics (*figures*). The scan works in slices, so that writers can take the catalog's
+//! lock in between.
 
 use crane_core::usage::RunUsage;
 use crane_core::{RunId, RunStatus, Timestamp, limits};
@@ -9,7 +10,7 @@ use super::order::{Mask, Selection};
 use crate::figures::UNCOUNTED;
 use crate::{Filter, Position, id_prefix};
 
-/// A run that counts.
+/// The fields of a matching run that statistics need.
 #[derive(Debug)]
 pub(crate) struct Counted<'a> {
     pub(crate) id: RunId,
@@ -23,8 +24,8 @@ pub(crate) struct Counted<'a> {
 }
 
 impl Catalog {
-    /// Looks at the next runs behind `before`, and calls `count` with those that match the filter, but for its scores.
-    /// Returns where to continue, unless these were the last.
+    /// Scans one slice of the runs older than `before`, and calls `count` for each that matches the filter, ignoring
+    /// conditions on scores. Returns the position at which to continue, or `None` at the end.
     pub(crate) fn count_slice(
         &self,
         filter: &Filter,

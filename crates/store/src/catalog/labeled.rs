@@ -1,4 +1,4 @@
-//! Runs by any of several labels, for erasing.
+//! Finds the runs that carry any of several labels. Erasure uses this to find the runs that it must remove.
 
 use std::slice;
 

@@ -1,4 +1,4 @@
-//! Which runs carry which labels.
+//! The catalog's index of labels, which finds the runs with a label and the labels of a run.
 //!
 //! Each label (a key with a value) has a number and an [`Order`] of its runs; each labelled run has
 //! a set of such numbers. A label without runs is forgotten.
@@ -30,7 +30,7 @@ pub(super) struct LabelIndex {
     hasher: RandomState,
     labels: Vec<Label>,
     free_labels: Vec<LabelId>,
-    /// Ascending numbers.
+    /// The sets of labels, each sorted by `LabelId`.
     sets: Vec<Box<[LabelId]>>,
     free_sets: Vec<SetId>,
 }

@@ -1,7 +1,8 @@
-//! Pages of runs.
+//! Answers a request for a filtered page of runs from the in-memory catalog.
 //!
-//! The rarest criterion of a filter, a label or what runs wait for, gives the runs that are looked at; the
-//! others are compared run by run. With only one no single run is looked at, but for those of the page.
+//! The most selective indexed criterion of the filter, a label or the kinds of waits, supplies the candidates. The
+//! other criteria are checked run by run. If there is only one criterion, the index's counts give the total, and only
+//! the runs on the page are read.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -15,18 +16,18 @@ use super::slots::SlotId;
 use crate::waits::WaitKinds;
 use crate::{Filter, Listing, Page, id_prefix};
 
-/// What is compared run by run.
+/// The remaining criteria of a filter, which are checked run by run.
 #[derive(Clone, Copy)]
 pub(super) struct Rest<'a> {
     labels: &'a [LabelId],
-    /// A wait of one of these kinds; without any the run need not wait.
+    /// The run must have a wait of one of these kinds. If the set is empty, any run matches.
     waits: WaitKinds,
     plan: Option<&'a str>,
     code_version: Option<&'a str>,
 }
 
 impl<'a> Rest<'a> {
-    /// All of a filter, whose labels have these ids.
+    /// All such criteria of `filter`. `labels` are the ids of its labels.
     pub(super) fn of(filter: &'a Filter, labels: &'a [LabelId]) -> Self {
         Self {
             labels,
@@ -174,7 +175,7 @@ impl Catalog {
         (total, hits.map(|Reverse((_, slot))| slot).collect())
     }
 
-    /// As [`Self::select`], of several orders that have no run in common.
+    /// Like [`Self::select`], but merges several orders that have no run in common.
     fn select_each(
         &self,
         orders: &[&Order],

@@ -1,7 +1,8 @@
-//! Runs in list order, in chunks that count their runs by status.
+//! `Order`, a list of runs sorted by creation time, from which the catalog builds its indexes. The list is split into
+//! chunks that count their runs by status, so that counting and paging can skip whole chunks.
 //!
-//! New runs nearly always come last, so chunks fill up completely; a run in the middle splits a
-//! full chunk in halves.
+//! New runs nearly always come last, so chunks fill up completely. Inserting a run into the middle of a full chunk
+//! splits that chunk in half.
 
 use std::iter;
 
@@ -10,12 +11,12 @@ use crane_core::{RunId, RunStatus, Timestamp};
 use super::slots::{Row, SlotId, Slots};
 use crate::{Filter, Page, Position};
 
-/// Most runs of a chunk.
+/// The maximum number of runs in a chunk.
 const CHUNK: usize = 1024;
 
 const STATUSES: usize = RunStatus::ALL.len();
 
-/// Runs are counted by status, and child runs apart from the others.
+/// The number of classes by which runs are counted: one for each status, separately for top-level and child runs.
 const CLASSES: usize = 2 * STATUSES;
 
 fn class(row: &Row, status: RunStatus) -> usize {
@@ -39,7 +40,7 @@ impl Mask {
         Self(statuses | statuses << STATUSES)
     }
 
-    /// These statuses; none means any.
+    /// The mask for these statuses. An empty list selects all.
     pub(super) fn of(statuses: &[RunStatus]) -> Self {
         if statuses.is_empty() {
             return Self::ANY;
@@ -63,7 +64,7 @@ impl Mask {
     }
 }
 
-/// Some runs of an order: with these statuses, from a place on and before another.
+/// Selects runs of an order by their status and by a range of positions, which includes `from` and excludes `to`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Selection {
     mask: Mask,
@@ -80,7 +81,7 @@ impl Selection {
         }
     }
 
-    /// What a filter asks for, but for its labels and waits.
+    /// The selection for a filter's statuses and time range. Its labels and waits are not covered.
     pub(super) fn of(filter: &Filter) -> Self {
         let mask = Mask::of(&filter.statuses);
         let first_of = |time: Timestamp| (time, RunId::from_bytes([0; 16]));
@@ -116,7 +117,7 @@ impl Selection {
 /// Runs in ascending order of (created_at, run_id).
 #[derive(Debug, Default)]
 pub(super) struct Order {
-    /// None is empty.
+    /// No chunk is empty.
     chunks: Vec<Chunk>,
     counts: [usize; CLASSES],
 }
@@ -180,7 +181,7 @@ impl Order {
         chunk.counts[class(row, row.status)] += 1;
     }
 
-    /// Removes a run; its row must be as it was when it was counted last.
+    /// Removes a run. Its row must not have changed since the run was last counted.
     pub(super) fn remove(&mut self, rows: &Slots, slot: SlotId) {
         let row = rows.row(slot);
         let at = self.chunk_of(rows, slot);
@@ -247,7 +248,7 @@ impl Order {
             .flat_map(move |chunk| chunk.descending(rows, selection))
     }
 
-    /// The runs with these statuses that follow a place, oldest first.
+    /// The runs with these statuses that come after a position, oldest first.
     pub(super) fn ascending<'a>(
         &'a self,
         rows: &'a Slots,
@@ -283,7 +284,7 @@ impl Order {
         self.chunks.get(start..end).unwrap_or_default()
     }
 
-    /// The chunk that holds a run, or would: the last one that does not begin behind it.
+    /// The chunk that holds a run, or would hold it: the last chunk that does not begin after the run.
     fn chunk_of(&self, rows: &Slots, slot: SlotId) -> usize {
         let key = rows.row(slot).key();
         // Nearly always the last one: the newest runs are those that change.
@@ -309,7 +310,8 @@ impl Chunk {
         self.slots.last().map(|slot| rows.row(*slot).key())
     }
 
-    /// How many of the selected runs it has; it looks at single runs only where the selection ends.
+    /// How many selected runs this chunk has. Runs are examined one by one only if the selected range begins or ends in
+    /// it.
     fn count(&self, rows: &Slots, selection: Selection) -> usize {
         let ends = [self.first(rows), self.last(rows)];
         match ends.iter().flatten().all(|end| selection.is_within(*end)) {

@@ -18,8 +18,8 @@ impl Paged for Listing {
     }
 }
 
-/// The pages of `limit` runs that `list` returns behind the position `before`. Each is read only when it is asked for.
-/// The stream ends after an error, or after the first page that is not full, which may be empty.
+/// Streams the pages of `limit` runs that `list` returns, continuing from the position `before`. Each page is read only
+/// on demand. The stream ends after an error, or after the first page that is not full, which may be empty.
 pub fn pages<'a, P, E, F>(
     before: Option<Position>,
     limit: usize,

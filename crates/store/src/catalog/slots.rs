@@ -1,5 +1,5 @@
-//! Rows of the catalog, in pages of fixed size: growing never moves a row, and a row is one cache
-//! line.
+//! The catalog's storage: one packed row for each run, addressed by a *slot* number. A row takes one cache line. Rows
+//! are allocated in pages of fixed size, so growing never moves one.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ pub(super) struct Row {
     pub(super) created_at: Timestamp,
     completed_at: Timestamp,
     wake_at: Timestamp,
-    /// Saturating: a run's bytes are limited far below this many events.
+    /// The run's last sequence number. It saturates, but the limit on a run's size keeps it far below that.
     seq: u32,
     round: u32,
     pub(super) place: Option<Place>,

@@ -1,4 +1,5 @@
-//! The usage and the code version of each run, beside its row. Equal names of plans, models and versions share their text.
+//! Keeps each run's usage (its plan's name and what it spent on models) and code version, which do not fit into its
+//! catalog row. The names of plans, models and versions are interned.
 
 use std::collections::HashSet;
 use std::sync::{Arc, LazyLock};
@@ -9,12 +10,12 @@ use super::slots::SlotId;
 
 static EMPTY: LazyLock<RunUsage> = LazyLock::new(RunUsage::default);
 
-/// By slot.
+/// The usages and code versions of all runs, indexed by slot.
 #[derive(Debug, Default)]
 pub(super) struct Usages {
-    /// It ends at the last slot that has ever had one.
+    /// The usages, up to the last slot that ever had one.
     all: Vec<RunUsage>,
-    /// So does this one.
+    /// The code versions, up to the last slot that ever had one.
     versions: Vec<Option<Arc<str>>>,
     names: HashSet<Arc<str>>,
 }
@@ -64,7 +65,7 @@ impl Usages {
         if let Some(known) = self.names.get(name) {
             return Arc::clone(known);
         }
-        // Names that no run has any more go before the set grows.
+        // Before the set grows, drop the names that no run uses any more.
         if self.names.len() == self.names.capacity() {
             self.names.retain(|name| Arc::strong_count(name) > 1);
             self.names.reserve(self.names.len());

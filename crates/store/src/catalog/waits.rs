@@ -1,7 +1,7 @@
-//! Which runs have open waits that somebody can end.
+//! The catalog's index of runs that are waiting for somebody, for example for an approval.
 //!
-//! Each combination of kinds has an [`Order`] of its runs. Those that have one of some kinds are then a few
-//! orders without a run in common, and runs that wait for a time are in none of them.
+//! Each combination of wait kinds has its own [`Order`], a sorted list of runs. A query for some kinds therefore reads
+//! a few disjoint lists. Runs that only wait for a time are not indexed.
 
 use std::collections::BTreeMap;
 
@@ -14,9 +14,10 @@ use crate::waits::WaitKinds;
 /// All runs with open waits.
 #[derive(Debug, Default)]
 pub(super) struct WaitIndex {
-    /// By the number of the set; the empty one has no runs here.
+    /// One order for each set of kinds, indexed by the set's number. The order of the empty set stays empty.
     orders: [Order; WaitKinds::COUNT],
-    /// The waits of each run, by the place of their kind. Not hashed: a start goes through the slots in order.
+    /// The waits of each run, in one map for each kind. The maps are trees because startup goes through the slots in
+    /// order.
     open: [BTreeMap<SlotId, OpenWaits>; OpenWaits::KINDS.len()],
 }
 
@@ -49,7 +50,7 @@ impl WaitIndex {
     /// The waits of a run.
     pub(super) fn of(&self, slot: SlotId) -> Box<[OpenWaits]> {
         let open = self.open.each_ref().map(|open| open.get(&slot).copied());
-        // Of the exact size, or making a box of it would allocate again.
+        // Allocate the exact size, so that converting to a box does not allocate again.
         let mut waits = Vec::with_capacity(open.iter().flatten().count());
         waits.extend(open.into_iter().flatten());
         waits.into()

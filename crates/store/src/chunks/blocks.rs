@@ -1,4 +1,5 @@
-//! The blocks of a payload. Each has a checksum, so that a range is checked without reading the rest.
+//! Splits a stored payload into blocks of fixed size. Each block has a checksum, so that a byte range can be verified
+//! without reading the rest.
 
 use std::ops::Range;
 
@@ -13,13 +14,14 @@ pub(crate) struct Block<'a> {
     pub(crate) hash: &'a PayloadHash,
     /// Bytes of the whole payload.
     pub(crate) total: usize,
-    /// Its place in the payload, from 0.
+    /// The block's index in the payload, from 0.
     pub(crate) number: usize,
     pub(crate) data: &'a [u8],
 }
 
 impl Block<'_> {
-    /// Covers where the block belongs as well: a valid block in a wrong place is damage.
+    /// The block's checksum. It also covers where the block belongs, so that a valid block in the wrong place counts as
+    /// damage.
     pub(crate) fn checksum(&self) -> u32 {
         let mut crc = crc32c::crc32c(&self.hash.0);
         for number in [self.total, self.number] {

@@ -83,8 +83,8 @@ pub fn decode_from(bytes: &[u8], after: Seq) -> Records<'_> {
     }
 }
 
-/// The stored bytes of the `count` events that follow `after`, or `None` when `bytes` does not
-/// hold all of them. What a repeated write is compared with.
+/// The stored bytes of the `count` events that follow `after`, or `None` when `bytes` does not hold all of them. Stores
+/// compare a repeated write with these bytes.
 ///
 /// # Errors
 /// As [`decode`].
@@ -143,7 +143,7 @@ impl Iterator for Records<'_> {
                 },
             };
             if self.after.is_some() {
-                // Numbers ascend: nothing behind the first hit needs to be looked at again.
+                // Sequence numbers ascend, so later records need not be compared with `after`.
                 self.after = None;
             }
             if result.is_err() {
@@ -192,7 +192,7 @@ impl<'a> Iterator for Frames<'a> {
     }
 }
 
-/// What precedes the fields of an event; the last is its kind.
+/// The header that precedes the fields of an event. Its last element is the event's kind.
 type Envelope = (
     Seq,
     Timestamp,

@@ -1,4 +1,5 @@
-//! Golden bytes: what was written once must decode for ever, and is still what is written.
+//! Golden tests of the stored formats: bytes that an earlier version wrote must always decode, and the same values must
+//! still encode to the same bytes.
 //!
 //! `tests/golden/stored.txt` has a line `name hex` for each sample. When a sample is added, the test
 //! prints the lines that are missing; a line that is there never changes. Where a form has grown, add a
@@ -32,7 +33,7 @@ use crate::{Receipt, RowWrite, Summary, Table, codec};
 
 const GOLDEN: &str = include_str!("../../tests/golden/stored.txt");
 
-/// Lines of forms that have more fields by now: they are only read.
+/// The samples whose forms have gained fields since. They are decoded, but not compared after encoding.
 const GROWN: &[&str] = &[
     "model_settled",
     "child_requested",
@@ -68,7 +69,7 @@ impl Drop for Missing {
     }
 }
 
-/// Checks one sample against its line, both ways.
+/// Checks that a sample encodes to its line, and that the line decodes to the sample.
 #[track_caller]
 fn check<T: PartialEq + Debug>(
     missing: &mut Missing,

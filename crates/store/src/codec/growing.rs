@@ -14,7 +14,7 @@ use serde::forward_to_deserialize_any;
 
 use super::CONFIG;
 
-/// The bytes of a structure, all of them.
+/// A deserializer over the complete bytes of one structure.
 pub(super) struct Growing<'de>(pub(super) &'de [u8]);
 
 impl<'de> Deserializer<'de> for Growing<'de> {

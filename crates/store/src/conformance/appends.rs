@@ -1,4 +1,4 @@
-//! Properties of single appends: order, conflicts, repeats, fences.
+//! Conformance tests for appending events: order, conflicts, repeated writes, and fencing by epoch.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -36,7 +36,7 @@ pub async fn a_large_event_is_loaded_as_it_was_appended(open: &Open) {
     session.expect(&sample).await;
 }
 
-/// Batches that are submitted without waiting become durable in order, and so do their acks come.
+/// Batches that are submitted without waiting become durable in order, and are acknowledged in that order.
 pub async fn appends_of_a_run_keep_their_order(open: &Open) {
     const BATCHES: usize = 200;
     let session = Session::start(open).await;
@@ -128,7 +128,7 @@ pub async fn a_repeat_with_the_same_bytes_succeeds(open: &Open) {
     session.expect(&ended).await;
 }
 
-/// Another batch in the place of a stored one is refused, were it of the same length.
+/// A different batch with the sequence numbers of a stored one is refused, even if it has the same length.
 pub async fn a_repeat_with_other_bytes_is_a_conflict(open: &Open) {
     let session = Session::start(open).await;
     let mut sample = SampleRun::plain(1);
@@ -166,7 +166,7 @@ pub async fn an_older_epoch_is_refused(open: &Open) {
     let next = sample.clone().start().next_batch(old);
     let result = session.write(next).await;
     assert!(matches!(result, Err(Error::Fenced { .. })), "{result:?}");
-    // Also a run that does not exist yet.
+    // The old owner cannot create a new run either.
     let absent = (2..)
         .map(SampleRun::plain)
         .find(|other| other.run.shard() == sample.run.shard())

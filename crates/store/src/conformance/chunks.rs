@@ -1,4 +1,5 @@
-//! Values that share most of their bytes. However a store keeps them, each is read and removed like any payload.
+//! Conformance tests for similar payloads, which a store may deduplicate by sharing *chunks*. However it keeps them,
+//! each must be read and removed like any other payload.
 
 use crane_core::payload::Payload;
 use crane_core::{Json, RunStatus};
@@ -7,7 +8,7 @@ use futures_util::future::{join, join_all};
 use super::sample::{Random, SampleRun};
 use super::{Open, Retire, Session};
 
-/// A list of messages of about 1 KB. Each depends only on its number, and has characters of several bytes.
+/// A list of messages of about 1 KB each. A message depends only on its number, and contains multi-byte characters.
 pub fn sample_chat(messages: impl IntoIterator<Item = u64>) -> Payload {
     let message = |number| {
         let mut random = Random(number);
@@ -19,7 +20,7 @@ pub fn sample_chat(messages: impl IntoIterator<Item = u64>) -> Payload {
 }
 
 impl Session {
-    /// Starts on a store that may share chunks from its first value on.
+    /// Starts a session on a store in which the sharing of chunks is already enabled.
     async fn sharing(open: &Open) -> Self {
         let session = Self::start(open).await;
         session.store.begin_chunks().await.expect("chunks begin");
@@ -66,7 +67,7 @@ pub async fn similar_payloads_are_read_as_they_were_appended(open: &Open) {
     }
 }
 
-/// Erasing the runs that have brought the shared bytes takes nothing from a later one.
+/// Erasing the runs that first stored the shared bytes does not damage a later run's payload.
 pub async fn a_payload_outlives_similar_ones_that_are_erased(open: &Open) {
     let mut session = Session::sharing(open).await;
     let chats = [20, 22, 24, 26].map(|length| sample_chat(0..length));
@@ -89,14 +90,14 @@ pub async fn a_payload_outlives_similar_ones_that_are_erased(open: &Open) {
     }
 }
 
-/// A value stays whole when it comes while the last one with its bytes is being removed.
+/// A payload stays intact if it is written while the last payload that shares its bytes is being removed.
 pub async fn a_payload_stays_when_a_similar_one_is_being_removed(open: &Open, retire: &Retire) {
     let session = Session::sharing(open).await;
     for number in 0..10 {
-        // Every second one is equal to the one before.
+        // Every second payload equals the one before.
         let chat = sample_chat(0..20 + number / 2);
         let write = async {
-            // Moves the append through the steps of the removal.
+            // Delay the append a little more each time, so that it meets each stage of the removal.
             for _ in 0..number {
                 session.store.probe().await.expect("a probe");
             }

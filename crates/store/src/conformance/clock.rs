@@ -8,7 +8,7 @@ use crane_core::Timestamp;
 
 use crate::embedded::Clock;
 
-/// A clock that moves a millisecond at each look, and by [`TestClock::advance`].
+/// A clock that advances by a millisecond each time it is read, and by [`TestClock::advance`].
 #[derive(Clone, Debug)]
 pub struct TestClock(Arc<AtomicI64>);
 
@@ -19,13 +19,13 @@ impl Default for TestClock {
 }
 
 impl TestClock {
-    /// The clock, for options.
+    /// This clock in the form that a store's options take.
     pub fn as_clock(&self) -> Clock {
         let micros = Arc::clone(&self.0);
         Arc::new(move || Timestamp(micros.fetch_add(1000, Ordering::Relaxed)))
     }
 
-    /// Moves it.
+    /// Moves the clock forward.
     pub fn advance(&self, by: Duration) {
         let micros = i64::try_from(by.as_micros()).unwrap_or(i64::MAX);
         self.0.fetch_add(micros, Ordering::Relaxed);

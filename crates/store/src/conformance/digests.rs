@@ -1,4 +1,5 @@
-//! Digests: one counts only for the event at which it was made, and goes with its run.
+//! Conformance tests for *digests*, the cached summaries of long runs. A digest is valid only until its run gets
+//! another event, and is removed with the run.
 
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ impl Session {
         let ended = sample.summary().completed_at.expect("it has ended").0;
         let digest = json!({"run": sample.run, "seq": sample.seq(), "ended": ended, "summary": {}, "searched": searched});
         let digest = Digest::decode(&digest.to_string()).expect("a digest");
-        // It is a hint, which nothing acknowledges.
+        // A digest is only a cache and its write is not acknowledged, so repeat until it is there.
         for _ in 0..3_000 {
             self.store.put_digest(digest.clone());
             if self.has_digest(sample).await {
@@ -43,7 +44,7 @@ impl Session {
     }
 }
 
-/// A digest outlives a restart, but not the next round of its run.
+/// A digest survives a restart, but not a retry of its run.
 pub async fn a_digest_counts_until_the_next_event(open: &Open) {
     let session = Session::start(open).await;
     let mut sample = session.long_run().await;
@@ -58,7 +59,7 @@ pub async fn a_digest_counts_until_the_next_event(open: &Open) {
     session.store_digest(&sample).await;
 }
 
-/// Not even the very same run finds it again.
+/// Retention removes a run's digest, so that even an identical new run does not find it.
 pub async fn a_digest_goes_with_retention(open: &Open, retire: &Retire) {
     let session = Session::start(open).await;
     session.store_digest(&session.long_run().await).await;

@@ -1,4 +1,5 @@
-//! Erasing: ended runs go with all that is theirs, and their ids stay barred for as long as retention keeps runs.
+//! Conformance tests for erasure. An ended run is removed with all its data, and a tombstone (*mark*) blocks its id for
+//! as long as retention keeps runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,7 @@ impl Session {
         self.store.erase(ids).await.expect("the runs are erased");
     }
 
-    /// The outcome of creating the first run with this number anew.
+    /// Tries to create the sample run with this number again.
     async fn create_again(&self, number: u64) -> Result<(), Error> {
         let mut again = SampleRun::plain(number);
         self.write(again.next_batch(self.epoch(again.run))).await
@@ -29,7 +30,7 @@ impl Session {
     }
 }
 
-/// Wherever an ended run is stored, it goes with its receipts and payloads. Other runs keep theirs.
+/// Erasing removes an ended run with its receipts and payloads, wherever it is stored. Other runs keep theirs.
 pub async fn an_erased_run_is_gone_for_good(open: &Open) {
     let mut session = Session::start(open).await;
     let (own, shared) = (sample_payload(1, 2_000), sample_payload(2, 2_000));
@@ -79,7 +80,7 @@ pub async fn an_erased_run_is_gone_for_good(open: &Open) {
     assert!(session.write(reopening).await.is_err());
 }
 
-/// Of an erasure and an append that reopens the run, exactly one counts.
+/// When an erasure races with an append that reopens the run, exactly one of them takes effect.
 pub async fn a_run_is_either_reopened_or_erased(open: &Open) {
     let session = Session::start(open).await;
     let mut runs = Vec::from_iter((1..=12).map(SampleRun::plain));
@@ -117,7 +118,7 @@ pub async fn the_mark_of_an_erased_run_is_retired(open: &Open, retire: &Retire) 
 /// Children and forks are found from their runs, and any runs by a label.
 pub async fn runs_are_found_by_any_of_their_labels(open: &Open) {
     let session = Session::start(open).await;
-    // By the clock of the tests. Retention would remove an older run as soon as it has ended.
+    // The current time on the test clock. Retention would remove an older run as soon as it ended.
     let now = Timestamp(1_700_000_000_000_000);
     let with = |number, labels: Labels| SampleRun::new(number, now, labels);
     let acme = ("customer".to_owned(), "acme".to_owned());

@@ -1,4 +1,5 @@
-//! Figures, and lists by plan, code version and score: they agree with a plain count over the runs.
+//! Conformance tests for run statistics (*figures*), and for lists filtered by plan, code version and score. The
+//! store's answers must agree with a naive count over all runs.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,16 +19,16 @@ use crate::{Filter, Page, Summary};
 
 const START: i64 = 1_700_000_000_000_000;
 const SECOND: i64 = 1_000_000;
-/// Some runs are before it, and some behind.
+/// The time series that the tests ask for. Some runs lie before it, and some after.
 const SERIES: Series = Series {
     start: Timestamp(START + 100 * SECOND),
     step: Duration::from_secs(60),
     points: 20,
 };
-/// Text that a database could mistake.
+/// Names that a database could mishandle.
 const NAMES: [&str; 4] = ["a", "B", "it's \0", ""];
 
-/// What the plain count knows of a run.
+/// What the naive count knows about a run.
 struct Known {
     run: RunId,
     summary: Summary,
@@ -219,7 +220,7 @@ async fn compare(session: &Session, all: &[Known], query: &Query) -> Figures {
     found
 }
 
-/// Each of them selects some runs.
+/// The filters to test, each of which selects some runs.
 fn filters(all: &[Known]) -> Vec<Filter> {
     let scores = |texts: &[&str]| texts.iter().filter_map(|text| text.parse().ok()).collect();
     let changes: [&dyn Fn(&mut Filter); 12] = [
@@ -256,7 +257,8 @@ fn filters(all: &[Known]) -> Vec<Filter> {
     changes.map(changed).into()
 }
 
-/// For every kind of filter and group, with more runs than one slice of a scan, and again after a restart.
+/// Statistics match the naive count for every kind of filter and grouping, with more runs than one slice of a scan, and
+/// again after a restart.
 pub async fn figures_agree_with_a_plain_count(open: &Open) {
     let mut session = Session::start(open).await;
     let all = store_runs(&session, limits::FIGURE_SLICE + 500).await;
@@ -298,7 +300,8 @@ pub async fn figures_agree_with_a_plain_count(open: &Open) {
     }
 }
 
-/// Also when nothing else of its summary changes, and when it has none again.
+/// A run is found by its latest code version, even if nothing else in its summary changed, or the version was removed
+/// again.
 pub async fn a_run_is_found_by_its_latest_code_version(open: &Open) {
     let session = Session::start(open).await;
     let mut sample = SampleRun::plain(1);
@@ -328,7 +331,7 @@ pub async fn a_run_is_found_by_its_latest_code_version(open: &Open) {
     }
 }
 
-/// A label with a value for each run gives a bounded response, whose total has all runs.
+/// Grouping by a label that differs for every run gives a bounded response, whose total still covers all runs.
 pub async fn figures_list_the_most_expensive_groups(open: &Open) {
     let session = Session::start(open).await;
     let all = store_runs(&session, limits::FIGURE_GROUPS + limits::FIGURE_SLICE).await;

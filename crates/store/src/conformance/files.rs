@@ -1,4 +1,5 @@
-//! Files: they are read as they were uploaded, live as long as a run that names them, and a day without one.
+//! Conformance tests for uploaded files. A file is read back unchanged, is kept while a run refers to it (*names* it),
+//! and is removed after a day without such a run.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -60,7 +61,7 @@ pub async fn file_content(store: &dyn RunStore, file: FileId) -> Option<Vec<u8>>
     Some(content)
 }
 
-/// Applies retention to all files, so many hours after their upload. Returns how many it has removed.
+/// Runs the sweep of unused files as if `hours` had passed since their upload. Returns how many it removed.
 pub async fn sweep_files(store: &dyn RunStore, hours: u64) -> usize {
     let surveys = (0..TABLES).map(|number| Survey::of(store, number));
     let mut removed = 0;
@@ -82,7 +83,7 @@ fn value_of(file: &FileRecord) -> String {
 }
 
 impl Session {
-    /// Writes the next batch of a run as a node does.
+    /// Writes the next batch of a run as a node does, with a receipt for each file that the batch names.
     pub(super) async fn tell_naming(&self, sample: &mut SampleRun) {
         let append = sample.next_batch(self.epoch(sample.run));
         files::name_files(&*self.store, &append);
@@ -102,7 +103,7 @@ impl Session {
     }
 }
 
-/// Files of no byte, of whole chunks and of a byte more are read back, also after a restart.
+/// Files that are empty, fill whole chunks, or have one byte more are read back, also after a restart.
 pub async fn files_are_read_as_they_were_uploaded(open: &Open) {
     let mut session = Session::start(open).await;
     let mut stored = Vec::new();
@@ -124,7 +125,8 @@ pub async fn files_are_read_as_they_were_uploaded(open: &Open) {
     }
 }
 
-/// Nobody reads an upload that has not ended. It goes when it is abandoned or has long been silent, and cannot end then.
+/// An unfinished upload cannot be read. It is removed when it is abandoned or idle for long, and then cannot be
+/// finished.
 pub async fn an_unfinished_upload_is_removed(open: &Open) {
     let session = Session::start(open).await;
     let (store, content) = (&session.store, sample_content(CHUNK_BYTES + 1));
@@ -209,7 +211,7 @@ pub async fn a_file_stays_when_it_is_named_during_its_removal(open: &Open) {
     assert!(session.has_file(&file).await);
 }
 
-/// A file of two runs outlives the first, and goes a day after the second.
+/// A file that two runs name outlives the first, and is removed a day after the second.
 pub async fn a_file_goes_a_day_after_its_last_run(open: &Open, retire: &Retire) {
     let mut session = Session::start(open).await;
     let file = upload_file(&session.store, b"shared").await;

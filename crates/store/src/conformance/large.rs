@@ -1,4 +1,5 @@
-//! Properties of the large table: order and pages wherever its rows are, expectations, limits, and what it keeps.
+//! Conformance tests for the *large table*, which holds the rows of threads and is read from disk on demand. They cover
+//! order, paging, conditional writes, limits, and the rows that keep files and runs from being removed.
 
 use std::collections::BTreeMap;
 
@@ -46,7 +47,7 @@ impl Session {
         commit(&*self.store, Write::Rows(write)).await
     }
 
-    /// All rows with a prefix, read so many at a time.
+    /// All rows with a prefix, read in pages of `limit`.
     async fn large_pages(&self, prefix: &str, limit: usize) -> Vec<(String, Json)> {
         let mut found: Vec<(String, Json)> = Vec::new();
         loop {
@@ -112,7 +113,8 @@ pub async fn large_rows_agree_with_a_model(open: &Open) {
     }
 }
 
-/// A write counts only if the expected rows are there, also when they are not in memory, and its repeat succeeds.
+/// A conditional write takes effect only if the rows are as expected, even if they are not in memory. Repeating it
+/// succeeds.
 pub async fn large_rows_are_changed_only_when_they_are_as_expected(open: &Open) {
     let change = |from: Option<&str>, to: &str| RowWrite {
         expected: texts([("head", from)]),
@@ -177,7 +179,7 @@ pub async fn no_change_of_a_large_row_is_lost(open: &Open) {
     assert_eq!(large_row(store, "head").await.as_deref(), Some("12"));
 }
 
-/// It takes a longer row than the codec does, but no receipt and no long expectation.
+/// The large table accepts a row above the codec's size limit, but refuses receipts and long expected values.
 pub async fn the_large_table_has_limits_of_its_own(open: &Open) {
     let session = Session::start(open).await;
     let long = format!("\"{}\"", "x".repeat(crate::codec::VALUE_BYTES + (1 << 20)));
@@ -200,7 +202,7 @@ pub async fn the_large_table_has_limits_of_its_own(open: &Open) {
     assert!(large_row(&*session.store, "long").await == Some(long));
 }
 
-/// A file stays as long as one of its rows does.
+/// A file is kept as long as a row of the large table refers to it.
 pub async fn a_large_row_keeps_a_file(open: &Open) {
     let mut session = Session::start(open).await;
     let kept = upload_file(&session.store, b"kept").await;
@@ -220,7 +222,7 @@ pub async fn a_large_row_keeps_a_file(open: &Open) {
     assert_eq!(sweep_files(&*session.store, 400).await, 1);
 }
 
-/// Retention leaves a run while its row exists, also across a restart. Erasing does not.
+/// Retention keeps a run while a `spare/` row names it, also across a restart. Erasing removes it anyway.
 pub async fn a_large_row_spares_a_run(open: &Open, retire: &Retire) {
     let mut session = Session::start(open).await;
     let mut runs = [1, 2].map(SampleRun::plain);

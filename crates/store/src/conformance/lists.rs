@@ -1,4 +1,5 @@
-//! Properties of lists and counts, against a model that sorts and filters everything each time.
+//! Conformance tests for lists and counts of runs. The store is compared with a naive model that sorts and filters all
+//! runs each time.
 
 use std::collections::BTreeSet;
 
@@ -204,7 +205,7 @@ pub async fn runs_are_found_by_what_they_wait_for(open: &Open) {
     check(&session, [&both, &two, &signal, &timer, &ended], found).await;
 }
 
-/// A reader ends the doubt about a run, but not about events that it has not seen.
+/// `mark_certain` takes a run off the list of runs in doubt only if it has no events beyond those that the caller read.
 pub async fn a_doubt_ends_only_for_the_events_that_were_read(open: &Open) {
     let session = Session::start(open).await;
     let in_doubt = async || {
@@ -239,10 +240,10 @@ fn all_waits<'a>(samples: impl IntoIterator<Item = &'a SampleRun>) -> Vec<OpenWa
     OpenWaits::sum(samples.flat_map(|sample| sample.summary().waits.into_vec()))
 }
 
-/// New runs, and changes to runs there are.
+/// Adds random new runs, and makes random changes to existing ones.
 async fn grow(session: &Session, random: &mut Random, samples: &mut Vec<SampleRun>, round: u64) {
     for number in 0..120 {
-        // Few instants, so that many runs are created at the same one, and not in order.
+        // Use few distinct times, so that many runs share one, and create the runs out of order.
         let created_at = Timestamp(1_700_000_000_000_000 + random.below(40) as i64);
         let mut labels = Labels::new();
         for (key, values) in [("env", 2), ("team", 5), ("ticket", 200)] {

@@ -1,4 +1,5 @@
-//! Payloads: they come with the events that name them, and go with the last run that does.
+//! Conformance tests for *payloads*, the large values that are stored apart from events. A payload is written with the
+//! events that refer to it, and removed with the last run that does.
 
 use std::ops::Range;
 
@@ -14,7 +15,7 @@ use crate::{Error, codec};
 /// A small payload, and one that no store writes in one step.
 const SIZES: [usize; 2] = [2_000, limits::STATEMENT_PAYLOAD_BYTES + BLOCK_BYTES + 7];
 
-/// A string of so many bytes, whose blocks differ from each other and from those of another `seed`.
+/// A string of `bytes` bytes, whose blocks differ from each other and from those of another `seed`.
 pub fn sample_payload(seed: u64, bytes: usize) -> Payload {
     let pattern = format!("{seed:020} abcdefghijklmnop");
     let text = pattern.repeat(bytes.div_ceil(pattern.len()));
@@ -117,7 +118,7 @@ pub async fn appends_with_payloads_keep_their_order(open: &Open) {
     }
 }
 
-/// A fenced or conflicting append leaves no payload behind, and takes none from another run.
+/// A fenced or conflicting append leaves no payload behind, and removes none that another run uses.
 pub async fn a_refused_append_leaves_no_payload(open: &Open) {
     let mut session = Session::start(open).await;
     for size in SIZES {
@@ -140,7 +141,7 @@ pub async fn a_refused_append_leaves_no_payload(open: &Open) {
 /// A payload of two runs stays when one is removed, and goes with the other. A repeated append counts once.
 pub async fn a_payload_goes_with_its_last_run(open: &Open, retire: &Retire) {
     let mut session = Session::start(open).await;
-    // The first size twice: a payload that was removed can be stored again.
+    // Use the first size twice, to check that a removed payload can be stored again.
     for size in [SIZES[0], SIZES[0], SIZES[1]] {
         let (own, shared) = (sample_payload(1, size), sample_payload(2, size));
         let (mut first, mut second) = (SampleRun::plain(1), SampleRun::plain(2));
@@ -161,7 +162,7 @@ pub async fn a_payload_goes_with_its_last_run(open: &Open, retire: &Retire) {
     }
 }
 
-/// A failed run that is retried keeps its payloads when the time of its first end is over.
+/// A failed run that is retried keeps its payloads, even when retention would be due for its first end.
 pub async fn a_reopened_run_keeps_its_payloads(open: &Open, retire: &Retire) {
     let mut session = Session::start(open).await;
     let (before, after) = (sample_payload(1, SIZES[0]), sample_payload(2, SIZES[0]));
@@ -181,14 +182,14 @@ pub async fn a_reopened_run_keeps_its_payloads(open: &Open, retire: &Retire) {
     assert!(!session.has(&before).await && !session.has(&after).await);
 }
 
-/// A payload stays when a new run brings it while its last run is being removed.
+/// A payload is kept if a new run writes it while the last run that used it is being removed.
 pub async fn a_payload_stays_when_it_comes_during_its_removal(open: &Open, retire: &Retire) {
     let session = Session::start(open).await;
     let payload = sample_payload(1, SIZES[0]);
     for number in 0..20 {
         let mut run = SampleRun::plain(number);
         let write = async {
-            // Moves the append through the steps of the removal.
+            // Delay the append a little more each time, so that it meets each stage of the removal.
             for _ in 0..number {
                 session.store.probe().await.expect("a probe");
             }

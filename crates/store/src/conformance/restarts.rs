@@ -1,4 +1,5 @@
-//! Properties of a run's life across passivation, its end, retries, restarts and retention.
+//! Conformance tests for a run's life cycle in the store: passivation (its actor stops), its end, retries, restarts and
+//! retention.
 
 use crane_core::{RunStatus, Timestamp};
 use futures_util::StreamExt;
@@ -49,7 +50,7 @@ pub async fn an_ended_run_is_loaded(open: &Open) {
     assert_eq!(unfinished(&session, session.fences()).await, []);
 }
 
-/// A retried run is live again with all its events, and is one run all the time.
+/// A retried run is live again with all its events, and never appears as two runs.
 pub async fn an_ended_run_can_be_reopened_and_ends_again(open: &Open) {
     let mut session = Session::start(open).await;
     let mut sample = SampleRun::plain(1);
@@ -128,7 +129,7 @@ pub async fn restore_gives_the_unfinished_runs_oldest_first(open: &Open) {
     let session = Session::start(open).await;
     let mut live = Vec::new();
     for number in 0..200_i64 {
-        // Created in another order than written, some at the same time.
+        // The order of creation differs from the order of writing, and some runs share a time.
         let created_at = Timestamp(1_700_000_000_000_000 + number * 7 % 50);
         let mut sample = SampleRun::new(number.unsigned_abs(), created_at, [].into());
         session.tell(&mut sample).await;
@@ -156,7 +157,7 @@ pub async fn restore_gives_the_unfinished_runs_oldest_first(open: &Open) {
     assert!(!live.is_empty());
 }
 
-/// Runs in every state, before and behind a checkpoint, are the same after restarts.
+/// Runs in every state are unchanged after restarts, whether they were written before or after a checkpoint.
 pub async fn everything_survives_a_reopen(open: &Open) {
     let mut session = Session::start(open).await;
     let mut samples = Vec::new();
@@ -207,7 +208,7 @@ pub async fn a_retired_run_is_gone(open: &Open, retire: &Retire) {
     assert_eq!(session.load(ended.run).await, None);
     session.expect(&live).await;
     assert_one_run(&session, &live).await;
-    // The id is free again, as the idempotency key is that it may stand for.
+    // The id can be used again, and so can the idempotency key from which it may be derived.
     let mut again = SampleRun::plain(1);
     session.tell(&mut again).await;
     session.expect(&again).await;

@@ -1,4 +1,5 @@
-//! Properties of rows: receipts, order, pages, fences, expectations.
+//! Conformance tests for the rows of tables: receipts (idempotency keys with their results), order, paging, fencing,
+//! and writes that expect certain contents.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,7 @@ fn map(rows: &[(&str, Option<&str>)]) -> BTreeMap<String, Option<Json>> {
         .collect()
 }
 
-/// A write to a shared table that no run makes.
+/// A write to a shared table, with a receipt that belongs to no run.
 pub(super) fn write(table: &str, key: &str, rows: &[(&str, Option<&str>)]) -> RowWrite {
     RowWrite {
         receipt: Some(Receipt {
@@ -83,7 +84,7 @@ pub async fn a_write_of_rows_with_a_receipt_counts_once(open: &Open) {
     session.put(other).await.expect("a repeat succeeds");
     assert_eq!(session.rows(TABLE).await, [("a".into(), "1".into())]);
     assert_eq!(session.receipt(TABLE, "k").await.as_deref(), Some("\"k\""));
-    // The key counts for this table alone.
+    // A receipt's key applies only within its table.
     let elsewhere = write("other", "k", &[("a", Some("9"))]);
     session.put(elsewhere).await.expect("it is durable");
     assert_eq!(session.row("other", "a").await.as_deref(), Some("9"));
@@ -138,7 +139,7 @@ pub async fn rows_survive_a_reopen(open: &Open) {
     }
 }
 
-/// What is too large is refused by name and changes nothing; the store keeps working.
+/// A write that is too large is refused with the name of the limit, and changes nothing. The store keeps working.
 pub async fn a_write_of_rows_past_a_limit_is_refused(open: &Open) {
     let session = Session::start(open).await;
     let large = format!("\"{}\"", "x".repeat(limits::ROW_BYTES));
@@ -155,7 +156,7 @@ pub async fn a_write_of_rows_past_a_limit_is_refused(open: &Open) {
 pub async fn the_largest_write_of_rows_survives_a_reopen(open: &Open) {
     let session = Session::start(open).await;
     let value = format!("\"{}\"", "x".repeat(limits::ROW_BYTES - 2));
-    // One row less than fits, for the keys.
+    // One row fewer than would fit, to leave room for the keys.
     let keys = 1..limits::WRITE_BYTES / limits::ROW_BYTES;
     let rows = keys.map(|key| (format!("{key:03}"), value.clone()));
     let rows: Vec<(String, String)> = rows.collect();
@@ -166,8 +167,8 @@ pub async fn the_largest_write_of_rows_survives_a_reopen(open: &Open) {
     assert!(session.rows(TABLE).await == rows, "the rows are others");
 }
 
-/// The table of a shard takes no write without its fence, with that of another shard, or with an older
-/// epoch; a fence counts for a shared table, too.
+/// A shard's table refuses a write without a fence, with another shard's fence, or with an older epoch. A fence on a
+/// write to a shared table is checked too.
 pub async fn rows_of_a_shard_are_written_by_its_owner_alone(open: &Open) {
     let session = Session::start(open).await;
     let old = session.fence(7);
@@ -221,8 +222,8 @@ pub async fn rows_of_a_shard_are_handed_over_with_it(open: &Open) {
     assert_eq!(rows.len(), 1);
 }
 
-/// A reservation: the balance must be as it was read, and the reservation must not exist. A repeat
-/// succeeds and changes nothing.
+/// Tests conditional writes with a reservation, which expects that the balance is unchanged and that the reservation
+/// does not exist. A repeat succeeds and changes nothing.
 pub async fn rows_are_changed_only_when_they_are_as_expected(open: &Open) {
     let session = Session::start(open).await;
     let fence = session.fence(1);
@@ -252,7 +253,7 @@ pub async fn rows_are_changed_only_when_they_are_as_expected(open: &Open) {
     assert_eq!(rows, ["70", "10", "10", "10"]);
 }
 
-/// The rows of several shards under one name come by shard and key, in pages and by prefix.
+/// The tables of several shards that share a name are read together, ordered by shard and key, in pages and by prefix.
 pub async fn rows_of_shards_come_in_pages(open: &Open) {
     let session = Session::start(open).await;
     let mut all = Vec::new();

@@ -1,4 +1,4 @@
-//! Runs made up for the suite: their events, and what a store should return for them.
+//! Builds sample runs for the conformance suite: their events, and what a store should return for them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ impl Random {
     }
 }
 
-/// A run as its writer knows it.
+/// A run that a test builds event by event, and writes in batches.
 #[derive(Clone)]
 pub(super) struct SampleRun {
     pub(super) run: RunId,
@@ -43,7 +43,7 @@ pub(super) struct SampleRun {
     waits: Box<[OpenWaits]>,
     pub(super) is_certain: bool,
     records: Vec<Record>,
-    /// By the place of the record that names them.
+    /// The payloads, by the index of the record that refers to them.
     payloads: BTreeMap<usize, Payload>,
     /// How many records were put into batches.
     told: usize,
@@ -99,7 +99,7 @@ impl SampleRun {
         self.status
     }
 
-    /// The run gets a slot.
+    /// Starts the run.
     pub(super) fn start(&mut self) -> &mut Self {
         self.status = RunStatus::Running;
         self.add(Event::RunStarted)
@@ -137,7 +137,7 @@ impl SampleRun {
         self.add(Event::StepSkipped.of(StepIndex(1), Attempt(0)))
     }
 
-    /// The run waits for somebody, beside what it waits for already.
+    /// The run begins to wait for somebody, in addition to its other waits.
     pub(super) fn ask(&mut self, kind: WaitKind) -> &mut Self {
         self.status = RunStatus::Waiting;
         let more = OpenWaits {
@@ -154,7 +154,7 @@ impl SampleRun {
         self.add(asked.of(StepIndex(1), Attempt(1)))
     }
 
-    /// All that the run waits for has come.
+    /// All of the run's waits end.
     pub(super) fn wake(&mut self) -> &mut Self {
         self.status = RunStatus::Running;
         self.wake_at = None;
@@ -179,7 +179,7 @@ impl SampleRun {
         })
     }
 
-    /// The ended run continues.
+    /// Reopens the ended run, as a retry does.
     pub(super) fn reopen(&mut self) -> &mut Self {
         self.status = RunStatus::Running;
         self.completed_at = None;

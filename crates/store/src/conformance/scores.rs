@@ -1,4 +1,5 @@
-//! Scores: they are kept wherever their run is, and go with it.
+//! Conformance tests for the scores of runs. Scores are kept whether their run is live or in history, and are removed
+//! with it.
 
 use crane_core::score::{Score, Scores};
 use crane_core::{RunId, RunStatus, Timestamp, limits};
@@ -62,7 +63,7 @@ pub async fn scores_are_kept_and_replaced(open: &Open) {
     session.store.checkpoint().await.expect("a checkpoint");
     for run in [ended, live.run] {
         session.score(run, "b", -0.1).await.expect("it is set");
-        // Beyond ten, the order of their numbers is not that of their text.
+        // More than ten changes, so that their numbers sort differently as text.
         for value in 1..=12 {
             session
                 .score(run, "a", value.into())
@@ -117,7 +118,7 @@ pub async fn scores_have_limits(open: &Open) {
     session.score(run, "s0", kept).await.expect("a repeat");
 }
 
-/// Not even a score that was on its way stays behind.
+/// Erasing a run removes its scores, even one that is being written at that moment.
 pub async fn scores_are_erased_with_their_run(open: &Open) {
     let mut session = Session::start(open).await;
     let (gone, kept) = (session.ended_run(1).await, session.ended_run(2).await);

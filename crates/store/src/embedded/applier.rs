@@ -1,7 +1,10 @@
-//! How committed commands change the embedded store of a replica.
+//! Applies the committed commands of the replicated log to a replica's embedded store.
 //!
-//! Every verdict follows from the runs and rows that exist, which are the same on all members. It never depends on
-//! where a run is stored, on free space or on a clock. Fences are checked by the caller.
+//! Whether a command is accepted (its *verdict*) depends only on the runs and rows that exist, which are the same on
+//! all members. It never depends on where a run is stored, on free space or on a clock. The caller checks fences.
+//!
+//! The *mark* identifies the last applied command. The *horizon* is retention's cutoff: runs that ended before it are
+//! removed, unless they are explicitly *spared*.
 
 use std::collections::{BTreeSet, HashSet};
 use std::fs::{self, OpenOptions};
@@ -25,20 +28,20 @@ use crate::tables::REPLICA;
 use crate::waiter::Waiter;
 use crate::{Append, Error, Page, RowWrite, Table, files};
 
-/// The directory of commands whose last fragment is missing.
+/// The directory for the fragments of large commands that are not complete yet.
 pub(crate) const STAGING: &str = "staging";
 
-/// What has become of an append.
+/// The result of applying an append.
 pub(crate) enum Verdict {
-    /// It is visible.
+    /// The events were added and are visible.
     Applied,
-    /// The run is at another event.
+    /// The append was refused, for example because the run is at another sequence number.
     Refused(Error),
     /// The run has events with these numbers; [`EmbeddedStore::compare`] finds out whether they are the same.
     Repeated(Box<Append>),
 }
 
-/// One command that is being applied. After an error, the store has stopped.
+/// The context for applying one command. After an error, the store has stopped.
 pub(crate) struct Applier<'a> {
     shared: &'a Shared,
     pending: MutexGuard<'a, Pending>,
@@ -76,12 +79,12 @@ impl EmbeddedStore {
         Ok(())
     }
 
-    /// Makes all commands so far durable without the log.
+    /// Writes all commands so far to the journal, so that they are durable without the replicated log.
     pub(crate) fn flush(&self) -> Result<(), Error> {
         self.shared.flush()
     }
 
-    /// Has the checkpointer do that.
+    /// Asks the checkpointer to flush, without waiting for it.
     pub(crate) fn flush_soon(&self) {
         if let Some(behind) = &self.shared.behind {
             lock(&behind.pending).seal(&self.shared);
@@ -94,7 +97,7 @@ impl EmbeddedStore {
         self.shared.still_open()
     }
 
-    /// Makes the directory that of a replica, which the embedded store alone refuses to open.
+    /// Marks the directory as a replica's, so that a standalone embedded store refuses to open it.
     pub(crate) fn dedicate(&self) -> Result<(), Error> {
         let root = &self.shared.dirs.root;
         self.flush()?;
@@ -127,7 +130,7 @@ impl EmbeddedStore {
         self.shared.large.exists()
     }
 
-    /// The latest horizon up to `wanted` that passes no run which the large table spares.
+    /// The latest horizon, up to `wanted`, that removes no run which a row of the large table protects.
     pub(crate) fn sparing_horizon(&self, wanted: Timestamp) -> Result<Timestamp, Error> {
         self.shared.sparing_horizon(wanted)
     }
@@ -149,8 +152,8 @@ impl EmbeddedStore {
         self.behind().map(Behind::wanted).unwrap_or_default()
     }
 
-    /// Continues with the horizon of the last command, which the file may lack after a crash. It has spared the runs
-    /// before it that the journal has not retired.
+    /// Restores the horizon of the last command, which the file `HORIZON` may lack after a crash. Runs that ended
+    /// before it and still exist must have been spared.
     pub(crate) fn resume_at(&self, before: Timestamp) -> Result<(), Error> {
         let mut pending = lock(&self.behind()?.pending);
         if before >= pending.horizon.before {
@@ -169,7 +172,7 @@ impl EmbeddedStore {
         runs.filter_map(move |(run, summary)| horizon::is_past(&summary, before).then_some(run))
     }
 
-    /// The horizon at this time that spares those of these runs which it would remove.
+    /// The horizon at `before`. Of `spared`, it keeps only the runs that it would otherwise remove.
     pub(crate) fn horizon_at(&self, before: Timestamp, mut spared: BTreeSet<RunId>) -> Horizon {
         let catalog = read(&self.shared.catalog);
         spared.retain(|run| {
@@ -212,7 +215,8 @@ impl EmbeddedStore {
     ) -> Result<(Vec<RunId>, Option<MutexGuard<'_, ()>>), Error> {
         let past = self.ended_before(horizon.before);
         let runs = Vec::from_iter(past.filter(|run| !horizon.spared.contains(run)));
-        // The checkpointer must not store a run that is gone. It has no business with those in history.
+        // Lock out the checkpointer, so that it does not store a run that is gone. It does not store runs that are
+        // already in history.
         let turn = &self.behind()?.turn;
         let is_live = |run: &RunId| self.shared.live.get(*run).is_some();
         let guard = runs.iter().any(is_live).then(|| lock(turn));
@@ -251,7 +255,7 @@ impl Applier<'_> {
             let unsynced = saver::write_unsynced(self.shared, &append)?;
             self.pending.open.unsynced.extend(unsynced);
         }
-        // `expiring` finds runs by the time of their acceptance.
+        // `expiring` finds runs by their creation time, so a run must not seem to end long before it.
         let accepted = append.summary.created_at;
         if let Some(ended) = append
             .summary
@@ -261,7 +265,8 @@ impl Applier<'_> {
         {
             *ended = accepted;
         }
-        // The clock of its owner is behind. A start would take the run for one that retention has removed.
+        // The owner's clock is behind. Without this correction, startup would take the run for one that retention
+        // removed.
         if horizon::is_past(&append.summary, self.pending.horizon.before) {
             append.summary.completed_at = Some(self.pending.horizon.before);
         }
@@ -283,7 +288,8 @@ impl Applier<'_> {
         Ok(Verdict::Applied)
     }
 
-    /// The last event of a run. If that is `expected`, the run is in the live table and stays there.
+    /// Returns the sequence number of a run's last event. If that is `expected`, the run is loaded into the live table
+    /// and pinned there.
     fn hold(&mut self, run: RunId, expected: Seq) -> Result<Seq, Error> {
         let shared = self.shared;
         loop {
@@ -347,7 +353,7 @@ impl Applier<'_> {
         Ok(())
     }
 
-    /// Changes a row with the state of replication.
+    /// Writes a row of the table that holds the state of replication.
     pub(crate) fn put_state(&mut self, key: &str, value: Json) {
         self.pending.put_state(self.shared, key, value);
     }
@@ -374,7 +380,7 @@ impl Applier<'_> {
             }
             rows.lsn = self.pending.lsn;
         }
-        // A start passes over the records of these runs because of the horizon.
+        // The tombstones of erased runs can go, since the horizon now makes startup skip their records.
         let marks = shared.marks_before(self.pending.horizon.before);
         let marked: Vec<RunId> = marks.into_iter().map(|(run, _)| run).collect();
         for some in marked.chunks(record::RETIRED_AT_ONCE) {
@@ -437,7 +443,7 @@ impl Applier<'_> {
         self.shared.dirs.root.join(STAGING).join(name)
     }
 
-    /// Passes the command on to the checkpointer, before a flush can take its records.
+    /// Finishes the command and reports its work to the checkpointer, before a flush can take its records.
     fn finish(mut self, mark: Json) {
         self.pending.mark = Some(mark);
         let is_full = self.pending.is_full();

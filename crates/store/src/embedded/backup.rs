@@ -1,4 +1,4 @@
-//! Backups: a copy of a store in a directory of its own, and the way back.
+//! Writes a backup of the embedded store into a directory of its own, and restores a store from one.
 //!
 //! `FORMAT` is written last, so a directory that has it was complete. `FILES` shows whether it still is after it was
 //! moved or copied; opening the backup as a store removes that list, and marks a possible rewind.
@@ -18,7 +18,7 @@ use super::rewound::{self, Note};
 use super::{EmbeddedStore, Finding, verify};
 use crate::{Backup, Error};
 
-/// The list of a backup's files: on each line the bytes, a space, and the path.
+/// The file that lists a backup's files. Each line has a size in bytes, a space, and a path.
 pub(super) const FILES: &str = "FILES";
 
 /// Writes a backup of `store` into `to`.
@@ -37,7 +37,7 @@ pub(super) async fn write(store: &EmbeddedStore, to: PathBuf) -> Result<Backup, 
                 .map(|()| size)
         });
         if written.is_err() {
-            // It may have filled the disk. The directory was empty before.
+            // Remove the partial backup, which may have filled the disk. The directory was empty before.
             for part in contents().chain([STAGING, FILES, rewound::FILE]) {
                 let _ = remove_all(&to.join(part));
             }
@@ -86,7 +86,8 @@ pub(super) fn missing_files(dir: &Path) -> Result<Vec<Finding>, Error> {
     Ok(list.lines().filter_map(finding).collect())
 }
 
-/// Makes a store of the backup in `dir`, if it is one. The store that it was taken from may have continued.
+/// If `dir` is a backup, turns it into a store. That marks a possible rewind, since the original store may have
+/// continued.
 pub(super) fn adopt(dir: &Path) -> Result<(), Error> {
     let list = dir.join(FILES);
     if list.exists() {
@@ -105,7 +106,7 @@ pub fn restore(backup: &Path, dir: &Path) -> Result<Backup, Error> {
     restore_as(backup, dir, Some(Extent::Possible))
 }
 
-/// As [`restore`], with this mark, or without a new one if nothing was lost.
+/// Like [`restore`], but marks the rewind as given. `None` adds no mark, for when nothing was lost.
 ///
 /// # Errors
 /// As [`restore`].
@@ -125,7 +126,7 @@ pub fn restore_as(backup: &Path, dir: &Path, rewind: Option<Extent>) -> Result<B
             detail: finding.detail,
         });
     }
-    // Before the data, since a node would also start on an interrupted copy.
+    // Write the rewind's note before the data, since a node would also start on an interrupted copy.
     create_private(dir)?;
     let new = rewind.map(|extent| Note::new(extent, "crane store restore"));
     for note in Note::read(backup)?.into_iter().chain(new) {

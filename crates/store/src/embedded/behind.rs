@@ -1,14 +1,15 @@
-//! The journal of a replica, which is written behind: the replicated log has made its records durable already.
+//! The write-behind journal of a replica. The replicated log has already made each command durable, so the journal is
+//! written later, and an acknowledgement waits for only one sync on each node.
 //!
 //! ```text
 //!   applier ──> pending records ── seal, with the mark ──> frames ── flush ──> files synced, journal
 //! ```
 //!
-//! Every frame ends with the *mark*, a row that names the last command in it. A start continues with the next command
-//! of the log. So an acknowledgement waits for one sync on each node, that of the log.
+//! A *frame* is one batch of journal records. Every frame ends with the *mark*, a row that names the last command in
+//! it, and startup continues with the next command of the log. The *horizon* is retention's cutoff time.
 //!
-//! Architecture Invariant: sled, history and the large table are never ahead of the journal. The checkpointer flushes between reading
-//! a state and storing it, so no command is ever applied to a state that includes a later one.
+//! Architecture Invariant: sled, history and the large table are never ahead of the journal. The checkpointer flushes
+//! between reading a state and storing it, so no command is ever applied to a state that includes a later one.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::File;
@@ -29,7 +30,7 @@ use crate::{Error, RowWrite, Table};
 /// The key of the mark.
 pub(crate) const MARK: &str = "applied";
 
-/// Locks are taken in the order of the fields.
+/// The state of a replica's journal. Its locks must be taken in the order of the fields.
 #[derive(Debug)]
 pub(crate) struct Behind {
     /// Held by the checkpointer during a turn, and by the applier while it retires runs that are not in history.
@@ -41,7 +42,7 @@ pub(crate) struct Behind {
     wanted: Mutex<Arc<Wanted>>,
 }
 
-/// The journal, and the frames that it has not taken yet.
+/// The journal, and the sealed frames that are waiting to be written to it.
 #[derive(Debug)]
 pub(crate) struct Written {
     journal: Journal,
@@ -93,20 +94,20 @@ impl Behind {
         }
     }
 
-    /// Whether there is work for a flush that the applier should not be left with.
+    /// Whether sealed frames or unsynced files are waiting, so that the checkpointer should flush.
     pub(crate) fn is_due(&self) -> bool {
         let pending = lock(&self.pending);
         !pending.sealed.is_empty() || !pending.open.unsynced.is_empty()
     }
 
-    /// Writes all complete commands to the journal, which stays as it is while the result lives. May be repeated
-    /// after the disk was full.
+    /// Writes all complete commands to the journal, which stays unchanged while the returned guard lives. It may be
+    /// called again after the disk was full.
     pub(crate) fn flush(&self, shared: &Shared) -> Result<MutexGuard<'_, Written>, Error> {
         let mut guard = lock(&self.written);
         let written = &mut *guard;
         let horizon = {
             let mut pending = lock(&self.pending);
-            // Under this lock: the applier stops the store before it leaves a command half done.
+            // Check under this lock, since the applier stops the store before it leaves a command half done.
             shared.still_open()?;
             pending.seal(shared);
             written.frames.extend(pending.sealed.drain(..));
@@ -155,7 +156,8 @@ impl Unwritten {
     fn write(&mut self, shared: &Shared, journal: &mut Journal) -> Result<(), Error> {
         while let Some(path) = self.unsynced.pop_first() {
             match File::open(&path).and_then(|file| file.sync_all()) {
-                // Even for want of space: a second sync may succeed without writing anything.
+                // A failed sync is fatal even if the disk was only full: a second sync may succeed without writing
+                // anything.
                 Err(error) if error.kind() != ErrorKind::NotFound => {
                     return Err(Error::Fatal(
                         format!("cannot sync {}: {error}", path.display()).into(),
@@ -191,13 +193,13 @@ impl Pending {
         rows.lsn = self.lsn;
     }
 
-    /// Changes a row with the state of replication.
+    /// Writes a row of the table that holds the state of replication.
     pub(crate) fn put_state(&mut self, shared: &Shared, key: &str, value: Json) {
         let rows = BTreeMap::from([(key.to_owned(), Some(value))]);
         self.put_rows(shared, &RowWrite::new(Table::shared(REPLICA), rows));
     }
 
-    /// Whether the open frame should end behind this command.
+    /// Whether the open frame should be sealed after this command.
     pub(crate) fn is_full(&self) -> bool {
         self.open.frame.is_full()
     }

@@ -1,4 +1,6 @@
-//! The checkpointer's thread: moves runs out of memory and out of the journal.
+//! The checkpointer, a thread that moves data from memory and from the journal to its long-term files, so that journal
+//! segments can be reused. Unfinished runs go to snapshots in sled, and ended runs go to the append-only *history*. The
+//! *cursor* is the journal position from which startup replays. One pass of the thread's loop is a *turn*.
 //!
 //! ```text
 //!   small payloads ───> their files, synced, then out of memory
@@ -9,9 +11,9 @@
 //!                       4 export, when the journal since the last one is long   5 recycled
 //! ```
 //!
-//! The order of the five is what makes a crash between any two harmless: nothing is given up before
-//! what replaces it is durable. This thread owns sled and history. While free space is below the
-//! reserve, or the disk is full, it pauses: the journal has everything.
+//! The order of these five steps makes a crash between any two harmless: nothing is discarded before its replacement is
+//! durable. This thread owns sled and history. While free space is below the reserve, or the disk is full, it pauses,
+//! which is safe because the journal has everything.
 
 mod cursor;
 mod history;
@@ -45,19 +47,19 @@ use crane_system::boot_time;
 /// Numbers that steer the checkpointer; see [`super::Options`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Settings {
-    /// Full journal segments that may wait.
+    /// How many full journal segments may accumulate before a checkpoint.
     pub(crate) checkpoint_segments: u32,
-    /// Bytes of the journal since the last export that are worth a new one.
+    /// How many bytes of journal since the last export trigger a new one.
     pub(crate) export_bytes: u64,
     /// Prepared segments kept.
     pub(crate) spare_segments: usize,
     /// Recycled segments kept.
     pub(crate) keep_segments: usize,
-    /// Bytes of history after which retention looks again.
+    /// Retention runs again when history has grown by this many bytes.
     pub(crate) retire_every: u64,
-    /// The time after which it looks again although history has not grown.
+    /// Retention runs again after this time, even if history has not grown.
     pub(crate) retire_interval: Duration,
-    /// How long ended runs and the marks of erased ones are kept.
+    /// How long ended runs, and the tombstones (*marks*) of erased ones, are kept.
     pub(crate) retention_age: Duration,
 }
 
@@ -82,15 +84,15 @@ pub(crate) struct Checkpointer {
     cursor: Cursor,
     export: Option<Export>,
     backlog: Backlog,
-    /// Runs by the oldest segment they needed when that began; may be out of date.
+    /// The runs by the oldest journal segment that they needed when they were entered. Entries may be stale.
     segments: BTreeMap<u32, Vec<RunId>>,
     /// Runs with a snapshot that is not needed any more.
     outdated: HashSet<RunId>,
-    /// Bytes of history and its payloads when retention last looked.
+    /// The size of history and its payloads when retention last ran.
     retired_at: Option<u64>,
-    /// Which of the old runs in doubt it has found to be unchecked.
+    /// Caches which old runs in doubt nobody has checked yet. Retention spares those.
     verdicts: Verdicts,
-    /// Whether the size of sled has changed since it was measured: that reads a directory.
+    /// Whether sled's size changed since it was last measured. Measuring reads a directory, so it is done only then.
     is_resized: bool,
 }
 
@@ -127,7 +129,7 @@ impl Checkpointer {
                 self.backlog.retire = true;
             }
             let turn = shared.behind.as_ref().map(|behind| lock(&behind.turn));
-            // Before the backlog is taken: all of a segment before this one is in the backlog then.
+            // Read this before taking the backlog, so that the backlog covers all earlier segments.
             let active = self.shared.segments.active();
             self.shared.work.take(&mut self.backlog);
             if self.backlog.abandon {
@@ -173,14 +175,13 @@ impl Checkpointer {
         }
     }
 
-    /// Gives back the store's parts that hold files.
+    /// Drops the handles of sled, which closes its files.
     pub(crate) fn finish(mut self) {
         *lock(&self.shared.snapshots) = None;
         self.snapshots = None;
     }
 
-    /// After a test has made the process die: sled flushes when it is dropped, and a dead process
-    /// does not.
+    /// If a test simulated a crash, drops sled without letting it flush, since a dead process would not flush either.
     pub(crate) fn die_with_process(mut self) {
         if self.shared.faults.crashed() {
             let handles = [self.snapshots.take(), lock(&self.shared.snapshots).take()];
@@ -209,16 +210,17 @@ impl Checkpointer {
         }
         let is_short = self.shared.disk.refusing();
         if let Some(error) = is_short {
-            // The journal keeps growing.
+            // Update the size metrics, since the journal keeps growing.
             self.measure();
-            // What was asked for explicitly is tried all the same: it may be what frees space.
+            // An explicit request gets the error. Otherwise the checkpointer just pauses.
             return if everything { Err(error) } else { Ok(true) };
         }
         self.backlog.opened = false;
         if std::mem::take(&mut self.backlog.prepare) {
             self.shared.segments.prepare(self.settings.spare_segments)?;
         }
-        // Before their runs go to history, where they count for retention, and before the cursor passes them.
+        // Save the journaled payloads before their runs go to history, where they count for retention, and before the
+        // cursor passes them.
         journaled::save_all(&self.shared)?;
         self.write_ended()?;
         self.save_large(false)?;

@@ -1,4 +1,4 @@
-//! Consistent copies of a store that is at work, for backups and for new or late members.
+//! Makes consistent copies of a running store, for backups and for cluster members that are new or far behind.
 //!
 //! ```text
 //!   checkpointer ──> outgoing/N ──> Sender ── chunks ──> Receiver ──> incoming/N ─> installing/ ──> the store
@@ -31,7 +31,7 @@ const OUTGOING: &str = "outgoing";
 const INCOMING: &str = "incoming";
 const INSTALLING: &str = "installing";
 
-/// A copy in the data directory, which is removed with this value.
+/// A copy of the store, inside the data directory. Dropping this value removes it.
 #[derive(Debug)]
 pub(crate) struct StoreCopy(PathBuf);
 
@@ -79,7 +79,7 @@ impl StoreCopy {
         for path in &history {
             copy.add(from, path, Some(path) != history.last())?;
         }
-        // After the journal, so that none is missing.
+        // Add the payloads after the journal, so that none that it refers to is missing.
         for path in files_in(&from.join("payloads"))? {
             if path.extension().is_none_or(|extension| extension != "new") {
                 copy.add(from, &path, true)?;
@@ -101,7 +101,7 @@ impl StoreCopy {
         Self(dir.join(COPIES.fetch_add(1, Ordering::Relaxed).to_string()))
     }
 
-    /// Has the next start of the store in `root` install the parts that this copy has.
+    /// Moves this copy to where the next startup of the store in `root` installs it.
     pub(crate) fn accept(self, root: &Path) -> Result<(), Error> {
         if is_chunked(&self.0) {
             mark_chunked(root)?;
@@ -132,7 +132,8 @@ impl StoreCopy {
 
 impl Drop for StoreCopy {
     fn drop(&mut self) {
-        // It may take seconds, and the dropping thread may have the heartbeats. The next start removes what stays.
+        // Remove it on another thread, since that may take seconds and this thread may be sending heartbeats. The next
+        // startup removes any leftovers.
         let dir = std::mem::take(&mut self.0);
         let _ = std::thread::Builder::new().spawn(move || remove_all(&dir));
     }

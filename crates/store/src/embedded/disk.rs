@@ -1,5 +1,5 @@
-//! Watches the free space of the disk: once a second and with each new segment, and only while
-//! somebody writes.
+//! Watches the disk's free space, so that the store refuses new runs when it is low. It checks once a second and with
+//! each new segment, and only while something is being written.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -11,7 +11,7 @@ use crate::faults::Faults;
 /// Microseconds between two looks at the file system.
 const LOOK_EVERY: i64 = 1_000_000;
 
-/// Free space against the reserve.
+/// Compares the free space with the configured reserve.
 pub(crate) struct Disk {
     path: PathBuf,
     reserve: u64,
@@ -19,7 +19,7 @@ pub(crate) struct Disk {
     faults: Faults,
     looked_at: AtomicI64,
     free: AtomicU64,
-    /// The journal waits for space: a segment could not be made.
+    /// Whether the journal is waiting for space because it could not create a segment.
     full: AtomicBool,
     /// Payload threads that wait for space.
     waiting: AtomicU64,
@@ -81,7 +81,7 @@ impl Disk {
         SpaceWait(self)
     }
 
-    /// Looks at the file system the next time somebody asks, however soon that is.
+    /// Makes the next query check the file system again, however recent the last check was.
     pub(crate) fn look_again(&self) {
         self.looked_at.store(i64::MIN, Ordering::Relaxed);
     }

@@ -1,7 +1,8 @@
-//! Erasing runs in the embedded store, alone or as a replica.
+//! Erases runs in the embedded store, whether it stands alone or is a replica.
 //!
-//! The journal gets the marks and the record that retires the runs in one frame. Their records stay in history, where
-//! a start passes over them because of the marks, until retention or a [scrub](super::scrub) removes the bytes.
+//! One journal frame holds both the runs' tombstones (*marks*) and the record that removes the runs. Their data stays
+//! in history until retention or a [scrub](super::scrub) removes the bytes. Until then, startup skips it because of the
+//! marks.
 
 use crane_core::{RunId, Timestamp, limits};
 use tokio::sync::oneshot;
@@ -57,7 +58,8 @@ impl Shared {
         marks
     }
 
-    /// Makes an erasure visible whose records end before `lsn`, and hands the checkpointer what is left to remove.
+    /// Applies an erasure, whose journal records end before `lsn`, in memory, and leaves the rest of the removal to the
+    /// checkpointer.
     pub(super) fn publish_erasure(&self, erasure: &Erasure, lsn: u64) {
         let mut catalog = write(&self.catalog);
         for run in &erasure.runs {
@@ -72,7 +74,8 @@ impl Shared {
         rows.lsn = lsn;
         drop((rows, catalog));
         self.work.add(|backlog| {
-            // All of them: the checkpointer may be writing a snapshot that the live table does not know of.
+            // List all of the runs, since the checkpointer may be writing a snapshot that the live table does not know
+            // about yet.
             backlog.outdated.extend(&erasure.runs);
             backlog.released.extend(&erasure.runs);
         });

@@ -19,7 +19,7 @@ use crate::Error;
 use crate::faults::Faults;
 
 const MAGIC: &[u8; 8] = b"CRANEXP1";
-/// In the place of a key's length: no more rows.
+/// The end marker, which stands in place of a key's length.
 const END: u32 = u32::MAX;
 /// Changes that a rebuild makes at a time.
 const REBUILD_ROWS: usize = 512;
@@ -175,7 +175,7 @@ pub(crate) fn latest(dir: &Path) -> Result<Option<Export>, Error> {
     let Some(path) = list(dir)?.pop() else {
         return Ok(None);
     };
-    // Only the head: an export was verified when it was made, and is again before it is used.
+    // Read only the header. An export was verified when it was made, and is verified again before it is used.
     let bytes = fs::metadata(&path).at("cannot read", &path)?.len();
     let mut start = vec![0; 64.min(usize::try_from(bytes).unwrap_or(64))];
     let file = File::open(&path).at("cannot open", &path)?;

@@ -1,12 +1,13 @@
-//! The chunks of files. Each is stored like a payload, and among them, so that backups and copies include it.
+//! Stores the content of uploaded files, in chunks. Each chunk is stored like a payload and in the payload directory,
+//! so that backups and copies include it.
 //!
 //! ```text
 //!   payloads/files/5f/5f0c../0       a chunk; it has this name only when it is complete
 //!   payloads/files/5f/5f0c../1.new   a chunk that is being written
 //! ```
 //!
-//! Only the checkpointer removes chunks, so none disappears while it makes a copy. Removals are not synced: the next
-//! look for chunks without a row repeats them.
+//! Only the checkpointer removes chunks, so none disappears while it makes a copy. Removals are not synced. If a crash
+//! undoes one, the next search for chunks without a row repeats it.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -84,7 +85,7 @@ impl FileStore for EmbeddedStore {
     }
 
     fn named(&self, ids: Vec<FileId>) -> BoxFuture<'_, Result<Vec<FileId>, Error>> {
-        // The runs first: a thread names a file before the run goes that has brought it.
+        // Check the runs before the threads, since a thread refers to a file before the run that brought it is removed.
         let by_run = |id| {
             let catalog = read(&self.shared.catalog);
             (
@@ -119,7 +120,7 @@ impl FileStore for EmbeddedStore {
     }
 }
 
-/// Makes a chunk durable. An error ends its upload alone: no run relies on the file yet.
+/// Makes a chunk durable. An error fails only this upload, since no run relies on the file yet.
 fn save(shared: &Shared, chunk: &Chunk) -> Result<(), Error> {
     if !shared.lifecycle.is_open() {
         return Err(shared.stopped());
@@ -144,7 +145,7 @@ fn sync(path: &Path) -> Result<(), Error> {
 }
 
 impl Release {
-    /// Carries it out, on the checkpointer's thread. After an error the chunks stay, which harms no run.
+    /// Removes the chunks, on the checkpointer's thread. After an error they stay, which harms no run.
     pub(crate) fn carry_out(self, shared: &Shared) {
         let outcome = match self.file {
             Some(file) => release(shared, file),
@@ -172,8 +173,8 @@ fn release_all(shared: &Shared) -> Result<(), Error> {
 }
 
 fn release(shared: &Shared, file: FileId) -> Result<(), Error> {
-    // After a crash, a replica may have chunks whose row is still to be applied again. They then follow it, under this
-    // lock.
+    // After a crash, a replica may have chunks whose row is yet to be applied again. Removing them is safe, since they
+    // are then applied again after the row, under this lock.
     let _applying = shared.behind.as_ref().map(|behind| lock(&behind.pending));
     if files::has_record(&lock(&shared.rows).data, file) {
         return Ok(());

@@ -1,4 +1,5 @@
-//! Frames: what one write to the journal looks like, and how its end is found again.
+//! The format of a *frame*, the batch of records that one write adds to the journal, and how startup tells a torn last
+//! frame from damage.
 //!
 //! ```text
 //!   magic u16 | version u8 | kind u8 | length u32 | crc32c u32 | lsn u64 | segment u32 | count u16 | records
@@ -59,7 +60,7 @@ impl Default for Builder {
 }
 
 impl Builder {
-    /// Starts over. A buffer that one huge frame has blown up is given back.
+    /// Empties the frame. If a huge frame enlarged the buffer, that memory is freed.
     pub(crate) fn clear(&mut self) {
         if self.bytes.capacity() > 2 * FULL_BYTES {
             self.bytes = Vec::with_capacity(FULL_BYTES);
@@ -188,7 +189,7 @@ pub(crate) fn parse(bytes: &[u8], segment: u32) -> Result<Frame<'_>, Bad> {
     })
 }
 
-/// Whether `header` looks like that of a frame of `segment`; whether it is valid is another matter.
+/// Whether `header` looks like the start of a frame of `segment`. The frame may still be invalid.
 pub(crate) fn may_start(header: &[u8], segment: u32) -> bool {
     header.len() >= HEADER && header[..2] == MAGIC && u32_at(header, 20) == segment
 }

@@ -1,10 +1,11 @@
-//! The horizon: retention in a store that is, or once was, replicated.
+//! The *horizon*: retention's cutoff time in a store that is, or once was, replicated.
 //!
-//! All members must agree on which runs exist, but their history segments differ. So a command of the log moves the
-//! horizon, and with it every run that ended before that time is gone. Its record stays in history until the rest of
-//! its segment is gone too. The file `HORIZON` shows a start which records to skip.
+//! All members must agree on which runs exist, but their history segments differ. So a command of the replicated log
+//! moves the horizon, and every run that ended before that time is then gone. Its record stays in history until the
+//! rest of its segment is gone too. The file `HORIZON` tells startup which records to skip.
 //!
-//! The command also names the [unchecked](crate::erasure::unchecked) runs that the horizon passes over.
+//! The command also lists the [unchecked](crate::erasure::unchecked) runs, which are *spared*: they stay although they
+//! ended before the horizon.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -22,7 +23,7 @@ use crate::{Error, Filter, Summary};
 pub(crate) const FILE: &str = "HORIZON";
 /// The horizon before retention has removed anything.
 pub(crate) const NONE: Timestamp = Timestamp(i64::MIN);
-/// How much earlier than its acceptance a run may seem to have ended, by the clocks of two nodes.
+/// How long before its creation a run may seem to have ended, since the clocks of two nodes differ.
 pub(crate) const CLOCK_SKEW: Duration = Duration::from_secs(60);
 
 /// Which runs are gone.
@@ -30,7 +31,7 @@ pub(crate) const CLOCK_SKEW: Duration = Duration::from_secs(60);
 pub(crate) struct Horizon {
     /// The runs that ended before this time are gone.
     pub(crate) before: Timestamp,
-    /// Except for these.
+    /// The runs that are kept anyway.
     pub(crate) spared: Arc<BTreeSet<RunId>>,
 }
 
@@ -54,9 +55,9 @@ impl Horizon {
 #[derive(Debug)]
 pub(crate) struct Wanted {
     pub(crate) before: Timestamp,
-    /// When it has asked, by that node's clock.
+    /// When the node asked, by its own clock.
     pub(crate) at: Timestamp,
-    /// The runs to spare, with their ends.
+    /// The runs to spare, with their end times.
     pub(crate) unchecked: BTreeMap<RunId, Timestamp>,
 }
 
@@ -71,7 +72,7 @@ impl Default for Wanted {
 }
 
 impl Wanted {
-    /// The latest horizon that passes no more than `most` of the runs to spare, and those runs.
+    /// The latest horizon that has to spare at most `most` runs, and those runs.
     pub(crate) fn sparing(&self, most: usize) -> (Timestamp, BTreeSet<RunId>) {
         let mut runs = Vec::from_iter(self.unchecked.iter().map(|(run, ended)| (*ended, *run)));
         runs.sort_unstable();

@@ -1,6 +1,7 @@
-//! The end of the journal, where frames are appended: one frame, one write, one fdatasync.
+//! Appends to the journal, the store's write-ahead log. Each *frame* (a batch of records) takes one write and one
+//! fdatasync.
 //!
-//! Lives in the writer thread alone. What never lives here: what the records mean, and who waits.
+//! This file does not know what the records mean, or who is waiting for them.
 
 use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use crate::faults::Faults;
 /// What a probe writes: enough for the sync to have something to do.
 const PROBE: [u8; 8] = [0; 8];
 
-/// The journal's end.
+/// The position at which the journal is being written.
 #[derive(Debug)]
 pub(crate) struct Journal {
     segments: Arc<Segments>,
@@ -73,8 +74,8 @@ impl Journal {
             .map_err(|error| Shared::died(&error))
     }
 
-    /// Goes the way of a frame without one: writes zeros where the next frame will be, and syncs.
-    /// Zeros are not a frame, so that readers of the journal see nothing there.
+    /// Tests the disk as a real write would: writes zeros where the next frame will be, and syncs. Zeros are not a
+    /// frame, so readers of the journal see nothing there.
     pub(crate) fn probe(&mut self) -> Result<(), Error> {
         let (file, path) = (&self.active.file, &self.active.path);
         let room = self.active.size.saturating_sub(self.offset);

@@ -1,4 +1,5 @@
-//! The large table: its latest changes in memory, and everything else in sorted files that never change.
+//! The *large table*, which holds the rows of threads and can outgrow memory. It is a small LSM tree: the latest
+//! changes are in memory, and everything else is in sorted files that never change.
 //!
 //! ```text
 //!   journal ──> changed ── freeze ──> frozen ── save ──> 9.rows   7.rows   4.rows      named by LIST
@@ -6,8 +7,8 @@
 //!   a read takes the first of these that has its key        └── merge ──┘
 //! ```
 //!
-//! A start reads `LIST` and the end of each file. Blocks are read on demand, into a cache of a fixed size. Sled is not
-//! used, because it has memory for each leaf and is exported as a whole.
+//! Startup reads `LIST` and the end of each file. Blocks are read on demand, into a cache of a fixed size. Sled is not
+//! used, because it keeps memory for each leaf and is exported as a whole.
 //!
 //! Architecture Invariant: the journal has every change that the files of `LIST` lack.
 
@@ -45,7 +46,7 @@ pub(crate) use merger::Merger;
 /// What a changed row takes in memory beside its key and text.
 const ROW_OVERHEAD: usize = 96;
 
-/// Rows by key; `None` hides an older one.
+/// Changed rows by key. `None` is a deletion, which hides an older row.
 type Changes = BTreeMap<Arc<str>, Option<Arc<str>>>;
 
 /// The large table of a store. Only one thread applies writes, and only the checkpointer changes files.
@@ -56,7 +57,7 @@ pub(crate) struct LargeTable {
     cache: Cache,
     /// Whether the store has the format that older releases refuse.
     exists: AtomicBool,
-    /// Bytes of changes that are worth a file.
+    /// How many bytes of changes are collected before they are written to a file.
     full_bytes: usize,
     faults: Faults,
 }
@@ -67,7 +68,7 @@ struct State {
     changed_bytes: usize,
     /// Changes on their way into a file.
     frozen: Arc<Changes>,
-    /// The newest first.
+    /// The sorted files, newest first.
     files: Arc<[Arc<SortedFile>]>,
     /// The records of the journal below this number are applied.
     applied: u64,
@@ -102,7 +103,8 @@ impl LargeTable {
         })
     }
 
-    /// Ends a start, after which the journal continues at `lsn`. That is before the end of the files if it was cut.
+    /// Finishes startup, after which the journal continues at `lsn`. If the journal was truncated, the files may
+    /// already cover later numbers.
     pub(crate) fn resume_at(&self, lsn: u64) -> Result<(), Error> {
         let mut state = lock(&self.state);
         if !layout::has_large_table(&self.root) {
@@ -121,7 +123,8 @@ impl LargeTable {
         self.exists.load(Ordering::Relaxed)
     }
 
-    /// Makes the store one that older releases refuse. This comes before the journal gets a write.
+    /// Creates the table, after which older releases refuse the store. This must precede the table's first write to the
+    /// journal.
     pub(crate) fn create(&self) -> Result<(), Error> {
         if !self.exists() {
             create_empty(&self.root)?;
@@ -146,20 +149,20 @@ impl LargeTable {
         })
     }
 
-    /// Makes changes visible, whose record is below `lsn`. Returns whether enough have come together for a file.
+    /// Applies changes whose journal record is below `lsn`. Returns whether there are now enough to write a file.
     pub(crate) fn apply<'a>(
         &self,
         rows: impl IntoIterator<Item = (&'a str, Option<&'a str>)>,
         lsn: u64,
     ) -> bool {
-        // Copies, since the node counts a value against its memory for as long as a clone exists.
+        // Copy the texts, since the node counts a value against its memory for as long as a clone exists.
         let copy = |(key, text): (&str, Option<&str>)| (key.into(), text.map(Arc::from));
         let rows: Vec<Change> = rows.into_iter().map(copy).collect();
         let mut state = lock(&self.state);
         for (key, text) in rows {
             let key_bytes = key.len() + ROW_OVERHEAD;
             let size = |text: &Option<Arc<str>>| key_bytes + text.as_deref().map_or(0, str::len);
-            // Most rows that are deleted never reach a file, and reads of a range need not pass over them.
+            // Most deleted rows never reached a file. They need no tombstone, which range reads would have to skip.
             let leaves_nothing = text.is_none()
                 && !state.frozen.contains_key(&key)
                 && (self.size_in(&state.files, key.as_bytes(), Reach::Cache))
@@ -203,7 +206,7 @@ impl LargeTable {
         let (prefix, reading) = (query.prefix.as_str(), self.reading(reach));
         let from = match &query.after {
             Some((Some(_), _)) => return Ok(Vec::new()),
-            // The first key that can follow it.
+            // The smallest key after `last`.
             Some((None, last)) if **last >= *prefix => format!("{last}\0"),
             Some(_) | None => prefix.to_owned(),
         };
@@ -212,7 +215,7 @@ impl LargeTable {
             let changed = range(&state.changed, &from, prefix, query.limit);
             (changed, Arc::clone(&state.frozen), Arc::clone(&state.files))
         };
-        // Each change may hide one of these.
+        // Read extra frozen rows, since each newer change may hide one.
         let limit = query.limit.saturating_add(changed.len());
         let newer = [changed, range(&frozen, &from, prefix, limit)];
         let mut layers = Layers::new(newer, &files, from.as_bytes(), reading)?;
@@ -231,8 +234,8 @@ impl LargeTable {
         Ok(rows)
     }
 
-    /// Sets the changes aside for [`Merger::save`], if they are worth a file or `all` must be saved. Returns the
-    /// number of the first record that they lack.
+    /// Sets the changes aside for [`Merger::save`], if there are enough for a file or `all` must be saved. Returns the
+    /// number of the first journal record that they do not include.
     pub(crate) fn freeze(&self, all: bool) -> Option<u64> {
         let state = &mut *lock(&self.state);
         let is_due = state.changed_bytes >= self.full_bytes || (all && !state.changed.is_empty());
@@ -276,7 +279,7 @@ impl LargeTable {
         files.iter().filter_map(|file| check(file).err()).collect()
     }
 
-    /// The bytes of the value that these files have for a key, if they have one.
+    /// The size of the value that these files have for a key, if they have one.
     fn size_in(
         &self,
         files: &[Arc<SortedFile>],
@@ -306,7 +309,7 @@ impl LargeTable {
     }
 }
 
-/// Prepares a copy to replace the contents of the store in `root`: both have the table, or neither.
+/// Prepares a copy to replace the store in `root`, so that either both have a large table or neither has.
 pub(crate) fn prepare_copy(copy: &Path, root: &Path) -> Result<(), Error> {
     if layout::has_large_table(copy) || layout::has_large_table(root) {
         create_empty(copy)?;

@@ -46,13 +46,14 @@ const LARGE_REPLICATED_FORMAT: &str = "crane store 3, replicated\n";
 pub(crate) const FORMAT_1: &str = "crane store 1\n";
 /// The version of a directory whose migrated parts are being moved into place.
 pub(crate) const MIGRATING_FORMAT: &str = "crane store 2, migrating\n";
-/// What follows any version once the store is certainly rewound, so that releases which ignore the mark refuse it.
+/// The suffix of the version once the store is certainly rewound. It makes releases that ignore rewinds refuse the
+/// store.
 const REWOUND: &str = ", rewound";
-/// What follows any version once values share chunks, so that releases which cannot read those refuse the store.
+/// The suffix of the version once values share chunks. It makes releases that cannot read chunks refuse the store.
 const CHUNKED: &str = ", chunked";
-/// An empty file that says the same among the payloads, from where it gets into every copy.
+/// An empty file that also marks the store as chunked. It lies among the payloads, so that every copy includes it.
 const CHUNKED_FILE: &str = "payloads/CHUNKED";
-/// Held while a version is read and replaced, since several threads add their marks to it.
+/// Held while the version is read and replaced, since several threads add suffixes to it.
 static MARKING: Mutex<()> = Mutex::new(());
 /// The directories with the contents of a store.
 pub(crate) const PARTS: [&str; 5] = ["journal", "snapshots", "export", "history", "payloads"];
@@ -65,9 +66,9 @@ const FORMAT_FILE: &str = "FORMAT";
 /// The file that is locked while the store is open.
 const LOCK_FILE: &str = "LOCK";
 
-/// How long a lock is asked for before its holder counts as alive.
+/// How long to keep trying for a lock before its holder counts as alive.
 const LOCK_PATIENCE: Duration = Duration::from_secs(1);
-/// Pause between two questions.
+/// The pause between two tries.
 const LOCK_RETRY: Duration = Duration::from_millis(5);
 
 /// Turns a system error into a store error that names what was being done.
@@ -121,7 +122,7 @@ pub(crate) fn sync_dir(dir: &Path) -> Result<(), Error> {
 pub(crate) fn sync_all_in(path: &Path) -> Result<(), Error> {
     use io::ErrorKind::{NotFound, PermissionDenied};
     let synced = fs::metadata(path).and_then(|found| {
-        // Most files of sled are empty, and their directory has all that there is of them.
+        // Most of sled's files are empty, and syncing their directory is enough for those.
         if found.is_dir() || found.len() > 0 {
             File::open(path)?.sync_all()?;
         }
@@ -148,7 +149,7 @@ pub fn is_replicated(dir: &Path) -> bool {
     has_format(dir, REPLICATED_FORMAT) || has_format(dir, LARGE_REPLICATED_FORMAT)
 }
 
-/// The file that lists those of the large table of the store in `dir`.
+/// The path of `LIST`, which names the files of the large table of the store in `dir`.
 pub(crate) fn large_list(dir: &Path) -> PathBuf {
     dir.join(LARGE).join("LIST")
 }
@@ -158,12 +159,12 @@ pub(crate) fn has_large_table(dir: &Path) -> bool {
     large_list(dir).is_file()
 }
 
-/// Whether the version of the store in `dir` says that it must have one.
+/// Whether the version of the store in `dir` says that it has a large table.
 pub(crate) fn has_large_format(dir: &Path) -> bool {
     has_format(dir, LARGE_FORMAT) || has_format(dir, LARGE_REPLICATED_FORMAT)
 }
 
-/// Gives the store in `dir`, which has got a large table, the version that says so.
+/// Updates the version of the store in `dir` after it got a large table.
 pub(crate) fn mark_large(dir: &Path) -> Result<(), Error> {
     write_format(dir, is_replicated(dir))
 }
@@ -182,7 +183,7 @@ pub(crate) fn is_chunked(dir: &Path) -> bool {
     dir.join(CHUNKED_FILE).exists()
 }
 
-/// Allows that for good, after it has locked out the releases without chunks.
+/// Permanently allows values to share chunks, after first locking out the releases that cannot read them.
 pub(crate) fn mark_chunked(dir: &Path) -> Result<(), Error> {
     let _marking = super::lock(&MARKING);
     if is_chunked(dir) {
@@ -199,7 +200,7 @@ pub(crate) fn locks_out_older(dir: &Path) -> bool {
     fs::read_to_string(dir.join(FORMAT_FILE)).is_ok_and(|found| found.contains(REWOUND))
 }
 
-/// Makes it say that, for good.
+/// Permanently marks the version as rewound, so that older releases refuse the store.
 pub(crate) fn lock_out_older(dir: &Path) -> Result<(), Error> {
     let _marking = super::lock(&MARKING);
     let path = dir.join(FORMAT_FILE);
@@ -315,7 +316,7 @@ pub fn holder(dir: &Path) -> Option<u32> {
             file.read_to_string(&mut pid).ok()?;
             pid.trim().parse().ok()
         }
-        // A process that opens the store at this moment asks for its lock again.
+        // Taking the lock briefly is harmless, since a process that is opening the store tries again.
         Ok(()) => {
             let _ = file.unlock();
             None
@@ -437,8 +438,8 @@ fn lock(root: &Path) -> Result<File, Error> {
     Ok(file)
 }
 
-/// Opens something that has a lock of its own, which may outlive its last handle for a moment as that of the
-/// directory does.
+/// Opens something that has its own lock, and retries briefly. Like the directory's lock, that lock may outlive its
+/// last handle for a moment.
 pub(crate) fn when_unlocked<T>(open: impl Fn() -> Result<T, Error>) -> Result<T, Error> {
     for _ in 0..LOCK_PATIENCE.as_millis() / LOCK_RETRY.as_millis() {
         match open() {

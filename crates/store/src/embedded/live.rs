@@ -23,11 +23,11 @@ use crate::{Append, Encoded, Summary};
 /// Shards of the table; a power of two.
 const SHARDS: usize = 64;
 
-/// Pseudo segment of events that came from history when an ended run was reopened: they are
-/// durable there, and must be in a snapshot before that record is removed.
+/// A pseudo segment number for the events that were loaded from history when an ended run was reopened. They must be in
+/// a snapshot before their record in history is removed.
 pub(crate) const FROM_HISTORY: u32 = 0;
 
-/// What one append brought.
+/// The events of one append.
 #[derive(Debug)]
 pub(crate) struct Chunk {
     /// The run's last event before these.
@@ -161,8 +161,8 @@ impl LiveTable {
         self.with(run, |runs| runs.get(&run).map(|live| Live::clone(live)))
     }
 
-    /// A run's last durable event. When that is `expected`, the run is held until more events are
-    /// pushed: else it might go to history while a reopening is on its way to the disk.
+    /// Returns the sequence number of a run's last durable event. If that is `expected`, the run is pinned until more
+    /// events are pushed. Otherwise it might move to history while the append that reopens it is being written.
     pub(crate) fn hold(&self, run: RunId, expected: Seq) -> Option<Seq> {
         self.with(run, |runs| {
             let live = runs.get_mut(&run)?;
@@ -203,7 +203,7 @@ impl LiveTable {
         self.with(run, |runs| push(runs, run, summary, chunk))
     }
 
-    /// Takes in a run that was in history; keeps what is here if it is here already.
+    /// Adds a run that was loaded from history, unless the table already has it.
     pub(crate) fn thaw(&self, run: RunId, live: Live) {
         self.with(run, |runs| {
             runs.entry(run).or_insert_with(|| Box::new(live));
@@ -241,6 +241,6 @@ impl LiveTable {
 fn shard_of(run: RunId) -> usize {
     let mut hasher = RunIdHasher::default();
     hasher.write(&run.to_bytes());
-    // The table inside uses the highest and the lowest bits.
+    // Use the middle bits, since each shard's hash table uses the highest and the lowest.
     (hasher.finish() >> 32) as usize % SHARDS
 }

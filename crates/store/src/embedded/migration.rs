@@ -1,4 +1,4 @@
-//! Migrating a directory of format 1.
+//! Migrates a data directory of the first release (format 1) to the current format.
 //!
 //! ```text
 //!   FORMAT                      the data             after a crash
@@ -38,7 +38,8 @@ use target::Target;
 const WORK: &str = "migration";
 /// The new store in it.
 const STORE: &str = "store";
-/// If it has this directory, the old parts are moved there and kept, since they may have what the new store lacks.
+/// If the work directory contains this one, the old parts are moved there and kept, since they may hold data that the
+/// new store lacks.
 const OLD: &str = "old";
 
 /// Brings the locked directory of `options` to the current format, unless it has that.
@@ -54,7 +55,7 @@ pub(super) fn run(options: &Options) -> Result<(), Error> {
                 _ => "; it needs about as much free space as the data takes",
             };
             tracing::error!(%dir, "the migration has failed, and the data is unchanged{hint}");
-            // It may have filled the disk.
+            // Remove the partial result, which may have filled the disk.
             if !options.faults.crashed() {
                 let _ = remove_all(&work);
             }
@@ -71,7 +72,7 @@ pub(super) fn run(options: &Options) -> Result<(), Error> {
     finish(root, &options.faults)
 }
 
-/// Writes what the directory of `options` holds into a new store inside of `work`, and returns the directory of that.
+/// Copies the contents of the old directory into a new store inside `work`, and returns the new store's directory.
 pub(super) fn convert(options: &Options, work: &Path) -> Result<PathBuf, Error> {
     remove_all(work)?;
     create_private(work)?;
@@ -79,7 +80,7 @@ pub(super) fn convert(options: &Options, work: &Path) -> Result<PathBuf, Error> 
     let copy = || {
         let (source, tools) = Source::read(options, work)?;
         let mut target = Target::create(options, &dir)?;
-        // First, so that retention removes the receipts of a run together with it.
+        // Write the rows before the runs, so that retention removes a run's receipts together with the run.
         for write in tools.into_writes() {
             target.put_rows(write)?;
         }
@@ -89,7 +90,7 @@ pub(super) fn convert(options: &Options, work: &Path) -> Result<PathBuf, Error> 
         })?;
         target.close()
     };
-    // The caller's thread may belong to a runtime, and could then not wait for the store.
+    // Use a new thread, since the caller's may belong to an async runtime and could then not block on the store.
     let copied = thread::scope(|scope| scope.spawn(copy).join());
     copied.unwrap_or_else(|_| Err(Error::Fatal("the migration has panicked".into())))?;
     Ok(dir)

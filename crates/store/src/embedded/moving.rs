@@ -1,6 +1,6 @@
-//! The mark of a store that has moved into PostgreSQL.
+//! Marks a data directory whose store was moved to PostgreSQL by `crane store copy`, so that nobody keeps using it.
 //!
-//! The mark is a second line in `FORMAT`, for which every release refuses the directory.
+//! The mark is a second line in the file `FORMAT`, which makes every release refuse the directory.
 
 use std::fs;
 use std::path::Path;
@@ -12,9 +12,9 @@ use crate::{Error, RunStore as _};
 /// Where a store has moved.
 #[derive(Debug)]
 pub(crate) struct Moved {
-    /// The schema and its database, for people.
+    /// The target's schema and database, for messages.
     pub(crate) place: String,
-    /// The name of the attempt, which the target knows too.
+    /// The name of the attempt to move, which the target knows too.
     pub(crate) attempt: String,
 }
 

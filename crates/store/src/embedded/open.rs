@@ -1,4 +1,4 @@
-//! Opening an embedded store: what recovery found becomes the state that its threads share.
+//! Opens an embedded store: runs recovery, builds the state that the threads share, and starts the threads.
 
 use std::sync::Arc;
 use std::thread;
@@ -32,7 +32,7 @@ impl EmbeddedStore {
     /// # Errors
     /// [`Error::InUse`] when another process has it open, [`Error::Corrupt`] with file and offset
     /// when something that was durable is damaged, [`Error::Unsuitable`] when it belongs to a cluster, [`Error::Io`].
-    // By value: who opens a store has no further use for its options.
+    // The options are taken by value, since the caller has no further use for them.
     #[allow(clippy::needless_pass_by_value)]
     pub fn open(options: Options) -> Result<Self, Error> {
         let layout = Layout::open(&options.dir, &options.faults)?;
@@ -59,7 +59,7 @@ impl EmbeddedStore {
         Ok(store)
     }
 
-    /// Opens the store as the copy of a replicated one, to which only an [`Applier`](super::applier::Applier) writes.
+    /// Opens the store as a replica, to which only an [`Applier`](super::applier::Applier) writes.
     pub(crate) fn open_replica(options: &Options) -> Result<Self, Error> {
         let layout = Layout::open(&options.dir, &options.faults)?;
 
@@ -190,7 +190,7 @@ fn assemble(
         backlog.released = unknown;
         backlog.ended = recovered.ended;
         backlog.dirtied = recovered.dirtied;
-        // Retention, and what the journal holds too much of.
+        // Wake the checkpointer once, to apply retention and to shorten a long journal.
         backlog.opened = true;
     });
     let parts = Parts {
@@ -204,7 +204,8 @@ fn assemble(
     Ok((shared, journal, parts))
 }
 
-/// Commits the first frame, with the mark of a rewind if the directory has a note. A member's goes through its log.
+/// Commits the first frame. If the directory has a `REWOUND` note, the frame also marks the rewind, except on a cluster
+/// member, whose mark goes through the replicated log.
 fn boot(
     journal: &mut Journal,
     mut frame: Builder,
@@ -227,11 +228,12 @@ fn boot(
     note.map_or(Ok(()), |_| Note::remove(dir))
 }
 
-/// The first frame of an epoch. It retires the runs that are about to lose their payloads: a crash may have kept
-/// retention from that, and older records must never bring such a run back.
+/// Builds the first journal frame of an epoch. It records the removal of the `unknown` runs, which are about to lose
+/// their payloads. A crash may have kept retention from recording that, and older records must never bring such a run
+/// back.
 ///
-/// Such a run may also be one whose first append is still to come, from the replicated log or from a client that tries
-/// again. So the files that it has named stay named.
+/// An unknown run may also be one whose first append is still to come, from the replicated log or from a client's
+/// retry. So its references to uploaded files are written again.
 fn boot_frame(epoch: Epoch, unknown: &[RunId], rows: &RowData) -> Builder {
     let mut frame = Builder::default();
     frame.record(|out| record::put_boot(out, epoch));
@@ -264,7 +266,7 @@ impl Settings {
 }
 
 impl Recovered {
-    /// One more than every epoch before.
+    /// The next epoch, which is one more than the highest so far.
     fn epoch_to_open(&self) -> Epoch {
         Epoch(self.epoch.0 + 1)
     }

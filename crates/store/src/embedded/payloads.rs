@@ -1,4 +1,6 @@
-//! Payloads: a file for each, one for each chunk that they share, and an empty file for each run that names one.
+//! Stores *payloads*, the large values that are kept apart from their events, as reference-counted files. A payload is
+//! either one whole file, or a *recipe* that lists *chunks* which it shares with similar payloads. Each run that uses
+//! (*names*) a payload has an empty file as its *reference*.
 //!
 //! ```text
 //!   submit ──> intake ──> payload thread: count, cut ──> write, sync, rename, reference, sync directory ──> journal
@@ -11,13 +13,13 @@
 //!   payloads/3/3fa9...RUN.new     a payload that is being written
 //! ```
 //!
-//! Architecture Invariant: each file and reference that an append needs is in the append's frame, or durable before the
-//! journal gets that. The references of a run go only while it is neither in the catalog nor has an append in progress.
-//! A payload goes with its last reference, and a chunk with its last payload.
+//! Architecture Invariant: each file and reference that an append needs is either in the append's journal frame, or
+//! durable before that frame is written. A run's references are removed only while the run is not in the catalog and
+//! has no append in progress. A payload is removed with its last reference, and a chunk with its last payload.
 //!
-//! A writer counts what it needs before it looks at a file, and files are removed under the lock of the counts: so
-//! the payload stays, or the writer finds it gone and writes it again. Removals are not synced; a start repeats them.
-//! The reference of an append that never reached the journal stays as long as its run, if that exists.
+//! A writer counts its references before it looks at a file, and files are removed under the lock of those counts. So
+//! either the payload stays, or the writer finds it gone and writes it again. Removals are not synced, and startup
+//! repeats them. The reference of an append that never reached the journal stays as long as its run, if that exists.
 
 mod cutter;
 pub(crate) mod file;
@@ -47,10 +49,11 @@ use journaled::Unsaved;
 use recipe::Contents;
 use references::References;
 
-/// Subdirectories, by the first digit of the hash: one directory of ext4 holds only some million names.
+/// The number of subdirectories, one for each first digit of the hash. A single directory of ext4 holds only a few
+/// million names.
 const FOLDERS: u8 = 16;
 
-/// A file with content. Chunks sort before the recipes that name them.
+/// Identifies a file with content. Chunks sort before the recipes that name them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Key {
     /// All bytes of a payload or a chunk. A payload that has both files is read from this one.
@@ -70,7 +73,7 @@ impl Key {
 /// Files and references that become durable together.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Batch<'a> {
-    /// Each with the bytes of its value.
+    /// The references, each with the size of its payload.
     pub(crate) references: BTreeMap<(RunId, PayloadHash), u64>,
     pub(crate) files: BTreeMap<Key, Cow<'a, [u8]>>,
 }
@@ -87,7 +90,7 @@ impl Batch<'_> {
     }
 }
 
-/// The names of the files.
+/// The payload directory, which knows the paths of its files.
 #[derive(Debug)]
 pub(crate) struct PayloadDir(pub(crate) PathBuf);
 
@@ -113,7 +116,7 @@ impl PayloadDir {
         self.folder_of(hash).join(hash.to_string())
     }
 
-    /// The file that keeps a payload of so many bytes for a run.
+    /// The path of the empty file that is a run's reference to a payload of `bytes` bytes.
     pub(crate) fn reference(&self, hash: PayloadHash, run: RunId, bytes: u64) -> PathBuf {
         self.folder_of(hash).join(format!("{hash}.{run}.{bytes}"))
     }
@@ -157,7 +160,8 @@ impl PayloadFiles {
             fs::create_dir_all(&folder).at("cannot create", &folder)?;
             let found = scan(&folder, &mut references)?;
             if !found.is_empty() {
-                // A killed process may have left names without a sync, and the journal's copy may go from now on.
+                // A killed process may have left directory entries unsynced, and their copies in the journal may be
+                // dropped from now on.
                 sync_dir(&folder)?;
             }
             files.extend(found);
@@ -206,8 +210,8 @@ impl PayloadFiles {
         Contents(&self.dir, &self.unsaved)
     }
 
-    /// At a start: counts the payloads of the runs in history, and returns the runs that have references and do
-    /// not exist.
+    /// At startup: counts the payloads of the runs in history for retention, and returns the runs that have references
+    /// but do not exist.
     pub(crate) fn reconcile(&self, catalog: &Catalog, history: &mut History) -> Vec<RunId> {
         let mut references = lock(&self.references);
         let (mut unknown, mut ended) = (Vec::new(), Vec::new());
@@ -259,13 +263,13 @@ pub(crate) fn submit(shared: &Shared, append: Append, waiter: Waiter) {
     shared.queue.push(Job { task, waiter });
 }
 
-/// Removes the references of a run unless it exists or is about to, and the payloads that only it has named.
+/// Removes a run's references, and the payloads that no other run uses, unless the run exists or is about to.
 pub(crate) fn release(shared: &Shared, run: RunId) -> Result<(), Error> {
     let payloads = &shared.payloads;
     // A replica adds the references of a run before the run, while it holds this lock.
     let _applying = shared.behind.as_ref().map(|behind| lock(&behind.pending));
     let mut references = lock(&payloads.references);
-    // In this order: an append is in progress until its run is in the catalog.
+    // Check in this order, since an append stays in progress until its run is in the catalog.
     if payloads.intake.is_in_progress(run) || read(&shared.catalog).get(run).is_some() {
         return Ok(());
     }

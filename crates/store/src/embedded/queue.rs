@@ -26,11 +26,11 @@ pub(crate) enum Task {
     WithPayloads(Append, Box<Batch<'static>>),
     /// Retention has removed these runs.
     Retired(Vec<RunId>),
-    /// A request to erase these runs, as far as they have ended.
+    /// A request to erase those of these runs that have ended.
     Erase(Vec<RunId>),
     /// An erasure for which it is now known which runs it removes.
     Erased(Erasure),
-    /// Nothing: somebody asks whether a write would become durable.
+    /// Writes nothing, but tests whether a write would become durable.
     Probe,
 }
 
@@ -47,7 +47,7 @@ struct Inner {
     jobs: Vec<Job>,
     /// Whether the journal's thread waits for a write.
     is_idle: bool,
-    /// No more waiting for space.
+    /// Whether the store is closing, so that nothing waits for disk space any more.
     closing: bool,
     /// The store is gone.
     ended: bool,
@@ -65,7 +65,8 @@ impl Queue {
     pub(crate) fn push(&self, job: Job) {
         let mut inner = lock(&self.inner);
         if inner.ended {
-            // The journal's thread may have left, and the checkpointer, which is being joined, may wait for this.
+            // Refuse it now. The journal's thread may have exited, and the checkpointer, which is being joined, may be
+            // waiting for this write.
             drop(inner);
             return job.waiter.tell(Err(Error::Fatal("it was closed".into())));
         }
@@ -97,13 +98,14 @@ impl Queue {
         true
     }
 
-    /// No more waiting: what is queued is taken, and after that [`Queue::take`] returns false.
+    /// Begins closing. What is queued is still taken, and after that [`Queue::take`] returns false.
     pub(crate) fn close(&self) {
         lock(&self.inner).closing = true;
         self.wake.notify_all();
     }
 
-    /// As [`Queue::take`], also after closing, until the store is gone: for refusing what comes.
+    /// Like [`Queue::take`], but continues after closing until the store is dropped, so that late writes can be
+    /// refused.
     pub(crate) fn take_late(&self, jobs: &mut Vec<Job>) -> bool {
         let mut inner = lock(&self.inner);
         while inner.jobs.is_empty() && !inner.ended {

@@ -1,4 +1,4 @@
-//! Threads that read from disk, so that neither callers nor the journal ever wait for one.
+//! The threads that read from disk, so that neither async callers nor the journal's thread ever block on a read.
 //!
 //! They load runs whose events are in sled or in history, compare a repeated append with what is
 //! stored, bring a run back from history when it is reopened, and read the large table.
@@ -20,7 +20,7 @@ use super::{Mutex, Shared, lock, read};
 use crate::history::FinishedRun;
 use crate::{Append, Encoded, Error, RunImage, Summary, Write, codec};
 
-/// Number of threads: one that waits for the disk must not hold up the other's page cache hits.
+/// The number of threads. With two, a read that waits for the disk does not delay reads from the page cache.
 pub(crate) const THREADS: usize = 2;
 
 /// Something to read.
@@ -37,9 +37,9 @@ pub(crate) enum Request {
     Chunk(FileId, u32, oneshot::Sender<Result<Option<Vec<u8>>, Error>>),
     /// Whether an append whose events are stored already has the same bytes.
     Compare(Append, Waiter),
-    /// An append to a run that is in history: queued again when the run is in the live table.
+    /// Loads (*thaws*) a run from history into the live table, and then queues the append to it again.
     Thaw(Job),
-    /// A write to the large table: queued again when the rows that it expects are in the cache.
+    /// Loads the rows that a write to the large table expects into the cache, and then queues the write again.
     Fetch(Job),
     /// A read of that table, which sends its own answer.
     Large(Box<dyn FnOnce(&LargeTable) + Send>),
@@ -114,7 +114,7 @@ pub(crate) fn run(shared: &Shared) {
             Request::Thaw(job) => thaw(shared, job),
             Request::Fetch(mut job) => {
                 if let Task::Large(write, is_fetched) = &mut job.task {
-                    // Only the journal's thread can judge it, and meets the same error.
+                    // This only fills the cache. The journal's thread repeats the check, and meets any error itself.
                     let _ = shared.large.check(write, Reach::Disk);
                     *is_fetched = true;
                 }
@@ -125,7 +125,7 @@ pub(crate) fn run(shared: &Shared) {
     }
 }
 
-/// A run as it is in memory alone, when it is; else it must be asked of the readers.
+/// Loads a run if all its events are in memory. Otherwise the caller must ask the reader threads.
 pub(crate) fn load_from_memory(shared: &Shared, run: RunId) -> Option<RunImage> {
     let live = shared.live.get(run)?;
     (live.base == Seq(0)).then(|| RunImage {
@@ -136,8 +136,8 @@ pub(crate) fn load_from_memory(shared: &Shared, run: RunId) -> Option<RunImage> 
 }
 
 pub(super) fn load(shared: &Shared, run: RunId) -> Result<Option<RunImage>, Error> {
-    // A run moves on from the live table to history, and from there into nothing; between two
-    // looks it may have been in both or in neither.
+    // A run moves from the live table to history, and is then removed. Two lookups may find it in both or in neither,
+    // so retry.
     for _ in 0..limits::MOVED_RUN_TRIES {
         if let Some(live) = shared.live.get(run) {
             let snapshot = match live.base {
@@ -167,8 +167,8 @@ pub(super) fn load(shared: &Shared, run: RunId) -> Result<Option<RunImage>, Erro
                 events: finished.events,
             }));
         }
-        // Retention removes the record first and the catalog's entry when that is durable; if the
-        // place has not changed, that is what happened.
+        // Retention removes the record first, and the catalog's entry only once that is durable. If the location is
+        // unchanged, retention removed the run.
         let now = read(&shared.catalog).get(run);
         if now.is_none_or(|now| now.place == Some(place)) {
             return Ok(None);
@@ -241,12 +241,12 @@ fn thaw(shared: &Shared, job: Job) {
     let place = read(&shared.catalog).get(run).and_then(|entry| entry.place);
     let found = match place {
         Some(place) => shared.history.read(place),
-        // It was reopened meanwhile, or is gone: the journal sees which.
+        // The run was reopened or removed meanwhile. The journal's thread finds out which.
         None => Ok(None),
     };
     match found {
         Ok(Some(finished)) => {
-            // Under the lock that an erasure takes, which may have come meanwhile.
+            // Check again under the catalog's lock, since the run may have been erased meanwhile.
             let catalog = read(&shared.catalog);
             if catalog.get(run).is_some() {
                 shared.live.thaw(run, thawed(finished));

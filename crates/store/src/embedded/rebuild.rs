@@ -1,9 +1,9 @@
-//! Opening sled, and living without it when it does not open.
+//! Opens the sled database of snapshots, and rebuilds it if it is damaged.
 //!
-//! A directory that does not open, whose rows fail their checksums, or that is empty although there
-//! is a journal, is moved aside as `snapshots.broken-<n>` and built anew from the last verified
-//! export. The journal from the export's cursor on, which is kept for this, then brings every run
-//! up to date. Nothing is lost; it is loud all the same.
+//! A directory that does not open, whose rows fail their checksums, or that is empty although there is a journal, is
+//! moved aside as `snapshots.broken-<n>`. It is rebuilt from the last verified *export*, a copy of all its rows. The
+//! journal since that export, which is kept for this purpose, then brings every run up to date. Nothing is lost, but
+//! the rebuild is reported.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -90,8 +90,8 @@ fn open(dir: &Path) -> Result<(Snapshots, Contents), Error> {
     Ok((snapshots, contents))
 }
 
-/// A new store: its cursor is durable before its journal has a file, so that a journal beside a
-/// sled without a cursor always means a loss.
+/// Sets up sled for a new store. Its cursor is made durable before the journal has a file, so that a journal next to a
+/// sled without a cursor always means that data was lost.
 fn fresh(
     snapshots: Snapshots,
     mut contents: Contents,
@@ -162,7 +162,7 @@ fn build(layout: &Layout, options: &Options, export: Option<Export>) -> Result<L
         };
         return Err(error);
     }
-    // What the journal must reach is unknown without the lost cursor.
+    // The lost cursor said how far the journal must reach, so that is no longer known.
     cursor.reaches = cursor.lsn;
     let dir = layout.snapshots();
     options

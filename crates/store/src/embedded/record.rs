@@ -1,4 +1,5 @@
-//! Records: what the frames of the journal hold, and the rows of snapshots, which share a form.
+//! The binary format of the records inside the journal's frames. A snapshot in sled uses the same *image* format for a
+//! run's events.
 //!
 //! ```text
 //!   record:   kind u8 | length u32 | body
@@ -66,7 +67,7 @@ impl Retired<'_> {
     }
 }
 
-/// Consecutive events of a run with its summary behind them.
+/// Consecutive events of a run, with the run's summary as of the last of them.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Image<'a> {
     /// The run's last event before these.
@@ -117,7 +118,7 @@ pub(crate) fn put_image<'a>(
     }
 }
 
-/// The image that `bytes`, all of them, hold.
+/// Parses an image, which must take up all of `bytes`.
 pub(crate) fn image(bytes: &[u8]) -> Option<Image<'_>> {
     let mut fields = Fields(bytes);
     Some(Image {
@@ -222,7 +223,7 @@ pub(crate) fn put_large_rows(out: &mut Vec<u8>, write: &RowWrite) {
     }
 }
 
-/// The rows that `bytes`, all of them, hold.
+/// Parses rows of the large table, which must take up all of `bytes`.
 pub(crate) fn large_rows(bytes: &[u8]) -> Option<LargeRows<'_>> {
     let (mut fields, mut rows) = (Fields(bytes), Vec::new());
     while !fields.0.is_empty() {

@@ -1,4 +1,5 @@
-//! Opening: from what is on disk to the state in memory.
+//! Recovery at startup: rebuilds the in-memory state of the embedded store from history, the snapshots in sled, and the
+//! end of the journal.
 //!
 //! ```text
 //!   history indexes ──> catalog
@@ -72,7 +73,8 @@ pub(crate) struct Recovered {
 /// Reads the directory.
 pub(crate) fn recover(layout: &Layout, options: &Options) -> Result<Recovered, Error> {
     segments::remove_unfinished(&layout.journal())?;
-    // What is read from here on is taken for durable. Sled and the payloads see to their own files.
+    // Sync first, since everything that is read from here on is assumed to be durable. Sled and the payloads sync their
+    // own files.
     let [staging, large] = [super::applier::STAGING, LARGE].map(|name| layout.root().join(name));
     for part in [
         layout.journal(),
@@ -142,8 +144,8 @@ pub(crate) fn recover(layout: &Layout, options: &Options) -> Result<Recovered, E
     }
 }
 
-/// Tells the snapshots that the journal is cut at the record `end`. New records get the numbers of the dropped ones,
-/// and a start must not take their rows for those that it has.
+/// Records in sled that the journal was truncated at the record `end`. New records reuse the numbers of the dropped
+/// ones, and a later startup must not skip their rows as already applied.
 fn expect_no_more(loaded: &rebuild::Loaded, cursor: Cursor, end: u64) -> Result<(), Error> {
     let mut batch = Batch::default();
     batch.rows_lsn(loaded.contents.rows_lsn.min(end));
@@ -226,7 +228,7 @@ struct Replay {
     history: HistoryReader,
     live: LiveShards,
     labels: RunMap<Labels>,
-    /// Runs that the catalog does not have as they are here, or that have ended; some more than once.
+    /// Runs that have ended, or whose catalog entry is out of date. A run may be listed more than once.
     changed: Vec<RunId>,
     orphans: RunMap<Orphan>,
     outdated: Vec<RunId>,
@@ -314,8 +316,8 @@ impl Replay {
         Ok(())
     }
 
-    /// Runs that are gone. What is known of them so far comes from before this record, or from a
-    /// later run with the same id; of that one every record follows here.
+    /// Replays the removal of runs. What is known of such a run so far is either older than this record, or belongs to
+    /// a later run with the same id, all of whose records follow. So all of it can be dropped.
     fn retired(&mut self, retired: Retired<'_>, lsn: u64) {
         for run in retired.runs() {
             self.remove(run);
@@ -391,7 +393,7 @@ impl Replay {
         Ok(())
     }
 
-    /// Forgets the runs that have a mark, whose records stay in history.
+    /// Forgets the runs that have an erasure's tombstone (*mark*), although their records are still in history.
     fn remove_erased(&mut self) {
         for (run, _) in erasure::marks(|query| self.rows.rows(query)) {
             self.remove(run);
@@ -399,10 +401,11 @@ impl Replay {
         }
     }
 
-    /// A run without a beginning is a loss, unless it has ended: then retention has removed it.
+    /// Checks the runs whose first events are missing. That means lost data, unless the run has ended, in which case
+    /// retention removed it.
     fn check_orphans(&mut self, dir: &Path, options: &Options) -> Result<(), Error> {
         for (run, orphan) in std::mem::take(&mut self.orphans) {
-            // Its snapshot, if any, is of an older stage that must not come back to life.
+            // Drop its snapshot too, which is of an earlier state and must not revive the run.
             if orphan.ended {
                 self.remove(run);
                 self.rows.forget_run(run);

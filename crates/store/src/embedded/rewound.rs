@@ -1,7 +1,8 @@
-//! How a data directory gets the mark of a [rewind](crate::rewinds).
+//! Records a [rewind](crate::rewinds) in a data directory: the store may have lost acknowledged writes, for example
+//! through a restore. That record, the *mark*, is a row in the store.
 //!
-//! Whatever loses data first leaves a note, the file `REWOUND`. A start turns the note into the row, and only then
-//! removes it. So a crash can mark a store twice, but never leaves it without its mark.
+//! Anything that loses data first leaves a *note*, the file `REWOUND`. Startup turns the note into the mark, and only
+//! then removes the note. So a crash can mark a store twice, but never leaves it unmarked.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -22,12 +23,12 @@ use crate::{Error, Filter, Page, RowWrite, Table, rewinds};
 /// The file with the note.
 pub(super) const FILE: &str = "REWOUND";
 
-/// A mark that the store does not have yet.
+/// A rewind that is noted in the file `REWOUND`, but not yet marked in the store.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Note {
     pub(crate) extent: Extent,
     pub(crate) cause: String,
-    /// When an operator has left it, who may do so on several members.
+    /// When an operator left the note, if one did. An operator may leave it on several members.
     pub(crate) left_at: Option<Timestamp>,
 }
 
@@ -40,7 +41,7 @@ impl Note {
         }
     }
 
-    /// The note in `dir`. One that is damaged counts as certain.
+    /// Reads the note in `dir`. A damaged note counts as a certain rewind.
     pub(crate) fn read(dir: &Path) -> Result<Option<Self>, Error> {
         let path = dir.join(FILE);
         let bytes = match fs::read(&path) {
@@ -51,7 +52,7 @@ impl Note {
         Ok(Some(serde_json::from_slice(&bytes).unwrap_or_else(damaged)))
     }
 
-    /// Leaves it in `dir`, unless a graver one is there.
+    /// Writes the note into `dir`, unless a note of a graver rewind is there.
     pub(crate) fn leave(&self, dir: &Path) -> Result<(), Error> {
         if Self::read(dir)?.is_none_or(|other| other.extent <= self.extent) {
             replace_file(&dir.join(FILE), &serde_json::json!(self).to_string())?;
@@ -68,7 +69,7 @@ impl Note {
         sync_dir(dir)
     }
 
-    /// The write that marks a store with these runs and rows.
+    /// The write that adds this note's mark to the store that has this catalog and these rows.
     pub(super) fn to_write(
         &self,
         now: Timestamp,
@@ -117,12 +118,13 @@ pub(crate) fn marks_of(write: &RowWrite) -> Result<Option<Rewinds>, Error> {
 }
 
 impl EmbeddedStore {
-    /// The marks of this copy.
+    /// The rewinds that are marked in this store.
     pub(crate) fn rewinds(&self) -> Result<Rewinds, Error> {
         marks_in(&lock(&self.shared.rows).data)
     }
 
-    /// Marks the copy of a cluster's only member without its log. Those who join copy the mark with the files.
+    /// Marks the store of a cluster's only member directly, bypassing the replicated log. Members that join later copy
+    /// the mark with the files.
     pub(crate) fn mark_only_member(&self, note: &Note, now: Timestamp) -> Result<(), Error> {
         let (catalog, rows) = (&self.shared.catalog, &self.shared.rows);
         let write = note.to_write(now, &read(catalog), &lock(rows).data)?;

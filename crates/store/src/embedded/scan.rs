@@ -1,4 +1,4 @@
-//! Reading the journal from its files, and telling its end from damage.
+//! Reads the journal's frames from its segment files, and distinguishes the journal's normal end from damage.
 //!
 //! ```text
 //!   segment 7   frame frame frame ~~~~~      segment 8   frame fra~~~~ 00000
@@ -47,7 +47,7 @@ impl Damage {
     }
 }
 
-/// What was found.
+/// The result of scanning the journal.
 #[derive(Debug, Default)]
 pub(crate) struct Found {
     /// Number of the next record.
@@ -61,7 +61,7 @@ pub(crate) struct Found {
 }
 
 impl Found {
-    /// Notes it as damage if the segments `ids` lack records that the snapshots with this cursor rely on.
+    /// Records damage if the segments `ids` lack records that the snapshots with this cursor rely on.
     pub(crate) fn expect(&mut self, cursor: Cursor, ids: &[u32]) {
         let reached = self.next_lsn.unwrap_or(cursor.lsn);
         let starts_late = ids.first().is_some_and(|id| *id > cursor.segment);
@@ -95,7 +95,7 @@ pub(crate) fn scan(
         ..Found::default()
     };
     let mut bytes = Vec::new();
-    // Where the numbers stopped.
+    // The segment and offset at which the sequence of record numbers stopped.
     let mut stop = ids.first().map_or((0, 0), |id| (*id, 0));
     let mut empty = false;
     for (at, id) in ids.iter().enumerate() {

@@ -24,7 +24,7 @@ use crate::engine::block_on;
 use crate::files::FileStore as _;
 use crate::{Error, Retention, RunStore as _, Summary, history};
 
-/// What the names begin with of directories that a repair has set aside. They may have any run.
+/// The name prefixes of directories that a repair set aside. They may contain data of any run.
 const SET_ASIDE: [&str; 2] = ["snapshots.broken-", "format-1.damaged-"];
 
 /// What a scrub has done.
@@ -33,9 +33,9 @@ const SET_ASIDE: [&str; 2] = ["snapshots.broken-", "format-1.damaged-"];
 pub struct Scrubbed {
     /// Runs that the store has.
     pub runs: usize,
-    /// Records of removed runs that history has lost.
+    /// How many records of removed runs were deleted from history.
     pub records: u64,
-    /// Entries that stay in the replicated log, because this member does not know whether they count.
+    /// How many entries stay in the replicated log, because this member does not know whether they were committed.
     pub undecided: u64,
 }
 
@@ -47,7 +47,8 @@ pub fn scrub(options: Options) -> Result<Scrubbed, Error> {
     EmbeddedStore::open(for_scrub(options))?.scrub()
 }
 
-/// The options with which a scrub opens a store. It applies no retention, since the node's may be another one.
+/// The options with which a scrub opens a store. They turn retention off, since the node may be configured with another
+/// one.
 pub(crate) fn for_scrub(options: Options) -> Options {
     Options {
         retention: Retention {
@@ -64,14 +65,14 @@ impl EmbeddedStore {
     pub(crate) fn scrub(&self) -> Result<Scrubbed, Error> {
         let shared = &*self.shared;
         let (root, faults) = (&shared.dirs.root, &shared.faults);
-        // Closing would unlock the directory.
+        // Keep the directory's lock, which closing would release.
         let _layout = lock(&shared.dirs.layout).take();
         block_on(async {
             self.checkpoint().await?;
             self.release_chunks(None).await?;
             self.close().await
         })?;
-        // Removals there are not synced.
+        // Sync the payload directories, since removals there are not synced.
         sync_tree(&root.join("payloads"), 2)?;
 
         let fresh = StoreCopy::incoming(root);
@@ -121,7 +122,7 @@ fn write_fresh_parts(shared: &Shared, dir: &Path) -> Result<(), Error> {
     drop(snapshots);
     rebuild::complete_copy(dir)?;
     Merger::rewrite(&shared.large, dir)?;
-    // With a segment, a start takes an empty sled for a loss and not for a new store.
+    // Create a journal segment, so that startup treats an empty sled as lost data and not as a new store.
     let segment = super::segments::path(&dir.join("journal"), cursor.segment);
     let zeros = vec![0; limits::SCRUBBED_SEGMENT_BYTES];
     fs::write(&segment, zeros)

@@ -126,8 +126,8 @@ impl Segments {
         Ok(())
     }
 
-    /// Gives back the segments before `first_needed`, oldest first, so that what stays never has a
-    /// gap; `keep` ready ones are kept, others removed.
+    /// Recycles the segments before `first_needed`, oldest first, so that the remaining ones never have a gap. Up to
+    /// `keep` are kept ready for reuse, and the others are removed.
     pub(crate) fn recycle(&self, first_needed: u32, keep: usize) -> Result<(), Error> {
         loop {
             let _making = lock(&self.making);

@@ -25,7 +25,7 @@ use crate::metrics::Metrics;
 use crate::rows::RowData;
 use crate::{Error, Row, RowQuery};
 
-/// The rows of all tables, and up to where they are complete.
+/// The rows of all tables, and the journal position up to which they are complete.
 #[derive(Debug)]
 pub(crate) struct Rows {
     /// Rows and receipts.
@@ -34,8 +34,9 @@ pub(crate) struct Rows {
     pub(crate) lsn: u64,
 }
 
-/// The shared state. Locks are taken in this order: those of [`Behind`], retiring, references of payloads, catalog,
-/// live table (inside it), rows; the piles, the queues and the large table are leaves.
+/// The shared state. Locks are taken in this order: those of [`Behind`], `retiring`, the references of payloads, the
+/// catalog, the live table, the rows. No other lock is taken while holding those of the backlog, the queues or the
+/// large table.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) clock: ClockHolder,
@@ -95,7 +96,8 @@ impl Shared {
         behind.map_or(Ok(()), |behind| behind.flush(self).map(drop))
     }
 
-    /// Keeps the journal of a replica ahead of the state that the checkpointer has read, and is about to store.
+    /// Flushes a replica's journal before the checkpointer stores a state that it has read, so that the checkpoint is
+    /// never newer than the journal.
     pub(crate) fn flush_ahead(&self) -> Result<(), Error> {
         let is_wanted = self.behind.is_some()
             && self
@@ -116,7 +118,7 @@ impl Shared {
         }
     }
 
-    /// The ended runs that rows of the large table keep from retention, and when they ended. Reads the disk.
+    /// The ended runs that rows of the large table protect from retention, with their end times. Reads the disk.
     pub(crate) fn spared_runs(&self) -> Result<RunMap<Timestamp>, Error> {
         let rows = self.large.rows(&RowQuery::sparing(), Reach::Disk)?;
         let ended = |run| {
@@ -131,7 +133,7 @@ impl Shared {
             .collect())
     }
 
-    /// The latest horizon up to `wanted` that passes none of those runs.
+    /// The latest retention cutoff (*horizon*), up to `wanted`, that removes none of the `spared_runs`.
     pub(crate) fn sparing_horizon(&self, wanted: Timestamp) -> Result<Timestamp, Error> {
         Ok(self
             .spared_runs()?
@@ -162,7 +164,7 @@ impl Shared {
         self.lifecycle.stopped()
     }
 
-    /// What a fault means where no file is involved.
+    /// The error for an injected fault at a point where no file is involved.
     pub(crate) fn died(source: &std::io::Error) -> Error {
         Error::Fatal(source.to_string().into())
     }

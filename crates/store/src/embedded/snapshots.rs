@@ -1,4 +1,5 @@
-//! Snapshots of live runs, and rows, in sled.
+//! The sled database of the embedded store. It holds snapshots of unfinished runs and the rows of tables, so that the
+//! journal before the *cursor* is no longer needed.
 //!
 //! ```text
 //!   'r' run id     crc | version | image      the run's summary, labels and all its events
@@ -30,12 +31,11 @@ use super::live::Live;
 use super::record::{self, Image};
 use crate::{Error, Summary};
 
-/// Rows of one leaf, which sled reads and writes as one piece; part of the stored layout.
+/// The number of rows in one leaf, which sled reads and writes as one piece. It is part of the stored layout.
 ///
-/// By `benches/leaf_fanout.rs` (rows/s filled | overwritten, two shared cores) 64, 128 and 1024
-/// gave 182k | 13.0k, 182k | 13.3k and 194k | 16.3k for rows of 1.2 KB, and 4.7k | 1.10k,
-/// 4.4k | 1.13k and 4.0k | 0.99k for rows of 60 KB: little between them. 128 keeps a leaf of 60 KB
-/// rows at 8 MB, where 1024 would make 61 MB.
+/// `benches/leaf_fanout.rs` found little difference between 64, 128 and 1024 (rows/s filled | overwritten, on two
+/// shared cores). They gave 182k | 13.0k, 182k | 13.3k and 194k | 16.3k for rows of 1.2 KB, and 4.7k | 1.10k, 4.4k |
+/// 1.13k and 4.0k | 0.99k for rows of 60 KB. 128 keeps a leaf of 60 KB rows at 8 MB, where 1024 would make 61 MB.
 const LEAF_FANOUT: usize = 128;
 
 /// Bytes of rows that sled may keep decoded.
@@ -51,7 +51,7 @@ const TABLE: u8 = b't';
 const ROWS_LSN: &[u8] = b"mrows";
 const CURSOR: &[u8] = b"mcursor";
 
-/// Up to where the journal is not needed any more.
+/// The journal position from which startup must replay. Everything before it is saved elsewhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Cursor {
     /// The first segment that is needed.
@@ -66,7 +66,7 @@ pub(crate) struct Cursor {
 }
 
 impl Cursor {
-    /// Of a store in which nothing was ever written.
+    /// The cursor of a store in which nothing was ever written.
     pub(crate) const START: Self = Self {
         segment: 1,
         lsn: 1,
@@ -231,7 +231,7 @@ impl std::fmt::Debug for Snapshots {
 impl Snapshots {
     /// Opens or creates the directory. A damaged one may make sled panic, which is an error here.
     pub(crate) fn open(dir: &Path) -> Result<Self, Error> {
-        // sled opens 80 files. The program raises its limit at its start, and tests have no such place.
+        // sled opens 80 files. The program raises its limit at startup, but tests do not, so raise it here.
         #[cfg(test)]
         crane_system::allow_open_files(1 << 14);
         let config = sled::Config::new()
@@ -240,7 +240,7 @@ impl Snapshots {
             .flush_every_ms(None)
             .zstd_compression_level(1);
         let db = when_unlocked(|| {
-            // In place of sled's own `sync`: its recovery takes for durable what it reads.
+            // This replaces sled's own call of `sync`. Its recovery assumes that what it reads is durable.
             sync_all_in(dir)?;
             confined::run(|| config.open::<LEAF_FANOUT>())
                 .at("cannot start a thread to open", dir)?

@@ -1,4 +1,4 @@
-//! `EmbeddedStore`: what it answers, and how it ends.
+//! `EmbeddedStore`: its implementation of `RunStore`, and its shutdown.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -115,7 +115,7 @@ impl RunStore for EmbeddedStore {
         hash: PayloadHash,
         range: Range<usize>,
     ) -> BoxFuture<'_, Result<Option<Vec<u8>>, Error>> {
-        // Memory first: a payload leaves it only when it has a file.
+        // Look in memory first, since a payload leaves memory only once it has a file.
         let unsaved = lock(&self.shared.payloads.unsaved).get(payloads::Key::Whole(hash));
         if let Some(value) = unsaved {
             let bytes = value[blocks::clamp(&range, value.len())].to_vec();
@@ -198,7 +198,7 @@ impl RunStore for EmbeddedStore {
     fn restore(&self, shards: Vec<Fence>) -> BoxStream<'_, Result<Unfinished, Error>> {
         let is_asked = |shard| shards.iter().any(|fence| fence.shard == ShardId(shard));
         let asked: Vec<bool> = (0..SHARD_COUNT).map(is_asked).collect();
-        // A page at a time: together, their summaries would take more memory than the whole catalog.
+        // Read a page at a time, since all summaries together would take more memory than the whole catalog.
         let mut last = None;
         let pages = std::iter::from_fn(move || {
             let page = read(&self.shared.catalog).unfinished_after(last, limits::RESTORE_PAGE);
@@ -291,7 +291,7 @@ impl RunStore for EmbeddedStore {
         let (answer, outcome) = oneshot::channel();
         self.shared.queue.push(Job {
             task: Task::Probe,
-            // The caller may have lost retries.
+            // The caller may have gone away.
             waiter: Waiter::new(Box::new(move |result| drop(answer.send(result)))),
         });
         Box::pin(async move {

@@ -76,7 +76,8 @@ pub fn verify(dir: &Path) -> Result<Report, Error> {
     Ok(verify_contents(dir)?.0)
 }
 
-/// As [`verify`], with the marks of the store's rewinds. One that its next start will add has the time `now`.
+/// Like [`verify`], but also returns the rewinds that are marked in the store. A rewind that the next startup will mark
+/// is included with the time `now`.
 ///
 /// # Errors
 /// As [`verify`].
@@ -104,11 +105,11 @@ fn verify_contents(dir: &Path) -> Result<(Report, Rewinds), Error> {
     for error in large.map_or_else(|error| vec![error], |table| table.verify()) {
         check.damage(error)?;
     }
-    // Apart from those of the journal, where a removed run may have the id of one of these.
+    // Keep these payloads apart from the journal's, where a removed run may have the same id as one of these runs.
     let mut elsewhere = std::mem::take(&mut check.named);
     let dir = PayloadDir(layout.payloads());
     check.journal(&layout.journal(), &dir)?;
-    // Their records stay in history without their payloads.
+    // The records of erased runs stay in history, but their payloads are gone.
     for run in &check.erased {
         elsewhere.0.remove(run);
         check.known.remove(run);
@@ -141,7 +142,7 @@ fn verify_contents(dir: &Path) -> Result<(Report, Rewinds), Error> {
 }
 
 fn verify_migrated(dir: &Path) -> Result<Report, Error> {
-    // At this time no run is old enough for retention.
+    // With the clock at 0, no run is old enough for retention.
     let mut options = Options::new(dir, Arc::new(|| Timestamp(0)));
     options.retention.bytes = u64::MAX;
     let work = copy_place();
@@ -171,7 +172,7 @@ struct InJournal {
     offset: u64,
 }
 
-/// The place of the last event of a sequence.
+/// The progress through a sequence of events.
 #[derive(Clone, Copy, Debug)]
 struct Track {
     last: Seq,
@@ -190,7 +191,7 @@ struct Check {
     /// The payloads whose files the next start will write.
     unsaved: Unsaved,
     files: KnownFiles,
-    /// The runs that have a mark.
+    /// The runs that have an erasure's tombstone (*mark*).
     erased: HashSet<RunId>,
     rewinds: Rewinds,
     epoch: Epoch,
@@ -208,7 +209,7 @@ impl Check {
         });
     }
 
-    /// Turns damage into a finding, and hands on what is not damage.
+    /// Records damage as a finding, and returns any other error.
     fn damage(&mut self, error: Error) -> Result<(), Error> {
         match error {
             Error::Corrupt {
@@ -230,7 +231,7 @@ impl Check {
     fn history(&mut self, dir: &Path, horizon: Option<&horizon::Horizon>) -> Result<(), Error> {
         let mut expired = RunMap::default();
         let damages = history::verify(dir, |finished| {
-            // Its payloads may be gone, and another run may have its id.
+            // Retention removed this run, so its payloads may be gone, and another run may have its id.
             if horizon.is_some_and(|horizon| horizon.removes(finished.run, &finished.summary)) {
                 expired.insert(finished.run, finished.summary.seq);
                 return;
@@ -251,7 +252,7 @@ impl Check {
             let known = self.known.entry(run).or_default();
             let before = known.last;
             *known = Known { last, ended: true };
-            // The same one twice is what a repeated write leaves behind.
+            // A repeated write leaves the same record twice, which is not damage.
             if before > last {
                 let detail =
                     format!("a record up to event {before} is followed by one up to {last}");

@@ -1,5 +1,6 @@
-//! The work of the checkpointer, and when it is woken: only when enough has come together, when a
-//! segment was filled, when somebody asks, or for retention. Small leftovers stay in memory; the journal has them.
+//! The checkpointer's backlog, to which the other threads add work. The checkpointer is woken only when enough work has
+//! accumulated, a journal segment is full, somebody asks, or retention is due. Small leftovers stay in memory, which is
+//! safe because the journal has them.
 
 use std::sync::{Condvar, PoisonError};
 use std::time::Duration;
@@ -12,35 +13,35 @@ use super::files::Release;
 use super::{Mutex, lock};
 use crate::Error;
 
-/// Ended runs that are worth waking up for.
+/// How many ended runs wake the checkpointer.
 const ENDED_RUNS: usize = 64;
 /// Passivated runs that make up one batch of snapshots.
 pub(crate) const PASSIVE_RUNS: usize = 512;
-/// Bytes of new payloads that are worth waking up for: a few runs can fill the disk with them.
+/// How many bytes of new payloads wake the checkpointer. A few runs can fill the disk with payloads.
 const PAYLOAD_BYTES: usize = 8 << 20;
 /// How long the checkpointer waits before it tries again while the disk is too full.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Work that has come together.
+/// The work that has accumulated for the checkpointer.
 #[derive(Debug, Default)]
 pub(crate) struct Backlog {
-    /// Runs whose events are all durable and the last of which ended them.
+    /// Runs that have ended, and whose events are all durable.
     pub(crate) ended: Vec<RunId>,
     /// Runs that began to need a journal segment, with its id.
     pub(crate) dirtied: Vec<(u32, RunId)>,
     /// Runs without an actor.
     pub(crate) passive: Vec<RunId>,
-    /// Runs whose references to payloads go, unless the run exists.
+    /// Runs whose references to payloads are to be removed, unless the run exists.
     pub(crate) released: Vec<RunId>,
     /// Who waits until these references are gone.
     pub(crate) releases: Vec<oneshot::Sender<()>>,
-    /// Files whose chunks go, unless they have a row.
+    /// Uploaded files whose chunks are to be removed, unless they have a row.
     pub(crate) files: Vec<Release>,
     /// Bytes of payloads since the backlog was taken.
     pub(crate) payload_bytes: usize,
     /// Who waits for a checkpoint of everything.
     pub(crate) requests: Vec<oneshot::Sender<Result<(), Error>>>,
-    /// Runs whose snapshots go, since a replica has retired them or they were erased.
+    /// Runs whose snapshots are to be removed, because a replica's retention removed them or they were erased.
     pub(crate) outdated: Vec<RunId>,
     /// Who waits for a copy of the store.
     pub(crate) copies: Vec<oneshot::Sender<Result<StoreCopy, Error>>>,
@@ -104,14 +105,14 @@ impl Backlog {
     }
 }
 
-/// What wakes the checkpointer.
+/// Whether the checkpointer sleeps, and what wakes it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Sleep {
     #[default]
     Awake,
-    /// Enough work.
+    /// It sleeps until there is enough work.
     UntilDue,
-    /// Only what cannot wait: the disk is full.
+    /// The disk is full, so it wakes only for work that cannot wait.
     UntilUrgent,
 }
 

@@ -1,4 +1,5 @@
-//! The journal's thread: checks, writes, syncs, publishes, acknowledges, in that order.
+//! The thread that writes the journal, with group commit. For each batch of queued writes, it checks them, writes one
+//! frame, syncs, makes them visible, and acknowledges them, in that order.
 //!
 //! ```text
 //!   queue ──> check each ──> frame ──> write + fdatasync ──> live table, catalog, rows ──> acks
@@ -33,13 +34,13 @@ use crate::{Append, Error, RowWrite, Table, Write};
 enum Verdict {
     /// It goes into the frame.
     Accept,
-    /// It is done with; answered when everything before it is durable.
+    /// It needs no record, and is answered once everything before it is durable.
     Answer(Result<(), Error>),
     /// The run has writes in the frame being filled: commit them and look again.
     CommitFirst,
     /// It repeats events that are not in memory.
     Compare,
-    /// The run is in history.
+    /// The run is in history, and must first be loaded into the live table.
     Thaw,
     /// A row that it expects is not in memory.
     Fetch,
@@ -52,11 +53,11 @@ pub(crate) struct Writer {
     frame: Builder,
     /// What the frame holds.
     accepted: Vec<Job>,
-    /// Where runs with events in the frame will be.
+    /// The last sequence number that each run in the frame will have once the frame is durable.
     tentative: RunMap<Seq>,
     /// Rows in the frame, by table.
     changing: HashMap<Table, HashSet<String>>,
-    /// Who asks whether a write would become durable; a frame answers that as well.
+    /// The waiters of probes, which ask whether a write would become durable. A committed frame answers them too.
     probes: Vec<Waiter>,
     /// Answered after the frame is durable.
     answers: Vec<(Waiter, Result<(), Error>)>,
@@ -189,14 +190,15 @@ impl Writer {
             };
         }
         if !makes_sense {
-            // An empty or contradictory batch; the error names what is stored, as far as it is at hand.
+            // The batch is empty or inconsistent. The error names the stored sequence number, as far as memory knows
+            // it.
             let entry = read(&self.shared.catalog).get(run);
             return conflict(entry.map_or(Seq(0), |entry| entry.summary.seq));
         }
         let stored = match self.shared.live.hold(run, expected) {
             Some(seq) => seq,
             None => match read(&self.shared.catalog).get(run) {
-                // Its events are in history: needed to continue it, and to compare with.
+                // The run's events are in history, and must be read to continue the run or to compare a repeat.
                 Some(entry) if entry.summary.seq == expected && entry.place.is_some() => {
                     return Verdict::Thaw;
                 }
@@ -242,7 +244,8 @@ impl Writer {
         }
     }
 
-    /// Whether a write changes the large table. After a fetch it may read the disk, so that every write gets its turn.
+    /// Whether a write changes the large table. After one fetch this may read the disk, so that cache evictions cannot
+    /// starve a write.
     fn check_large(&self, write: &RowWrite, is_fetched: bool) -> Result<bool, Error> {
         let reach = if is_fetched {
             Reach::Disk
@@ -281,14 +284,14 @@ impl Writer {
             }
             Task::Retired(runs) => self.frame.record(|out| record::put_retired(out, runs)),
             Task::Erased(erased) => erasure::put_records(&mut self.frame, erased),
-            // Answered without a record, or replaced before.
+            // A probe needs no record, and `Erase` was already turned into `Erased`.
             Task::Probe | Task::Erase(_) => return,
         }
         self.accepted.push(job);
     }
 
-    /// There is no space: refuses the runs that this batch would create, instead of letting them
-    /// wait. What accepted runs have to write stays and waits.
+    /// On a full disk, refuses the appends of this batch that would create runs. The writes of existing runs stay, and
+    /// wait for space.
     fn refuse_new_runs(&mut self) {
         let Some(error) = self.shared.disk.refusing() else {
             return;
@@ -354,8 +357,8 @@ impl Writer {
                     self.shared.disk.set_full(true);
                     self.refuse_new_runs();
                     if self.frame.is_empty() {
-                        // Nobody is left who would try again and notice that space has returned:
-                        // from here on the free bytes alone decide.
+                        // No write is left that would retry and notice when space returns, so from now on only the free
+                        // bytes decide.
                         self.shared.disk.set_full(false);
                         return Ok(());
                     }
@@ -425,7 +428,8 @@ impl Writer {
             shared.publish_erasure(&erasure, self.journal.lsn());
         }
         {
-            // In one piece: a reader that sees the number has seen every write before it.
+            // Apply the rows and their number under one lock, so that a reader who sees the number has seen every write
+            // before it.
             let mut rows = lock(&shared.rows);
             for write in &row_writes {
                 rows.data.apply(write);

@@ -1,7 +1,9 @@
-//! Small values that any node can add to a run, also after its end, and that go when the run does.
+//! *Attachments*: small values, such as a late result, that any node can add to a run, even after it has ended. They
+//! are removed with the run.
 //!
-//! They are receipts of the table of marks, so a write can expect that its run was not erased. PostgreSQL has its marks
-//! elsewhere: there, retention removes a value whose write has crossed the erasure.
+//! An attachment is stored as a receipt in the table of erasure's tombstones (*marks*), so its write can require that
+//! the run was not erased. PostgreSQL keeps its marks elsewhere. There, retention removes an attachment whose write
+//! raced with the erasure.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,8 @@
-//! The runs that retention spares for a while: they have ended with an unknown outcome or with undos left, and nobody has
-//! checked them.
+//! Decides which runs are *unchecked*: they ended with an unknown outcome or with undos left, and no person has checked
+//! them yet. Retention keeps such runs for a while longer.
 //!
-//! Only a run that is [in doubt](crate::Summary::is_certain) can be one. Its events and its receipts tell the rest.
+//! Only a run that is [in doubt](crate::Summary::is_certain) can be unchecked. Its events and its receipts show whether
+//! it is.
 
 use std::collections::BTreeMap;
 
@@ -10,22 +11,24 @@ use crane_core::{Run, RunId, Seq};
 use super::attachments;
 use crate::{Encoded, codec};
 
-/// What the keys of the receipts with a run's checks begin with. A slash and a number follow. A later round can have
-/// other unknown outcomes, and so can a later run with the same idempotency key.
+/// The key prefix of the receipts that record the checks of a run. A slash and a number follow. It includes the round
+/// and the creation time, since a later round, or a later run with the same idempotency key, can have other unknown
+/// outcomes.
 pub fn checks_key(run: &Run) -> String {
     format!("{}/{}/{}", run.id, run.created_at.0, run.round)
 }
 
-/// What the names of the [attachments](crate::attach) with a run's late results begin with. The time tells the run from
-/// an earlier one with the same idempotency key.
+/// The name prefix of the [attachments](crate::attach) that hold a run's late results. It includes the creation time,
+/// to tell the run from an earlier one with the same idempotency key.
 pub fn late_results_name(run: &Run) -> String {
     format!("late/{}", run.created_at.0)
 }
 
-/// What [`is_unchecked`] has said at the last look, by the run, its last event and the number of its receipts.
+/// A cache of the results of [`is_unchecked`], by run, last sequence number and number of receipts.
 pub(crate) type Verdicts = BTreeMap<(RunId, Seq, usize), bool>;
 
-/// Whether the run with these events and receipts, by key and value, is to be spared. A damaged one is not.
+/// Whether retention should keep the run with these events and receipts, which are pairs of key and value. A damaged
+/// run is not kept.
 pub(crate) fn is_unchecked(id: RunId, events: &Encoded, receipts: &[(String, String)]) -> bool {
     let records = codec::decode(events).ok();
     let Some(mut run) = records.and_then(|records| Run::fold(id, records, |_| None).ok()) else {

@@ -1,4 +1,4 @@
-//! The fault points of a program that is not being tested: nothing is ever made to fail.
+//! The no-op fault points of builds without fault injection. Nothing is ever made to fail.
 
 use std::io;
 use std::path::Path;
@@ -8,31 +8,31 @@ use std::path::Path;
 pub(crate) struct Faults;
 
 impl Faults {
-    /// As the file system answers.
+    /// Always `None`, so that the store asks the file system.
     pub(crate) fn free_bytes(&self) -> Option<u64> {
         None
     }
 
-    /// The step is done.
+    /// Always lets the step run.
     pub(crate) fn hit(&self, _point: &'static str) -> io::Result<bool> {
         Ok(true)
     }
 
-    /// The step is done.
+    /// Always lets the step run.
     pub(crate) fn pass(&self, _point: &'static str) -> io::Result<()> {
         Ok(())
     }
 
-    /// No test has installed anything.
+    /// Always false, since no test hook can be installed.
     pub(crate) fn is_installed(&self) -> bool {
         false
     }
 
-    /// The process lives.
+    /// Always false, since no crash can be simulated.
     pub(crate) fn crashed(&self) -> bool {
         false
     }
 }
 
-/// Only a test makes the process die.
+/// Never needed here, since only tests simulate a crash.
 pub(crate) fn drop_without_writes<T>(_handles: T, _dir: &Path) {}

@@ -1,4 +1,5 @@
-//! A histogram of durations with cells that grow by 1/20, so that a percentile is exact within 3 %.
+//! A histogram of durations. Each bucket (*cell*) is 1/20 wider than the one before, so that a percentile is accurate
+//! to within 3 %.
 
 use std::iter;
 use std::sync::LazyLock;
@@ -26,7 +27,8 @@ impl Durations {
         self.0[cell] += count;
     }
 
-    /// The shortest duration that so many percent of all do not exceed, in milliseconds; `None` without any.
+    /// The shortest duration that `percent` percent of all durations do not exceed, in milliseconds; `None` if there
+    /// are none.
     pub fn percentile_ms(&self, percent: u64) -> Option<f64> {
         let rank = (self.0.iter().sum::<u64>() * percent).div_ceil(100).max(1);
         let mut seen = 0;

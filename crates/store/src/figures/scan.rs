@@ -1,7 +1,8 @@
-//! The figures of a store that has its catalog in memory.
+//! Computes run statistics (*figures*) by scanning the in-memory catalog.
 //!
-//! A scan holds the store's locks for a slice of runs at a time. Only as many groups as can be listed get a histogram.
-//! When more appear, the scan stops; another ranks all groups, and a last one counts those that are listed.
+//! A scan holds the store's locks for one slice of runs at a time. To bound memory, only as many groups as the response
+//! can list get a histogram. If more groups appear, the scan stops. A second scan then ranks all groups, and a third
+//! computes the figures of the top ones.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
@@ -16,7 +17,7 @@ use crate::scores::receipts::{Latest, meets};
 
 /// A store with its catalog and rows in memory.
 pub(crate) trait InMemory: Sync {
-    /// Calls `look` with both, while nothing changes them.
+    /// Calls `look` with the catalog and the rows, while both are locked.
     fn look<T>(&self, look: impl FnOnce(&Catalog, &RowData) -> T) -> T;
 }
 
@@ -35,8 +36,8 @@ pub(crate) async fn figures(store: &impl InMemory, query: &Query) -> Figures {
     }
 }
 
-/// The figures with the groups of `keys`, and with others while there is room. Also tells whether all had room; if not,
-/// and without `keys`, the figures are incomplete.
+/// Computes the figures for the groups in `keys`, and for further groups up to the limit. Also returns whether all
+/// groups fit. If they did not and `keys` is `None`, the scan stopped early and the figures are incomplete.
 async fn count(
     store: &impl InMemory,
     query: &Query,
@@ -87,12 +88,12 @@ async fn count(
     (figures, has_all_groups)
 }
 
-/// Sorts groups into the order of [`Figures::groups`]. `size` is the cost and the number of runs.
+/// The sort key for the order of [`Figures::groups`]. `size` is the cost and the number of runs.
 fn rank(key: Option<String>, size: (u64, u64)) -> (Reverse<(u64, u64)>, bool, Option<String>) {
     (Reverse(size), key.is_none(), key)
 }
 
-/// The keys of all groups, beginning with those that are listed.
+/// The keys of all groups, with the top-ranked ones first.
 async fn ranked_keys(store: &impl InMemory, query: &Query, by: &Grouping) -> Vec<Option<String>> {
     let mut sizes = ByKey::<(u64, u64)>::default();
     scan(store, query, |run, _| {
@@ -114,7 +115,8 @@ async fn ranked_keys(store: &impl InMemory, query: &Query, by: &Grouping) -> Vec
     all.into_iter().map(|(_, _, key)| key).collect()
 }
 
-/// Calls `each` with each run of the selection and its scores. Stops after a slice in which that has returned `false`.
+/// Calls `each` with each selected run and its scores. If `each` returns `false`, the scan stops after the current
+/// slice.
 async fn scan(
     store: &impl InMemory,
     query: &Query,

@@ -1,7 +1,7 @@
-//! Removes files at once, when their runs or their tenant are erased.
+//! Removes uploaded files immediately when their runs or their tenant are erased.
 //!
-//! A file is *condemned* by a mark which says that it has been unused for ever. From there the rules of a
-//! [sweep](super::Survey) apply: it stays if a run names it, and the next sweep finishes what a crash has interrupted.
+//! A file is first *condemned*: it is marked as unused since 1970. From then on the rules of a [sweep](super::Survey)
+//! apply. The file stays if a run refers to it, and the next sweep finishes whatever a crash interrupted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -63,7 +63,7 @@ pub async fn remove_unnamed(
 ) -> Result<usize, Error> {
     let mut removed = 0;
     for some in files.chunks(limits::SWEPT_FILES) {
-        // Again: a sweep may have found the runs before they were erased.
+        // Condemn them again, since a sweep may have seen the runs before they were erased, and cleared the marks.
         condemn(store, some).await?;
         let named = BTreeSet::from_iter(store.files().named(some.to_vec()).await?);
         let settled = some.iter().map(|file| {
@@ -75,7 +75,8 @@ pub async fn remove_unnamed(
     Ok(removed)
 }
 
-/// Removes a condemned file, or only its mark, unless a run has named it meanwhile. Returns how many it has removed.
+/// Removes a condemned file, or only its mark if `stays` is set. It does nothing if a run named the file meanwhile.
+/// Returns the number of files removed.
 async fn settle(store: &dyn RunStore, file: FileId, stays: bool) -> Result<usize, Error> {
     if store.row(&table(file), &record_key(file)).await?.is_none() {
         return Ok(0);

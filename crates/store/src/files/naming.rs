@@ -1,7 +1,8 @@
-//! Which runs name which files.
+//! Records which runs refer to (*name*) which uploaded files, so that the sweep keeps those files.
 //!
-//! The bytes of an append are searched, and not its events one by one. So every place counts in which a run can hold
-//! JSON text, such as inputs, outputs, plans and questions, and a new kind of event cannot be forgotten here.
+//! References are found by searching the bytes of an append, instead of examining its events one by one. That covers
+//! every place where a run can hold JSON text, such as inputs, outputs, plans and questions, and a new kind of event
+//! cannot be forgotten here.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -17,15 +18,15 @@ use crate::{Append, Error, Receipt, RowWrite, RunStore, Write};
 
 static KEY: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(FILE_KEY));
 
-/// Notes the files that an append names; call it right before that is submitted. Every store makes these writes durable
-/// no later than the append, and they fail only where it does, so nobody waits for them.
+/// Records the files that an append names. Call it right before submitting the append. Every store makes these writes
+/// durable no later than the append, and they fail only if the append does, so nobody waits for them.
 pub fn name_files(store: &dyn RunStore, append: &Append) {
     let payloads = append.payloads.iter();
     let texts = payloads.map(|payload| payload.value.as_str().as_bytes());
     let mut files = BTreeSet::new();
     for text in texts.chain([append.events.bytes.as_slice()]) {
         if let Some(first) = KEY.find(text) {
-            // From the quote before the key.
+            // Start at the quote before the key.
             let rest = String::from_utf8_lossy(&text[first.saturating_sub(1)..]);
             files.extend(files_in(&rest));
         }
@@ -48,7 +49,8 @@ pub async fn is_named_by(store: &dyn RunStore, file: FileId, run: RunId) -> Resu
     Ok(receipt.is_some())
 }
 
-/// The write by which a run names a file. It removes the mark that a sweep expects, so that one of the two wins.
+/// The write that records that a run names a file. It deletes the file's `unused` mark, which a sweep's removal
+/// expects, so only one of the two can win.
 pub(super) fn naming(file: FileId, run: RunId) -> RowWrite {
     RowWrite {
         receipt: Some(Receipt {
@@ -65,7 +67,8 @@ pub(crate) fn is_naming(write: &RowWrite) -> bool {
     write.receipt.is_some() && is_file_table(&write.table)
 }
 
-/// Whether a run of the catalog names the file. The first append of a run may have failed after its receipt.
+/// Whether a run that exists names the file. A receipt alone is not enough, since the run's first append may have
+/// failed after it.
 pub(crate) fn named_in(rows: &RowData, catalog: &Catalog, file: FileId) -> bool {
     rows.any_receipt(&table(file), &format!("{file}/"), |run| {
         catalog.get(run).is_some()

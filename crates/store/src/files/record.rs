@@ -1,4 +1,4 @@
-//! The rows of a file, and reading it by them.
+//! The metadata of an uploaded file (`FileRecord`), the rows in which it is stored, and functions that read a file.
 
 use crane_core::file::{FileId, FileRef};
 use crane_core::{Json, Timestamp};
@@ -29,7 +29,7 @@ pub struct FileRecord {
     pub(super) bytes: Option<u64>,
     /// When its upload ended, or was last known to be in progress.
     pub stored_at: Timestamp,
-    /// Whose it is.
+    /// The tenant that owns it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
 }
@@ -40,7 +40,7 @@ impl FileRecord {
         self.bytes.unwrap_or(0)
     }
 
-    /// What a value says of it.
+    /// The reference by which a JSON value names this file.
     pub fn reference(&self) -> FileRef {
         FileRef {
             id: self.id,
@@ -72,7 +72,7 @@ impl FileRecord {
         })
     }
 
-    /// What a check of the store reports of a chunk that it has `read` from `place`, if anything.
+    /// The finding, if any, that a check of the store reports for a chunk that it has `read` from `place`.
     ///
     /// # Errors
     /// The error in `read`, unless it reports damage.
@@ -138,9 +138,9 @@ pub(super) fn mark_key(file: FileId) -> String {
     format!("{MARKS}{file}")
 }
 
-/// The row of a record or a time.
+/// Encodes a record or a time as the value of a row.
 pub(super) fn to_row(value: &impl Serialize) -> Json {
-    // Plain data always has a text.
+    // Serializing plain data cannot fail.
     serde_json::to_string(value).map_or_else(|_| Json::null(), Json::from_trusted)
 }
 

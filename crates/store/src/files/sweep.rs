@@ -1,7 +1,8 @@
-//! Retention of files: marks those that nothing names, and removes them a day later.
+//! Garbage collection of uploaded files. A *sweep* marks the files that nothing refers to (*names*) as unused, and
+//! removes them a day later.
 //!
-//! Each write expects the rows that it was decided from. So sweeps of several nodes may overlap, and a file stays if a
-//! run names it between the look and the removal.
+//! Each write is conditional on the rows that the sweep read. So the sweeps of several nodes may overlap, and a file
+//! stays if a run names it between the read and the removal.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -15,14 +16,14 @@ use crate::{Error, RowQuery, RowWrite, RunStore, Write, commit};
 /// The times by which a sweep decides.
 #[derive(Clone, Copy, Debug)]
 pub struct SweepTimes {
-    /// A time before the sweep has read anything.
+    /// The current time, taken before the sweep reads anything.
     pub now: Timestamp,
-    /// An upload without a sign of life since then is abandoned.
+    /// An upload that has shown no activity since this time counts as abandoned.
     pub abandoned_before: Timestamp,
 }
 
 impl SweepTimes {
-    /// The times of a sweep beside which uploads may be in progress.
+    /// The times for a sweep at `now`, which leave uploads in progress alone.
     pub fn at(now: Timestamp) -> Self {
         Self {
             now,
@@ -134,7 +135,8 @@ impl Found {
             match commit(store, Write::Rows(self.write(action, now))).await {
                 Ok(()) => return Ok(action == Action::Remove),
                 Err(Error::RowChanged { .. }) => return Ok(false),
-                // A table without room for a mark would otherwise stay full for good.
+                // If the table is too full for a mark, remove the file now. Otherwise the table would stay full
+                // forever.
                 Err(Error::Limit { .. }) if action == Action::Mark => action = Action::Remove,
                 Err(error) => return Err(error),
             }

@@ -1,4 +1,4 @@
-//! A file on its way into a store. No more than a chunk of it is in memory.
+//! Uploads a file into a store as a stream, with at most one chunk in memory.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ pub struct NewFile {
     pub name: String,
     /// Its media type.
     pub media_type: String,
-    /// Whose it is.
+    /// The tenant that owns it.
     pub tenant: Option<String>,
     /// The run for which it is made, and which names it from the start.
     pub run: Option<RunId>,
@@ -29,7 +29,7 @@ pub struct NewFile {
 #[derive(Debug)]
 pub struct Upload {
     store: Arc<dyn RunStore>,
-    /// As it is stored.
+    /// The file's record, as it is currently stored.
     record: FileRecord,
     run: Option<RunId>,
     /// The beginning of the next chunk.
@@ -134,7 +134,8 @@ impl Upload {
         Ok(())
     }
 
-    /// Replaces the record, unless a sweep has removed it. A file that gets its size is unused from then on.
+    /// Replaces the file's record, unless a sweep removed it. Setting the size ends the upload, and the file counts as
+    /// unused from then on.
     async fn update(&mut self, bytes: Option<u64>, now: Timestamp) -> Result<(), Error> {
         let id = self.id();
         let record = FileRecord {

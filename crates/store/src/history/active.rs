@@ -1,10 +1,11 @@
-//! The segment that is being written, from its file to its seal.
+//! The *active* segment of history, to which ended runs are appended. A full segment is *sealed*: it gets an index and
+//! never changes again. A *mark* is an empty frame that records how much of the segment was synced.
 //!
 //! ```text
 //!   create ──> write, write ... sync (data, then a mark) ... write ──> seal: data, index, cut, all
 //! ```
 //!
-//! On an error it stays as it was, and the next write replaces what the failed one has left.
+//! After an error the segment stays as it was, and the next write overwrites what the failed one left.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -31,7 +32,7 @@ pub(super) struct Active {
     pub(super) dirty: bool,
     /// Body of the index so far.
     pub(super) index: Vec<u8>,
-    /// Bytes of the payloads that came into history with its runs.
+    /// The bytes of the payloads that entered history with this segment's runs.
     pub(super) payload_bytes: u64,
 }
 
@@ -88,7 +89,7 @@ impl Active {
         }
     }
 
-    /// Writes frames at the end, with their entries of the index; nothing counts when it fails.
+    /// Appends frames and their index entries. If the write fails, the segment's state is unchanged.
     pub(super) fn append(&mut self, frames: &[u8], entries: &[u8]) -> io::Result<()> {
         self.write(frames)?;
         self.index.extend_from_slice(entries);
@@ -96,8 +97,8 @@ impl Active {
         Ok(())
     }
 
-    /// Makes what was written durable, and marks that it is: the mark proves to a later start that
-    /// everything before it was on disk.
+    /// Syncs what was written, and then appends a mark. The mark proves to a later startup that everything before it
+    /// was on disk.
     pub(super) fn sync(&mut self, dir: &Path, options: &HistoryOptions) -> Result<(), Error> {
         let path = path(dir, self.info.id);
         let failed = io_error("syncing", &path);
@@ -120,7 +121,7 @@ impl Active {
         let path = path(dir, self.info.id);
         let failed = io_error("sealing", &path);
         hit(options, "history.seal.before_data_sync", dir)?;
-        // First the runs: an index on disk means that everything before it is.
+        // Sync the runs first, since an index on disk must mean that everything before it is on disk too.
         self.sync_data().map_err(&failed)?;
         hit(options, "history.seal.before_index", dir)?;
         self.add_index(&failed, |step| {

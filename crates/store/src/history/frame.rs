@@ -1,4 +1,4 @@
-//! Frames of history segments.
+//! The format of a *frame*, the checksummed unit in the segment files of history, which hold ended runs.
 //!
 //! ```text
 //!   magic "CH" | version u8 | kind u8 | length u32 | crc32c u32 | durable u32 | body
@@ -25,7 +25,7 @@ pub(super) const VERSION: u8 = 1;
 pub(super) enum Kind {
     /// A finished run: `head length u32 | head | events`.
     Run = 1,
-    /// Nothing; it carries `durable` alone.
+    /// An empty frame that only records `durable`.
     Mark = 2,
     /// The heads of all runs of the segment: `offset u32 | head length u32 | head`, repeated.
     Index = 3,
@@ -85,7 +85,7 @@ pub(super) fn put(
     out.extend_from_slice(&durable.to_le_bytes());
     body(out);
     let frame = &mut out[start..];
-    // Larger bodies were refused before.
+    // Larger bodies were already refused.
     let length = u32_of(frame.len() - HEADER);
     frame[4..8].copy_from_slice(&length.to_le_bytes());
     let crc = checksum(frame, place);
@@ -129,9 +129,10 @@ pub(super) fn looks_like_index(bytes: &[u8]) -> bool {
     bytes.starts_with(&[MAGIC[0], MAGIC[1], VERSION, Kind::Index as u8])
 }
 
-/// The first sound frame behind `from` that proves that `from` was once on disk, if there is one.
+/// The offset of the first valid frame after `from` whose `durable` proves that `from` was once on disk, if there is
+/// one.
 pub(super) fn witness(bytes: &[u8], segment: NonZeroU32, from: usize) -> Option<usize> {
-    // Payloads may be full of false starts; checking them must stay linear.
+    // A run's data may contain many false magic numbers, so a budget keeps the search linear.
     search(bytes, segment, from, &mut (16 * (bytes.len() - from)))
 }
 

@@ -1,11 +1,11 @@
-//! The index and the trailer at the end of a sealed segment.
+//! The index and the trailer at the end of a sealed (complete) segment of history.
 //!
 //! ```text
 //!   ... | mark | index: (offset u32 | length u32 | head of a run)* | trailer: offset of the index
 //! ```
 //!
-//! A trailer that is sound holds where the index begins; an index that is sound is all that a start
-//! reads of a sealed segment.
+//! The trailer says where the index begins. The index lists each run's *head*, which is everything but its events. If
+//! both are valid, startup reads nothing else of the segment.
 
 use std::fs::File;
 use std::num::NonZeroU32;

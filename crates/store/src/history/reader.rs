@@ -12,7 +12,7 @@ use super::{FinishedRun, Place, io_error, segment};
 use crate::{Encoded, Error, codec};
 use crane_core::limits;
 
-/// First read of a record; most are shorter.
+/// The size of the first read of a record. Most records are shorter.
 const FIRST_READ: usize = 4096;
 
 /// Reads finished runs. Cheap to clone; blocks on the disk.
@@ -58,7 +58,7 @@ impl HistoryReader {
         let got = read_up_to(&file, &mut bytes, place.offset.into())
             .map_err(io_error("reading", &path))?;
         bytes.truncate(got);
-        // Not checked yet, so not trusted beyond what the file can hold.
+        // The size is not verified yet, so it is limited to what the file can hold.
         let size = frame::claimed_size(&bytes).unwrap_or(0);
         if size > got && got == FIRST_READ {
             let left = file
@@ -98,7 +98,7 @@ impl HistoryReader {
 
     /// The file of a segment, opened if need be; `None` when it is missing.
     fn file(&self, segment: NonZeroU32, path: &Path) -> Result<Option<Arc<File>>, Error> {
-        // Held while opening: it is short, and two readers would open the same file twice.
+        // The lock is held while opening. That is quick, and keeps two readers from opening the same file twice.
         let mut files = self
             .shared
             .files

@@ -1,4 +1,5 @@
-//! Retention: the oldest segments go, whole ones only.
+//! Applies retention to history, the files of ended runs. It removes (*retires*) whole segments, oldest first, when
+//! they are too old or history is too large.
 
 use std::fs::{self, File};
 
@@ -12,9 +13,9 @@ use super::{Place, Standing, hit, io_error, sync_directory};
 use crate::Error;
 
 impl History {
-    /// Removes the oldest segments as retention demands, whole ones only, and returns the runs
-    /// that are gone with them. `standing` returns what a record means; a segment with a record that
-    /// is [`Standing::Needed`] stays, and all behind it.
+    /// Removes the oldest segments as retention demands, and returns the runs that were removed with them. `standing`
+    /// says whether a record is still needed. A segment with a record that is [`Standing::Needed`] stays, and so do all
+    /// later ones.
     ///
     /// # Errors
     /// [`Error::Io`] or [`Error::Corrupt`]; segments may have been removed by then, so the caller
@@ -31,8 +32,8 @@ impl History {
         Ok(removed)
     }
 
-    /// As [`History::retire`] for one segment, where the payloads of all its runs take `payload_bytes` beside the
-    /// history; `None` when the oldest segment stays.
+    /// Like [`History::retire`], but removes at most one segment; `None` if the oldest segment stays. `payload_bytes`
+    /// is the size of the payloads of all runs in history, which counts toward the limit.
     pub(crate) fn retire_oldest(
         &mut self,
         now: Timestamp,
@@ -48,7 +49,7 @@ impl History {
         }
     }
 
-    /// The time before which all runs of the oldest segment ended, if retention is due to remove that segment.
+    /// If the oldest segment is due for removal, a time before which all of its runs ended.
     pub(crate) fn due_before(
         &mut self,
         now: Timestamp,
@@ -74,8 +75,8 @@ impl History {
         }
     }
 
-    /// Notes that the record at `place` keeps so many bytes of payloads. They fill its segment as its own bytes do,
-    /// so that retention can remove them in steps of about one segment.
+    /// Records that the run at `place` keeps `bytes` of payloads. They count toward its segment's size, so that
+    /// retention frees space in steps of about one segment.
     pub(crate) fn add_payload_bytes(&mut self, place: Place, bytes: u64) {
         if let Some(active) = &mut self.active
             && active.info.id == place.segment
@@ -112,15 +113,16 @@ impl History {
             .is_some_and(|first| first.id == place.segment)
     }
 
-    /// The time before which all runs ended of the first segment that `horizon` has not passed, if that is old enough to go.
+    /// Finds the first segment with a run that ended at or after `horizon`. If that segment is old enough to be
+    /// removed, returns a time before which all of its runs ended.
     pub(crate) fn due_behind(&self, horizon: Timestamp, now: Timestamp) -> Option<Timestamp> {
         let next = self.sealed.iter().find(|info| info.newest >= horizon)?;
         (now.since(next.newest) > self.options.retention.age)
             .then_some(Timestamp(next.newest.0.saturating_add(1)))
     }
 
-    /// The records of spared runs that alone keep retention from removing others, in the oldest segments whose runs all
-    /// ended before `before`. `standing` returns `None` for such a record.
+    /// The records of spared runs that must be moved so that retention can remove other runs. It looks at the oldest
+    /// segments whose runs all ended before `before`. `standing` must return `None` for a spared record.
     pub(crate) fn in_the_way(
         &self,
         before: Timestamp,
@@ -168,7 +170,7 @@ impl History {
             }
         }
         hit(&self.options, "history.retire.before_unlink", &self.dir)?;
-        // Readers first: one that meets the missing file must know why it is missing.
+        // Tell the readers first, so that one that finds the file missing knows why.
         self.reader.set_first(first.id.get() + 1);
         if let Err(error) = fs::remove_file(&path) {
             self.reader.set_first(first.id.get());
@@ -180,7 +182,7 @@ impl History {
             "history.retire.before_directory_sync",
             &self.dir,
         )?;
-        // After each one: were a later removal to reach the disk alone, there would be a gap.
+        // Sync after each removal. If only a later one reached the disk, the segments would have a gap.
         sync_directory(&self.dir)?;
         hit(
             &self.options,

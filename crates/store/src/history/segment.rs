@@ -1,4 +1,4 @@
-//! One segment file: how it is opened, checked, cut and repaired.
+//! Opens one segment file of history, checks it, and truncates or repairs it after a crash.
 //!
 //! ```text
 //!   run | run | mark | run | ... | index | trailer        sealed
@@ -30,9 +30,9 @@ pub(super) struct Info {
     pub(super) id: NonZeroU32,
     /// Size of the file.
     pub(super) bytes: u64,
-    /// When the run that ended first ended.
+    /// The earliest end time of its runs.
     pub(super) oldest: Timestamp,
-    /// When the run that ended last ended.
+    /// The latest end time of its runs.
     pub(super) newest: Timestamp,
 }
 
@@ -123,7 +123,7 @@ pub(super) fn open(
     Ok(Opened::Sealed(active.info))
 }
 
-/// Makes the last segment ready for more: what a crash tore off is cut away.
+/// Prepares the last segment for appending, by truncating what a crash left incomplete.
 fn cut(
     file: File,
     path: &Path,
@@ -159,7 +159,7 @@ pub(super) fn split_run(body: &[u8]) -> Option<(&[u8], &[u8])> {
 /// What a pass over the frames of a segment found.
 pub(super) struct Scan {
     pub(super) id: NonZeroU32,
-    /// Body of an index of the runs met.
+    /// The body of an index of the runs that were found.
     pub(super) index: Vec<u8>,
     /// Where the first frame begins that is neither run nor mark, or is bad.
     pub(super) end: u32,

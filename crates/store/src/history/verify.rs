@@ -41,7 +41,7 @@ pub(crate) fn each_record(
     let damages = each_frame(dir, &mut |frame, place, path| {
         let (head, events) = segment::split_run(&frame[frame::HEADER..])
             .ok_or_else(|| segment::corrupt(path, place.offset, "a run has no head"))?;
-        // Kept apart, since it may look like damage of this segment.
+        // Keep the visitor's error separately, since it could be mistaken for damage in this segment.
         failure = visit(head, events).err();
         match failure {
             Some(_) => Err(Error::Fatal("reading was stopped".into())),
@@ -51,7 +51,7 @@ pub(crate) fn each_record(
     failure.map_or(damages, Err)
 }
 
-/// Gets the checked frame of a run, with its place and its file.
+/// A callback that gets the verified frame of a run, with its location and its file.
 type OnFrame<'a> = dyn FnMut(&[u8], Place, &Path) -> Result<(), Error> + 'a;
 
 fn each_frame(dir: &Path, on_run: &mut OnFrame<'_>) -> Result<Vec<Damage>, Error> {

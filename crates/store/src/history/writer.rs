@@ -1,4 +1,5 @@
-//! The writer of a history: appending and syncing. What it retires is in `retention`.
+//! `History`, which opens the files of ended runs, appends to them and syncs them. Removing old segments is in
+//! `retention`.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -20,8 +21,8 @@ use crate::codec::{self, u32_of};
 /// Largest size a segment may be given.
 const LARGEST: u32 = 1 << 30;
 
-/// Largest record: a run at its limit still writes the events that end it. A record that is larger than a segment
-/// has one of its own, so offsets stay below 4 GiB.
+/// The largest record. It is above a run's size limit, since a run at that limit still writes the events that end it. A
+/// record that is larger than a segment gets its own segment, so offsets stay below 4 GiB.
 const LARGEST_RECORD: usize = 2 * crate::RUN_BYTES;
 
 /// Records of one call are written together up to about this size.
@@ -31,7 +32,7 @@ const WRITE_BYTES: usize = 1 << 20;
 pub struct History {
     pub(super) dir: PathBuf,
     pub(super) options: HistoryOptions,
-    /// Oldest first.
+    /// The sealed segments, oldest first.
     pub(super) sealed: VecDeque<Info>,
     pub(super) active: Option<Active>,
     last_id: u32,
@@ -133,8 +134,7 @@ impl History {
         sealed + self.active.as_ref().map_or(0, |active| active.end.into())
     }
 
-    /// When the run that ended first, of those in the oldest segment, ended; `None` when there are
-    /// no runs. How far back the history reaches.
+    /// How far back the history reaches: the earliest end time in its oldest segment. `None` if there are no runs.
     pub fn oldest(&self) -> Option<Timestamp> {
         // A scrub may have left segments without a run.
         self.first_ends().find(|oldest| oldest.0 != i64::MAX)
@@ -240,7 +240,7 @@ impl History {
             .map_err(io_error("appending to", &path))?;
         self.buffer.clear();
         self.buffer_index.clear();
-        // One huge run must not keep its memory.
+        // Free the memory that one huge run may have needed.
         self.buffer.shrink_to(4 * WRITE_BYTES);
         hit(&self.options, "history.append.after_write", &self.dir)
     }

@@ -1,8 +1,8 @@
-//! The time of day of a shared store: that of the database, or of most voters.
+//! The wall clock of a shared store, which is the database's clock or that of a majority of the voting members.
 //!
-//! One node writes the time at which a run ends or a thread expires, and another one deletes by it. So a node whose
-//! machine disagrees with the store goes by the store, in all that it does. Between two readings, and while the store
-//! is away, that time runs on with the time since boot.
+//! One node writes the time at which a run ends or a thread expires, and another node deletes by that time. So a node
+//! whose own clock disagrees with the store's uses the store's time for everything. Between two readings, and while the
+//! store is unreachable, that time advances with the time since boot.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -14,11 +14,12 @@ use crane_system::boot_time;
 use crate::embedded::Clock;
 use crate::metrics;
 
-/// A machine that differs from the store by no more microseconds agrees with it. Its clock has less jitter.
+/// The largest difference from the store's clock, in microseconds, at which the machine's clock is still used. It is
+/// preferred because it has less jitter.
 const TOLERANCE: u64 = 2_000_000;
 const UNKNOWN: i64 = i64::MIN;
 
-/// The clock of this node's machine, corrected by what a shared store has read of its own.
+/// The clock of this node's machine, corrected by readings of a shared store's clock.
 pub struct StoreClock {
     machine: Clock,
     /// When this machine has booted by the store's clock, or [`UNKNOWN`].
@@ -28,7 +29,7 @@ pub struct StoreClock {
 }
 
 impl StoreClock {
-    /// Goes by `machine` until a store that has this clock in its options is open.
+    /// A clock that follows `machine` until a store is opened with this clock in its options.
     pub fn new(machine: Clock) -> Self {
         Self {
             machine,
@@ -54,9 +55,9 @@ impl StoreClock {
         (booted != UNKNOWN).then(|| Timestamp(booted).after(boot_time()))
     }
 
-    /// Notes that the store's time was between `earliest` and `latest` at the time since boot `at`. Within these bounds
-    /// the clock stays as it is, so a vague reading spoils nothing. Returns whether the machine has begun or ceased to
-    /// disagree.
+    /// Records that the store's time was between `earliest` and `latest` when the time since boot was `at`. The clock
+    /// is adjusted only if it is outside these bounds, so an imprecise reading does no harm. Returns whether the
+    /// machine's clock began or ceased to disagree.
     pub(crate) fn read(&self, earliest: Timestamp, latest: Timestamp, at: Duration) -> bool {
         let by_machine = self.machine().before(boot_time()).0;
         let known = match self.booted.load(Ordering::Relaxed) {

@@ -1,8 +1,8 @@
-//! What this node knows of its own lease.
+//! Tracks this node's own lease, so that it stops starting steps before the store considers the lease expired.
 //!
-//! The store's clock decides when a lease ends. The node goes by the time that has passed since
-//! it sent its last renewal: the answer came later, so the store's view ends later. Steps start
-//! until nine tenths of the lease have passed, which leaves a tenth for clocks of different rates.
+//! The store's clock decides when a lease ends. The node counts from when it sent its last renewal. The store received
+//! that later, so the lease ends later there. Steps may start until nine tenths of the lease have passed, which leaves
+//! a tenth for clocks of different rates.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crane_system::boot_time;
 #[derive(Clone, Debug)]
 struct Held {
     owner: Owner,
-    /// When the last renewal that was answered was sent.
+    /// The send time of the last renewal that was answered.
     sent: Duration,
 }
 
@@ -88,14 +88,15 @@ impl Lease {
         })
     }
 
-    /// Whether a lease is held that may have run out by the store's clock, or none is held.
+    /// Whether this node has no lease, or one that may have expired by the store's clock.
     pub(crate) fn is_over(&self) -> bool {
         let held = lock(&self.held);
         held.as_ref()
             .is_none_or(|held| boot_time() >= held.sent + self.ttl)
     }
 
-    /// The lease is lost, if it is still that one; what a caller gets who needs it.
+    /// Records the loss of the lease, if it still has this generation. Returns the error for a caller that needs the
+    /// lease.
     pub(crate) fn lose(&self, generation: Generation, reason: &str) -> Error {
         let reason: Arc<str> = reason.into();
         let mut held = lock(&self.held);
@@ -114,7 +115,7 @@ impl Lease {
         }
     }
 
-    /// The lease that has run out without an answer is lost.
+    /// Records the loss of the lease if it expired without a renewal. Returns `is_over`.
     pub(crate) fn lose_if_over(&self, detail: &str) -> bool {
         let over = self.is_over();
         if let (true, Some(owner)) = (over, self.owner()) {
@@ -127,12 +128,12 @@ impl Lease {
         over
     }
 
-    /// It is given back, which does not count as a loss.
+    /// Gives up the lease voluntarily, which does not count as a loss.
     pub(crate) fn give_back(&self) -> Option<Owner> {
         lock(&self.held).take().map(|held| held.owner)
     }
 
-    /// What a renewal without a lease gets.
+    /// The error for a renewal when this node has no lease.
     pub(crate) fn none(&self) -> Error {
         let lost = lock(&self.lost).clone();
         Error::LeaseLost {

@@ -19,11 +19,11 @@ pub(super) struct Data {
     pub(super) runs: HashMap<RunId, Encoded>,
     /// Each payload with the runs that name it.
     pub(super) payloads: HashMap<PayloadHash, (Json, HashSet<RunId>)>,
-    /// By file and number.
+    /// The chunks of uploaded files, by file and index.
     pub(super) chunks: HashMap<(FileId, u32), Bytes>,
     pub(super) catalog: Catalog,
     pub(super) rows: RowData,
-    /// By shard; 0 means that it was never acquired.
+    /// The epoch of each shard; 0 if it was never acquired.
     pub(super) epochs: Vec<Epoch>,
     pub(super) fail_next: Option<Arc<str>>,
     /// Bytes free and bytes to keep free, while new runs are refused.
@@ -45,7 +45,7 @@ impl Default for Data {
     }
 }
 
-/// The data, also after a panic of a thread that held them.
+/// Locks the data, even if a thread panicked while holding the lock.
 pub(super) fn lock(data: &Mutex<Data>) -> MutexGuard<'_, Data> {
     data.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -105,7 +105,7 @@ impl Data {
         self.remove(&erasure.runs);
     }
 
-    /// Removes those of the runs that have ended and that no row spares, and returns them.
+    /// Removes those of the runs that have ended and that no `spare/` row protects, and returns them.
     pub(super) fn retire(&mut self, mut runs: Vec<RunId>) -> Vec<RunId> {
         let spared = self.rows.rows(&RowQuery::sparing());
         let spared: HashSet<RunId> = spared.iter().filter_map(Row::spared_run).collect();
@@ -115,7 +115,7 @@ impl Data {
         ended
     }
 
-    /// Removes every ended run that no row spares, and the marks of erased ones.
+    /// Removes every ended run that no `spare/` row protects, and the tombstones of erased runs.
     pub(super) fn retire_ended(&mut self) {
         self.retire(self.runs.keys().copied().collect());
         let marks = erasure::marks(|query| self.rows.rows(query));

@@ -25,7 +25,7 @@ use crate::{Append, Error, Write};
 pub use database::{Backup, Database};
 use writer::Lane;
 
-/// The way from a node to the database.
+/// A node's connection to the database, through which the simulation injects delays and losses.
 pub trait Connection: fmt::Debug + Send + Sync + 'static {
     /// Carries a statement to the database, runs `work` there, and carries the answer back.
     fn exchange(
@@ -71,7 +71,7 @@ pub struct SharedStore {
     clock: Arc<StoreClock>,
     lanes: [Lane; 2],
     is_closed: AtomicBool,
-    /// Since when writes do not get through.
+    /// Since when writes have been failing to reach the database, if they are.
     outage: Mutex<Option<Duration>>,
 }
 
@@ -108,7 +108,7 @@ impl SharedStore {
         }
     }
 
-    /// Sends a statement until it is answered, for as long as a lease lives.
+    /// Sends a statement repeatedly until it is answered, for at most the duration of a lease.
     fn ask<T: Send + 'static>(
         &self,
         statement: Statement<'static>,

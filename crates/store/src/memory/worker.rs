@@ -36,7 +36,7 @@ impl Worker {
             let mut closed = Vec::new();
             for job in &batch {
                 if let Job::Hold(held) = job {
-                    // Its end is what is waited for; nothing is ever sent.
+                    // Wait until the sender is dropped. Nothing is ever sent.
                     let _ = held.recv();
                 }
             }

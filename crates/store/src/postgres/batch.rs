@@ -1,8 +1,7 @@
-//! What goes into one statement: batches of events that have queued up, at most one row a run.
+//! Group commit on PostgreSQL: combines queued appends into one statement, with at most one row for each run.
 //!
-//! Batches of a run that follow each other become one row. What cannot go in with the rest (a run
-//! that is in it already and does not continue from there) waits for the next statement. Nothing here
-//! talks to the database.
+//! Consecutive batches of a run become one row. A batch whose run is already in the statement, and that does not
+//! continue from there, waits for the next statement. Nothing here talks to the database.
 
 use std::borrow::Cow;
 use std::collections::{HashMap, VecDeque};
@@ -29,7 +28,7 @@ pub(crate) struct Row<'a> {
     events: Cow<'a, [u8]>,
     /// The batches of this row that have payloads.
     with_payloads: Vec<&'a Append>,
-    /// Which jobs these are.
+    /// The indexes of the jobs that this row combines.
     pub(crate) members: Vec<usize>,
 }
 
@@ -62,7 +61,7 @@ impl<'a> Row<'a> {
     }
 }
 
-/// Labels as the database's JSON; a key's text is never what it cannot hold.
+/// Labels as JSON for the database, with keys and values converted to text that it can hold.
 pub(crate) fn json_labels<'l>(labels: impl Iterator<Item = (&'l String, &'l String)>) -> String {
     let object: serde_json::Map<String, Value> = labels
         .map(|(key, value)| (to_text(key).into_owned(), to_text(value).into()))
@@ -76,16 +75,16 @@ fn json_waits(waits: &[OpenWaits]) -> Option<(i16, String)> {
     if kinds.is_empty() {
         return None;
     }
-    // Plain data always has a text.
+    // Serializing plain data cannot fail.
     let text = serde_json::to_string(waits).ok()?;
     Some((kinds.number().into(), text))
 }
 
-/// What one statement does, and what each of its jobs gets.
+/// The jobs that are written together, and the outcome of each.
 pub(crate) struct Group {
     tasks: Vec<Task>,
     waiters: Vec<Waiter>,
-    /// By job; `None` until it is known.
+    /// The outcome of each job; `None` until it is known.
     pub(crate) outcomes: Vec<Option<Result<(), Error>>>,
 }
 
@@ -97,7 +96,7 @@ impl Group {
             waiters: Vec::new(),
             outcomes: Vec::new(),
         };
-        // Where each run of the group will be; `None` after a batch that makes no sense.
+        // The last sequence number that each run will have after this group; `None` after an invalid batch.
         let mut heads: HashMap<RunId, (Fence, Option<Seq>)> = HashMap::new();
         let mut bytes = 0;
         while let Some(job) = queued.front() {
@@ -140,7 +139,7 @@ impl Group {
         }
     }
 
-    /// All batches of events that may be sent, and those that make no sense.
+    /// The rows to send, and the indexes of the jobs whose batches are invalid.
     pub(crate) fn rows(&self) -> (Vec<Row<'_>>, Vec<usize>) {
         let mut rows: Vec<Row<'_>> = Vec::new();
         let mut odd = Vec::new();
@@ -180,14 +179,14 @@ impl Group {
             .collect()
     }
 
-    /// Notes what a job gets; the first answer counts.
+    /// Records the outcome of a job, unless it already has one.
     pub(crate) fn settle(&mut self, job: usize, outcome: Result<(), Error>) {
         if let Some(slot) = self.outcomes.get_mut(job) {
             slot.get_or_insert(outcome);
         }
     }
 
-    /// Notes what every job gets of which nothing is known yet.
+    /// Records an error for every job that has no outcome yet.
     pub(crate) fn settle_rest(&mut self, outcome: impl Fn(&Task) -> Error) {
         for (slot, task) in self.outcomes.iter_mut().zip(&self.tasks) {
             slot.get_or_insert_with(|| Err(outcome(task)));
@@ -199,7 +198,7 @@ impl Group {
         for (waiter, outcome) in self.waiters.into_iter().zip(self.outcomes) {
             match outcome {
                 Some(outcome) => waiter.tell(outcome),
-                // Reports that the outcome is unknown.
+                // Dropping the waiter reports that the outcome is unknown.
                 None => drop(waiter),
             }
         }
@@ -287,13 +286,13 @@ impl<'a> Columns<'a> {
 /// What the database returns for a row.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Verdict {
-    /// The shard is ours in that epoch.
+    /// Whether this node owns the shard in the append's epoch.
     pub(crate) owned: bool,
-    /// The run's last event before.
+    /// The run's last sequence number before the statement.
     pub(crate) stored: Seq,
-    /// It was inserted.
+    /// Whether the row was inserted.
     pub(crate) inserted: bool,
-    /// It is there already, byte by byte.
+    /// Whether the row was already there, byte for byte.
     pub(crate) same: bool,
     /// The shard's epoch.
     pub(crate) current: Option<Epoch>,

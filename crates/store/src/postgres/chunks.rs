@@ -1,6 +1,8 @@
-//! The recipes of blocks as the columns of statements, and the gate that keeps them from older nodes.
+//! Deduplication of payloads on PostgreSQL. A block of a payload can be stored as a *recipe*, a list of literal bytes
+//! and shared *chunks*, and this file builds the statement parameters for recipes. Older nodes cannot read them, so
+//! they are written only after the *gate* is open, which locks those nodes out.
 //!
-//! A statement brings the bytes of all its chunks, and the database inserts those that it lacks
+//! A statement carries the bytes of all its chunks, and the database inserts those that it lacks
 //! (`migrations/chunks.sql`). So nothing depends on what a node believes to be stored.
 
 use std::collections::BTreeMap;
@@ -18,11 +20,12 @@ use crate::chunks::{Part, Seen};
 /// Opens the gate if it can, and returns whether it is open.
 pub(crate) const BEGIN: &str = "SELECT begin_chunks()";
 
-/// What a store remembers about chunks.
+/// The state for deduplication: recently seen content, and whether the gate is open.
 #[derive(Default)]
 pub(crate) struct Chunks {
     pub(crate) seen: Seen,
-    /// The incarnation that has found the gate open. The next one asks again, since a failover may have lost that.
+    /// The incarnation (lease) of this node that found the gate open. The next one asks again, since a failover may
+    /// have lost the opening.
     begun_in: Mutex<Option<i64>>,
 }
 
@@ -45,7 +48,7 @@ impl Chunks {
 pub(crate) struct RecipeColumns<'a> {
     payloads: Vec<&'a [u8]>,
     numbers: Vec<i64>,
-    /// Places in `hashes` and `contents`, from 1.
+    /// For each part, its chunk's index in `hashes` and `contents`, from 1; `None` for literal bytes.
     chunks: Vec<Option<i32>>,
     starts: Vec<i32>,
     lengths: Vec<i32>,
@@ -92,7 +95,7 @@ impl<'a> RecipeColumns<'a> {
         })
     }
 
-    /// The parameters behind those of the blocks.
+    /// The statement's parameters that follow those of the blocks.
     pub(crate) fn params(&self) -> [&(dyn ToSql + Sync); 7] {
         [
             &self.payloads,
@@ -106,7 +109,7 @@ impl<'a> RecipeColumns<'a> {
     }
 }
 
-/// No statement has more bytes than fit.
+/// Converts a size or index for the database. No statement is large enough to overflow it.
 fn int(number: usize) -> i32 {
     i32::try_from(number).unwrap_or(i32::MAX)
 }

@@ -1,7 +1,8 @@
-//! What a store remembers of its commits, so that it can tell when the server has lost one.
+//! Remembers which commits PostgreSQL acknowledged, so that the store can detect when a failover or a restore lost one.
 //!
-//! Each writer and the renewals are a *series*. Its statements follow each other, and each leaves its number in the
-//! table `commits`. So a server has all that the series was told if it has the last answered number, or a later one.
+//! Each writer is a *series*, and so are the lease renewals. The statements of a series run one after the other, and
+//! each stores its number in the table `commits`. So a server has everything that it acknowledged to a series if it has
+//! the last acknowledged number, or a later one.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
@@ -14,7 +15,7 @@ pub(crate) struct Commit {
 }
 
 impl Default for Commit {
-    /// The beginning of a new series. Its id is random, since a rewound server gives out its numbers again.
+    /// Begins a new series. Its id is random, since a rewound server would give out the same ids again.
     fn default() -> Self {
         let random = RandomState::new().hash_one(crane_system::boot_time());
         Self {
@@ -42,12 +43,12 @@ pub(crate) struct Confirmed {
 }
 
 impl Confirmed {
-    /// Notes a commit before anybody hears of it.
+    /// Records a commit. This must happen before the commit is acknowledged to anybody.
     pub(crate) fn note(&mut self, commit: Commit) {
         self.numbers.insert(commit.series, commit.number);
     }
 
-    /// Forgets the commits that a mark covers.
+    /// Forgets the commits in `covered`, for which a rewind was already marked.
     pub(crate) fn forget(&mut self, covered: &Self) {
         (self.numbers).retain(|series, number| covered.numbers.get(series) != Some(&*number));
     }

@@ -1,10 +1,11 @@
-//! Connections: how they are made, what they are for, what they remember.
+//! Opens, checks and configures connections to PostgreSQL.
 //!
-//! Each connection looks at the server it has met, and at the way there: after a failover they may be other ones. Only
-//! then is it set up for its purpose (timeouts, plans), and for Crane's schema.
+//! Each new connection checks the server that it reached, and whether a pooler is in between, since both can change in
+//! a failover. Only then does it set the timeouts and planner settings for its purpose, and select Crane's schema.
 //!
 //! The hosts are tried in turn, the last good one first, and each step has a time limit. A server can vanish without
-//! closing its connections, so all of them are cut when it is found silent, or another one has taken its place.
+//! closing its connections, so all of them are closed (*cut*) when it stops responding, or another server takes its
+//! place.
 
 mod announced;
 mod driver;
@@ -47,10 +48,10 @@ pub(crate) enum Purpose {
 /// The parameters of a statement.
 pub(crate) type Params<'a> = &'a [&'a (dyn ToSql + Sync)];
 
-/// The server of a connection, and the way to it.
+/// The server that a connection reached, and its address.
 #[derive(Clone, Default, PartialEq, Eq)]
 struct Reached {
-    /// With its port.
+    /// The host, with its port.
     host: String,
     address: Vec<IpAddr>,
     /// When the server has started, which tells two servers behind one address apart.
@@ -62,19 +63,20 @@ pub(crate) struct Connector {
     options: Options,
     source: std::sync::Mutex<Arc<Source>>,
     last_good: std::sync::Mutex<Option<Reached>>,
-    /// The last check for a pooler. Its lock lets only one check have witnesses, which take places in the pool.
+    /// The last check for a pooler. Its lock allows only one check at a time, since a check's extra connections take
+    /// slots in the pool.
     cleared: Mutex<Option<Cleared>>,
     /// The unsafe settings of the server, as of the last warning.
     warned_of: std::sync::Mutex<Option<String>>,
-    /// The connections that were made before this time since boot end.
+    /// Connections that were made before this time since boot are closed.
     cut: watch::Sender<Duration>,
     /// The store's own threads drive all connections.
     engine: Handle,
     /// `application_name`, unique to this store.
     pub(crate) application: Arc<str>,
-    /// Where it led at the start, for messages.
+    /// A description of the database as of startup, for messages.
     pub(crate) place: Arc<str>,
-    /// What the server must still have.
+    /// The acknowledged commits that the server must still have.
     pub(crate) confirmed: std::sync::Mutex<Confirmed>,
 }
 
@@ -98,7 +100,8 @@ impl Connector {
         })
     }
 
-    /// A new connection of an open store. Its server has all commits of the store, or is marked as rewound.
+    /// Opens a connection for an open store, and checks that the server still has all of the store's commits, or is
+    /// marked as rewound.
     pub(crate) async fn connect_checked(&self, purpose: Purpose) -> Result<Conn, Problem> {
         let conn = self.connect(purpose).await?;
         self.warn_if_unsafe(&conn);
@@ -107,7 +110,7 @@ impl Connector {
         Ok(conn)
     }
 
-    /// Says what `allow_unsafe` has accepted, whenever that changes.
+    /// Logs the unsafe settings that `allow_unsafe` accepted, whenever they change.
     fn warn_if_unsafe(&self, conn: &Conn) {
         let before = std::mem::replace(&mut *lock(&self.warned_of), conn.unsafe_settings.clone());
         if conn.unsafe_settings != before
@@ -118,7 +121,7 @@ impl Connector {
         }
     }
 
-    /// A new connection, for which nothing is written.
+    /// Opens a connection without writing anything to the database.
     pub(crate) async fn connect(&self, purpose: Purpose) -> Result<Conn, Problem> {
         Box::pin(self.open(Some(purpose))).await
     }
@@ -133,12 +136,13 @@ impl Connector {
         self.cut.send_modify(|known| *known = before.max(*known));
     }
 
-    /// How long a server may take for what costs it nothing, before it counts as gone.
+    /// How long a server may take for a trivial request before it counts as gone.
     pub(crate) fn patience(&self) -> Duration {
         self.options.ttl.max(LEASE_TTL)
     }
 
-    /// After a failure it reads the files again, which may have new credentials.
+    /// Opens a connection. After a failure it rereads the files of the URL and the password, which may have new
+    /// credentials.
     async fn open(&self, purpose: Option<Purpose>) -> Result<Conn, Problem> {
         let source = Arc::clone(&lock(&self.source));
         let problem = match self.try_hosts(&source, purpose).await {
@@ -194,7 +198,7 @@ impl Connector {
                 }
             }
         }
-        // A host that has answered says most.
+        // Put the errors of hosts that answered first, since they are the most informative.
         problems.sort_by_key(|(_, problem)| matches!(problem, Problem::Lost(_)));
         let all = problems
             .into_iter()
@@ -226,7 +230,8 @@ impl Connector {
         purpose: Option<Purpose>,
     ) -> Result<(Conn, String), Problem> {
         let limit = config.get_connect_timeout().copied();
-        // The first login may have to wake a hosted server, and no other host or lease waits for it.
+        // The very first login may have to wake a hosted server. It can take longer, since no other host or lease is
+        // waiting.
         let has_time = source.hosts.len() == 1 && lock(&self.last_good).is_none();
         let limit = limit.unwrap_or(self.patience() * if has_time { 5 } else { 1 });
         let mut conn = self.log_in(source, config, limit).await?;
@@ -308,7 +313,7 @@ impl Connector {
     fn settings(&self, purpose: Purpose) -> String {
         let statement = self.longest(purpose).as_millis();
         let idle = (self.options.ttl / 2).as_millis().max(100);
-        // A statement that meets a lock that stays leaves time to do something about it.
+        // A statement that is stuck on a lock fails early enough to react within the lease.
         let lock = (self.options.ttl / 2).as_millis().max(100);
         let mut settings = format!(
             "SET search_path TO {schema}; \
@@ -322,7 +327,7 @@ impl Connector {
             schema = self.schema(),
         );
         if matches!(purpose, Purpose::Write | Purpose::Describe) {
-            // Always by index, planned once: the tables may have been empty when it was.
+            // Plan once, and always use indexes, since the tables may have been empty when the plan was made.
             settings.push_str(
                 "SET plan_cache_mode = force_generic_plan; SET enable_seqscan = off; \
                  SET enable_hashjoin = off; SET enable_mergejoin = off; \
@@ -330,7 +335,7 @@ impl Connector {
             );
         }
         if matches!(purpose, Purpose::Read) {
-            // Figures of some hundred groups stay in memory.
+            // This lets the statistics of several hundred groups be computed in memory.
             settings.push_str("SET work_mem = '32MB';");
         }
         settings
@@ -363,7 +368,7 @@ fn is_about_tls(problem: &Problem) -> bool {
     }
 }
 
-/// A name that no other store has, since a takeover ends the connections of a dead node by it.
+/// An `application_name` that is unique to this store, since a takeover uses it to end the connections of a dead node.
 fn application(node: &str) -> String {
     let boot = crane_system::boot_time().as_nanos() & 0xffff_ffff;
     let unique = format!("#{}.{boot:x}", std::process::id());
@@ -401,7 +406,8 @@ fn check(options: &Options) -> Result<(), Error> {
 pub(super) enum Planning {
     /// It stays prepared. After five times, PostgreSQL may settle on one plan for all values.
     Kept,
-    /// Each time, for its values. A plan for all values takes every range of times for a small one.
+    /// The statement is planned each time, for its values. A generic plan would assume that every range of times is
+    /// small.
     Anew,
 }
 

@@ -1,6 +1,6 @@
-//! The number of runs by status.
+//! Counts the runs in PostgreSQL by status.
 //!
-//! Counting ended runs reads all of them, so a large number of them is kept for a while.
+//! Counting ended runs reads all of them, so in a large database that count is cached for a while.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;

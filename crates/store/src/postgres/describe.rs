@@ -1,5 +1,4 @@
-//! What SQL can read of an ended run: its facts as one JSON document, from which the views
-//! `crane_runs` and `crane_steps` are made.
+//! Describes an ended run as one JSON document, from which the SQL views `crane_runs` and `crane_steps` are made.
 
 use std::sync::Arc;
 
@@ -23,7 +22,7 @@ const SHOWN_BYTES: usize = 16 << 10;
 /// Describes runs one after the other.
 #[derive(Debug, Default)]
 pub(crate) struct Describer {
-    /// The plan of the last run: runs of one plan end together.
+    /// The plan of the last run, cached because runs of one plan tend to end together.
     plan: Option<Arc<Plan>>,
 }
 
@@ -40,7 +39,7 @@ impl Describer {
     }
 }
 
-/// The facts of a run. It borrows them, since every ended run is described.
+/// The document of a run. It borrows its fields to avoid copies, since every ended run is described.
 #[derive(Serialize)]
 struct Document<'a> {
     plan: Option<&'a str>,

@@ -1,4 +1,5 @@
-//! The table of digests.
+//! Reads and writes the table `run_digests`. A *digest* is a cached summary of a long run, which saves reading its
+//! events.
 
 use crane_core::RunId;
 use crane_core::run::view::Digest;
@@ -12,8 +13,8 @@ use crate::Error;
 const READ: &str = "SELECT digest FROM run_digests WHERE run_id = $1 AND form = $2
     AND seq = (SELECT j.seq FROM journal j WHERE j.run_id = $1 ORDER BY j.after DESC LIMIT 1)";
 
-/// The lock keeps the run from being removed meanwhile. A digest may be lost, so this waits for no lock on the run, no
-/// disk and no standby.
+/// Stores a digest, and locks the run so that it is not removed meanwhile. Losing a digest is harmless, so this never
+/// waits for that lock, the disk or a standby.
 const PUT: &str = "INSERT INTO run_digests (run_id, seq, form, digest)
     SELECT run_id, $3::bigint, $4::text, $5::text FROM runs
     WHERE run_id = $1 AND completed_at = $2 AND set_config('synchronous_commit', 'off', true) = 'off'

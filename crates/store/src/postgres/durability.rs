@@ -1,15 +1,17 @@
-//! The settings with which a server may lose what it has committed, and the options that accept them.
+//! Checks the PostgreSQL settings with which a server may lose commits, and refuses such a server unless the store's
+//! options accept it.
 
 use super::Options;
 use crate::Error;
 
-/// What makes a commit outlast a crash of the machine, unless the server's storage sees to that.
+/// The settings that make a commit survive a crash of the machine, unless the server's storage guarantees that itself.
 const OF_STORAGE: [&str; 2] = ["fsync", "full_page_writes"];
 
 /// Without it, a commit is acknowledged before any storage has it.
 const OF_COMMITS: &str = "synchronous_commit";
 
-/// Judges a server whose settings in `off` are off. Returns those that only `allow_unsafe` accepts, as text.
+/// Checks a server on which the settings in `off` are turned off. Returns, as text, those that are accepted only
+/// because of `allow_unsafe`.
 pub(super) fn check(
     off: &[String],
     options: &Options,

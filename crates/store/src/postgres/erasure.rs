@@ -1,7 +1,8 @@
-//! Erasing runs in PostgreSQL, and finding what goes with them.
+//! Erases runs in PostgreSQL, and finds the runs and files that must be erased with them. An erased run leaves a
+//! tombstone (*mark*) in `erased_runs`.
 //!
-//! As retention, it needs no fence: it locks the row of an ended run, which an append that reopens the run locks too.
-//! Each statement may be repeated.
+//! Like retention, erasing needs no fence: it locks the row of an ended run, which an append that reopens the run locks
+//! too. Each statement may be repeated.
 
 use crane_core::file::FileId;
 use crane_core::{RunId, limits};
@@ -16,7 +17,8 @@ use super::sql;
 use super::types::{Time, Uuid, status_of};
 use crate::{Error, LabelQuery, LabeledRun, files};
 
-/// A run that has changed while this waited for its lock stays, since the snapshot lacks its newest events.
+/// Erases ended runs and adds their marks. A run that changed while the statement waited for its lock stays, since the
+/// statement's snapshot lacks its newest events.
 const ERASE: &str = "WITH seen AS MATERIALIZED (
         SELECT run_id, seq FROM runs WHERE run_id = ANY ($1)
     ), old AS MATERIALIZED (
@@ -38,13 +40,13 @@ const ERASE: &str = "WITH seen AS MATERIALIZED (
 /// A row if the run $1 has a mark.
 pub(super) const MARK: &str = "SELECT 1 FROM erased_runs WHERE run_id = $1";
 
-/// It also removes what was [attached](crate::attach) to a run while that was being erased.
+/// Removes old marks. It also removes what was [attached](crate::attach) to a run while the run was being erased.
 const UNMARK: &str = "WITH crossed AS (DELETE FROM receipts t USING erased_runs e \
      WHERE t.name = 'crane:erased' AND t.run_id = e.run_id) \
      DELETE FROM erased_runs WHERE run_id IN \
      (SELECT run_id FROM erased_runs WHERE erased_at < $1 ORDER BY erased_at LIMIT $2) RETURNING 1";
 
-/// `OFFSET 0` keeps the limit from making the planner read all runs in the hope of an early match.
+/// Finds runs by label. `OFFSET 0` keeps the limit from making the planner scan all runs in the hope of an early match.
 const LABELED: &str =
     "SELECT r.run_id, r.status, r.parent FROM unnest($1::text[]) l (label), LATERAL (
         SELECT run_id, status, labels ->> '=parent' AS parent FROM runs
@@ -54,7 +56,7 @@ const LABELED: &str =
 const NAMINGS: &str =
     "SELECT key FROM receipts WHERE run_id = ANY ($1) AND starts_with(name, 'crane:files:')";
 
-/// Labels of one statement: each may read all entries that the index has not sorted in yet.
+/// The most labels in one statement. The search for each may have to read all of the index's pending entries.
 const STATEMENT_LABELS: usize = 100;
 
 /// Erases the ended ones of these runs, and the payloads that only they name.

@@ -1,10 +1,11 @@
-//! The watch over the server: whether it answers, what its clock shows, and whether a failover could lose commits.
+//! Monitors the PostgreSQL server: whether it answers, what its clock shows, and whether a failover could lose commits.
 //!
-//! It has a connection of its own, which commits nothing. So it can tell a server that is gone from one whose commits
-//! wait for a standby, and it ends the waits of all other connections only in the first case.
+//! This background task (the *watch*) has its own connection, which commits nothing. It can therefore tell an
+//! unreachable server from one whose commits wait for a standby, and it cuts all other connections only in the first
+//! case.
 //!
-//! After a lossy failover, runs would repeat steps, also those that are at most once. That is a warning and no refusal,
-//! since only the operator knows whether a standby is ever promoted.
+//! After a failover that loses commits, runs would repeat steps, even at-most-once steps. Crane only warns about this
+//! risk, since only the operator knows whether a standby is ever promoted.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -28,9 +29,9 @@ const ASYNCHRONOUS: &str = "all standbys of PostgreSQL are asynchronous: a failo
 const SETTINGS: &str = "SELECT current_setting('synchronous_commit') = 'local', \
      current_setting('synchronous_standby_names') = '', clock_timestamp()";
 
-/// The connected standbys, those of them for which commits may wait, and whether one is away with a slot. Logical
-/// replication (which has a database) and backups do not count. A user without `pg_monitor` sees neither `state` nor
-/// `sync_state`, so the names are compared instead.
+/// Selects the number of connected standbys, how many of them may be synchronous, and whether a disconnected standby
+/// has a replication slot. Logical replication (which has a database) and backups do not count. A user without
+/// `pg_monitor` sees neither `state` nor `sync_state`, so the names are compared instead.
 const STANDBYS: &str = r#"SELECT count(*),
         count(*) FILTER (WHERE coalesce(r.sync_state <> 'async', ARRAY['*', lower(r.application_name)] && ARRAY(
             SELECT btrim(found[1], '"') FROM regexp_matches(
@@ -41,15 +42,15 @@ const STANDBYS: &str = r#"SELECT count(*),
     WHERE a.datid IS NULL AND r.state IS DISTINCT FROM 'backup'
       AND r.application_name !~ '^(pg_basebackup|pg_receivewal|barman_)'"#;
 
-/// What one look has found.
+/// The result of one check of the server.
 struct Seen {
     warning: Option<&'static str>,
     clock: Timestamp,
-    /// The synchronous and the asynchronous ones, unless the server withholds them.
+    /// The numbers of synchronous and asynchronous standbys, unless the server withholds them.
     standbys: Option<(i64, i64)>,
 }
 
-/// The warning as of the last look.
+/// The failover warning from the latest check.
 #[derive(Default)]
 pub(crate) struct FailoverWatch(Mutex<Option<&'static str>>);
 
@@ -97,7 +98,7 @@ async fn ask(conn: &Conn) -> Result<Seen, Problem> {
     Ok(seen)
 }
 
-/// Asks the server, and logs a change. While the server is away the last answer stays.
+/// Checks the server once, and logs any change of the warning. While the server is unreachable, the last warning stays.
 pub(crate) async fn look(shared: &Shared, conn: &Conn) -> Result<(), Problem> {
     let (sent, patience) = (boot_time(), shared.connector.patience());
     let Ok(seen) = tokio::time::timeout(patience, ask(conn)).await else {
@@ -133,7 +134,7 @@ pub(crate) async fn look(shared: &Shared, conn: &Conn) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Looks once in each lease, until the store ends.
+/// Checks the server once per lease period, until the store stops.
 pub(crate) async fn watch(shared: Arc<Shared>) {
     let period = shared.lease.ttl().max(Duration::from_secs(1));
     let looking = async {

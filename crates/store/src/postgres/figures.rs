@@ -1,8 +1,9 @@
-//! Figures in SQL, and the columns that they are made of.
+//! Computes run statistics (*figures*) in SQL, and builds the usage columns that they are computed from.
 //!
-//! A run's duration and period are reduced to an integer, its *code*, which a hash table counts far faster than a sort
-//! finds percentiles. One statement counts the groups and the time series, and another the scores; each can use parallel
-//! workers. The series gets a statement of its own where it would make about as many codes and keys as there are runs.
+//! A run's duration bucket and time period are packed into one integer, its *code*, because counting codes in a hash
+//! table is far faster than sorting to find percentiles. One statement counts the groups and the time series, and
+//! another the scores; each can use parallel workers. The series gets its own statement if combining them would give
+//! about as many pairs of code and group as there are runs.
 
 use std::borrow::Cow;
 
@@ -21,7 +22,7 @@ use crate::figures::durations::BOUNDS;
 use crate::figures::{Figures, Grouping, Query, ScoreSum, Series, Tally, UNCOUNTED};
 use crate::{Error, id_prefix, lineage};
 
-/// The usage of the runs of an append.
+/// The token and cost columns of an append statement, with one entry per run.
 #[derive(Default)]
 pub(crate) struct UsageColumns<'a> {
     pub(super) tokens: Vec<Option<f64>>,
@@ -58,25 +59,26 @@ impl<'a> UsageColumns<'a> {
     }
 }
 
-/// The parts of runs that count: a part is a whole run, or with [`Grouping::Model`] its use of one model.
+/// SQL fragments that select what is counted. The unit is a *part*: a whole run, or with [`Grouping::Model`] a run's
+/// use of one model.
 struct Parts {
     values: Values,
     /// The tables and conditions.
     source: String,
     /// The key of a part's group.
     key: String,
-    /// 1 for all parts of a run but the first, else 0.
+    /// An expression that is 0 for a run's first part and 1 for the others, so that the total counts each run once.
     is_further: &'static str,
     /// The columns of what a part has spent.
     spent: String,
     /// The stored labels of the runs that are left out.
     hidden: &'static [&'static str],
-    /// Whether all other runs count, and form one group.
+    /// Whether the query has neither a filter nor a grouping, so that all runs except the hidden ones form one group.
     is_everything: bool,
 }
 
 impl Parts {
-    /// `None` if no run can match. `tables` has `runs`.
+    /// Builds the fragments for a query; `None` if no run can match. `tables` must include `runs`.
     fn of(shared: &Shared, query: &Query, tables: &str) -> Option<Self> {
         let (filter, mut values) = (&query.filter, Values::default());
         let mut all = conditions(filter, shared.tenant_index.as_ref(), &mut values)?;
@@ -143,12 +145,12 @@ impl Parts {
         format!("({all} AND status >= 10 UNION ALL {all} AND status < 10) parts")
     }
 
-    /// The rows of a statement about them.
+    /// Runs the statement `text` with the collected parameters.
     async fn rows(&self, shared: &Shared, text: &str) -> Result<Vec<Row>, Error> {
         query_planned(shared, "list", text, &self.values.params(), Planning::Anew).await
     }
 
-    /// The [`Code`] of a part for the place of `value` among the ascending `bounds`.
+    /// An SQL expression for a part's [`Code`], whose number is the bucket of `value` among the ascending `bounds`.
     fn code(&self, value: &str, bounds: &str) -> String {
         let is_further = self.is_further;
         format!("coalesce(width_bucket({value}, {bounds}), 0) * 32 + status * 2 + {is_further}")
@@ -165,7 +167,7 @@ fn start_of(series: Series, point: u32) -> Time {
     Time(series.start.after(series.step * point))
 }
 
-/// What a period counts in a code that also has a duration: more than any code of a duration.
+/// The multiplier of the period in a code that also holds a duration. It exceeds every code of a duration alone.
 const PERIOD: i32 = 1 << 15;
 
 const AMOUNTS: [&str; 4] = ["tokens", "input_tokens", "output_tokens", "cost"];
@@ -176,7 +178,7 @@ const MODELS: &str = "LEFT JOIN LATERAL ROWS FROM (jsonb_to_recordset(runs.model
 
 /// What a code stands for: `number * 32 + status * 2 + is_further`.
 struct Code {
-    /// A cell of durations, or a period counted from 1.
+    /// The bucket of the duration histogram, or the period counted from 1.
     number: usize,
     status: RunStatus,
     is_further: bool,
@@ -243,8 +245,9 @@ fn spent(row: &Row) -> Result<Consumption, Problem> {
     })
 }
 
-/// Returns the groups in their order, and the total in rows without a place. Each has codes of durations with their counts.
-/// With a series, it also returns the rows of [`series_statement`].
+/// Builds the statement that returns the groups, ranked in the column `place`, and the total, in rows where `place` is
+/// null. Each row has duration codes with their counts. With a series, it also returns the rows of
+/// [`series_statement`].
 fn groups_statement(parts: &mut Parts, has_groups: bool, series: Option<Series>) -> String {
     let bounds = Vec::from_iter(BOUNDS.iter().copied().map(Interval));
     let bounds = format!("{}::interval[]", parts.values.add(bounds));
@@ -311,7 +314,8 @@ fn add_group(figures: &mut Figures, row: &Row, is_total: bool) -> Result<(), Pro
     Ok(())
 }
 
-/// Returns a row with the place 0 for each code of a period. It reads only the runs of these periods.
+/// Builds the statement for the time series, which returns a row with `place` 0 for each code of a period. It reads
+/// only the runs of these periods.
 fn series_statement(parts: &mut Parts, series: Series) -> String {
     let periods = parts.periods(series);
     let (first, end) = (
@@ -340,7 +344,8 @@ fn add_point(figures: &mut Figures, row: &Row) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Returns the sums of each name: for the total without a place, and for each listed group with its place from 1.
+/// Builds the statement that sums the scores by name: for the total with a null `place`, and for each listed group with
+/// its rank from 1.
 fn scores_statement(parts: &mut Parts, figures: &Figures) -> String {
     let keys = figures.groups.iter();
     let keys = keys.map(|(key, _)| key.as_deref().map(|key| to_text(key).into_owned()));

@@ -1,7 +1,7 @@
-//! The chunks of files as rows of `file_chunks`.
+//! Stores the contents of uploaded files in pieces (*chunks*), as rows of `file_chunks`.
 //!
-//! They need no fence, since only one upload knows the id, and they go through the connections for reading, so that no
-//! append waits behind them. Each statement may be repeated.
+//! These writes need no ownership check (fence), since only one upload knows the file's id. They use the read
+//! connections, so that no append waits behind them. Each statement is safe to repeat.
 
 use crane_core::Json;
 use crane_core::file::FileId;
@@ -27,7 +27,8 @@ macro_rules! without_row {
 const PUT: &str = "INSERT INTO file_chunks (file_id, number, checksum, data) \
      VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING";
 const GET: &str = "SELECT checksum, data FROM file_chunks WHERE file_id = $1 AND number = $2";
-/// The keys of a file's receipts, and of the rows that keep it, have its id and a slash, which `0` follows.
+/// Selects the files that a run or a row of the large table still refers to. The keys of such references contain the
+/// file's id and a slash, and the key range ends at `0`, the character after the slash.
 const NAMED: &str =
     "SELECT f.id FROM unnest($1::text[]) WITH ORDINALITY AS f (id, place), LATERAL (
         SELECT FROM receipts t JOIN runs r ON r.run_id = t.run_id
@@ -57,7 +58,7 @@ pub(crate) async fn put(shared: &Shared, chunk: &Chunk) -> Result<(), Error> {
     query(shared, "write a file", PUT, params).await.map(drop)
 }
 
-/// A chunk, checked.
+/// Reads a chunk and verifies its checksum.
 pub(crate) async fn get(
     shared: &Shared,
     file: FileId,
@@ -114,7 +115,7 @@ fn checksum(file: FileId, number: u32, data: &[u8]) -> i64 {
     block.checksum().into()
 }
 
-/// The chunk in the rows of [`GET`].
+/// Extracts the chunk from the result of [`GET`], and verifies its checksum.
 fn checked(file: FileId, number: u32, rows: &[Row]) -> Result<Option<Vec<u8>>, Error> {
     let Some(row) = rows.first() else {
         return Ok(None);

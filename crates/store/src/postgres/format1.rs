@@ -1,7 +1,9 @@
-//! Migrating a schema of format 1 to the first steps of the current one.
+//! Migrates a schema of format 1, the storage format of the first release, to the first migration steps of the current
+//! format.
 //!
-//! It happens in the transaction of the other migrations, so a node that is killed leaves the old schema. Tables and
-//! views that both formats have stay in place, with their grants and with the views that users have built on them.
+//! This happens in the same transaction as the other migrations, so a node that is killed leaves the old schema intact.
+//! Tables and views that both formats have stay in place, with their grants and with the views that users have built on
+//! them.
 
 use crane_core::RunId;
 use tokio_postgres::Client;
@@ -14,7 +16,7 @@ use crate::format1::{BREAKERS, Converter};
 /// Name and checksum of the first step of format 1. Its second step is the same as today.
 const FIRST_STEP: (&str, i64) = ("001_tables", 825_241_653);
 
-/// The first step of today differs from that of format 1 from this line on.
+/// The line from which the current first migration differs from that of format 1.
 const ROW_TABLES: &str = "-- Rows: small values by table and key.";
 
 /// The next rows of the journal: at most 1,000, and no further one after 8 MiB.
@@ -28,8 +30,8 @@ const REWRITE: &str = "UPDATE journal j SET events = x.events \
      FROM unnest($1::uuid[], $2::bigint[], $3::bytea[]) x (run_id, after, events) \
      WHERE j.run_id = x.run_id AND j.after = x.after";
 
-/// An old process that was paused or cut off may return. It can neither take a lease again, by the name of its
-/// connections, nor write events of version 1.
+/// Adds constraints against an old process that returns after a pause or a partition. Such a process can neither take a
+/// lease again, since the name of its connections is refused, nor write events of version 1.
 const FENCE: &str = "DO $$ BEGIN EXECUTE format(
         'ALTER TABLE nodes ADD CONSTRAINT this_node_must_be_upgraded CHECK (dead OR application <> ALL (%L))',
         ARRAY(SELECT application FROM nodes));
@@ -46,7 +48,7 @@ pub(super) async fn is_found(client: &Client) -> Result<bool, Problem> {
 
 /// Returns the nodes that hold a lease. After an empty list, no node can take one until the transaction ends.
 pub(super) async fn exclude_nodes(client: &Client) -> Result<Vec<String>, Problem> {
-    // Looks without the lock first, which would hold up their renewals.
+    // Check without the lock first, since the lock would delay the holders' renewals.
     let holders = lease_holders(client).await?;
     if !holders.is_empty() {
         return Ok(holders);
@@ -113,7 +115,7 @@ async fn rewrite_events(client: &Client) -> Result<(), Problem> {
                     afters.push(last.1);
                     events.push(codec::encode(&records).bytes);
                 }
-                // Its run could not be read before either, and must not hold up all others.
+                // The damaged run was unreadable before too, and must not block the migration of all others.
                 Err(error) => {
                     tracing::error!(run = %last.0.0, %error, "damaged events are left as they are");
                 }

@@ -1,8 +1,9 @@
-//! What is done behind the writers' backs: ended runs are made readable for SQL, the rows of long
-//! runs are merged, and old runs are removed.
+//! The *historian*, the PostgreSQL store's background maintenance task. It *describes* ended runs, which means writing
+//! the JSON history that the SQL views read. It also merges the journal rows of long runs, and deletes old runs
+//! (retention).
 //!
-//! None of it is needed for anything that Crane promises but retention, so all of it waits while the
-//! database is away, and what a crash leaves undone is found when the shard is acquired.
+//! Apart from retention, none of Crane's guarantees depends on this work. So it waits while the database is
+//! unreachable, and work that a crash left undone is found when the shard is next acquired.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -24,9 +25,9 @@ use crate::erasure::unchecked::Verdicts;
 use crate::metrics::{self, Trouble};
 use crate::{Append, Encoded, Error, codec};
 
-/// After so many ended runs, retention looks for old ones.
+/// Retention runs each time this many runs have ended.
 const RETIRE_EVERY: u64 = 1_000;
-/// Retention also looks ten times in its age, but within these bounds.
+/// Retention also runs ten times per retention age, with the interval kept within these bounds.
 const RETIRE_PERIOD_MIN: Duration = Duration::from_secs(1);
 const RETIRE_PERIOD_MAX: Duration = Duration::from_secs(600);
 
@@ -43,11 +44,11 @@ struct Inner {
     closed: bool,
 }
 
-/// What there is to do.
+/// The historian's queue of pending work.
 pub(crate) struct Jobs {
     inner: Mutex<Inner>,
     wake: Notify,
-    /// Whether ended runs are made readable for SQL.
+    /// Whether ended runs are described for the SQL views.
     describes: bool,
     retire_period: Duration,
 }
@@ -62,7 +63,7 @@ impl Jobs {
         }
     }
 
-    /// A batch of events was written.
+    /// Queues the work that a written append calls for.
     pub(crate) fn written(&self, append: &Append) {
         let ended = append.summary.status.is_ended();
         let long = merge::is_due(append.expected, append.summary.seq);
@@ -97,7 +98,7 @@ impl Jobs {
         self.wake.notify_one();
     }
 
-    /// Does everything now, and answers when it is done.
+    /// Asks the historian to do all pending work now. The receiver is answered when it is done.
     pub(crate) fn request(&self) -> oneshot::Receiver<Result<(), Error>> {
         let (answer, done) = oneshot::channel();
         lock(&self.inner).requests.push(answer);
@@ -105,7 +106,7 @@ impl Jobs {
         done
     }
 
-    /// What is waiting is still done, if the database is there.
+    /// Tells the historian to stop after the queued work, which it still does if the database is reachable.
     pub(crate) fn close(&self) {
         lock(&self.inner).closed = true;
         self.wake.notify_one();
@@ -115,10 +116,10 @@ impl Jobs {
         lock(&self.inner).closed
     }
 
-    /// A part of the work; `None` when the store is closing and nothing is left.
+    /// Waits for the next piece of work; `None` when the store is closing and nothing is left.
     async fn next(&self) -> Option<Work> {
         loop {
-            // Two statements and a commit describe one run or many, so a few are left to gather.
+            // Describing takes two statements and a commit for any number of runs, so wait briefly for a larger batch.
             if lock(&self.inner).may_gather() {
                 tokio::time::sleep(limits::HISTORY_DELAY).await;
             }
@@ -240,7 +241,7 @@ async fn sweep(shared: &Shared, which: &[ShardId]) -> Result<(), Problem> {
         for row in &rows {
             runs.push(row.try_get::<_, Uuid>(0)?.0);
         }
-        // The same ones again are being changed by another writer, which reports their end.
+        // If the same runs come back, another writer is changing them, and it will report when they end.
         if runs.is_empty() || runs == before {
             return Ok(());
         }
@@ -249,7 +250,7 @@ async fn sweep(shared: &Shared, which: &[ShardId]) -> Result<(), Problem> {
     }
 }
 
-/// What SQL can read of some runs.
+/// The JSON histories of a batch of ended runs, for the SQL views.
 #[derive(Default)]
 struct Descriptions {
     describer: Describer,
@@ -294,7 +295,8 @@ impl Descriptions {
                 other => return other.map(drop),
             }
         }
-        // They are too large together, or the database refuses one: that is left without what it cannot hold.
+        // The batch is too large, or the database refused one history. Write them one by one, with an empty history in
+        // place of a refused one.
         for ((run, seq), text) in self.runs.iter().zip(&self.seqs).zip(&self.texts) {
             let one = |text: &str| (vec![*run], vec![*seq], vec![text.to_owned()]);
             let (runs, seqs, texts) = one(text);

@@ -1,4 +1,6 @@
-//! Moves the store of a data directory into an empty schema.
+//! Moves the embedded store of a data directory into an empty PostgreSQL schema, for `crane store copy`. A *gate*,
+//! which is a row of the table `migrations`, keeps nodes out of the schema until the copy is complete. The column
+//! "starts" below says which store a node can start on.
 //!
 //! ```text
 //!                                      starts       after a kill, the next attempt
@@ -39,7 +41,7 @@ pub(super) use target::admit;
 pub struct Imported {
     /// Runs, with their payloads and scores.
     pub runs: usize,
-    /// Runs that the source has.
+    /// The total number of runs in the source.
     pub all_runs: usize,
     /// Files.
     pub files: usize,
@@ -65,7 +67,7 @@ pub fn import(
     if let Some(moved) = Moved::of(dir) {
         return engine.block_on(target.open(dir, &moved)).map(|()| None);
     }
-    // A server that nodes would refuse is found before anything changes.
+    // Connect first, so that an unsuitable server is refused before anything changes.
     engine.block_on(failover_warning(&to))?;
     let (source, epoch) = open_source(&from)?;
     let number = getrandom::u64()
@@ -152,7 +154,7 @@ async fn fill(
         copied = copying => copied?,
         error = renewing => return Err(error),
     }
-    // The mark of a rewind ends all leases, so it comes last. Its table fits into one write.
+    // Writing a rewind mark ends all leases, so that table is copied last. It fits into one write.
     Box::pin(tables::copy(&copier, |name| name == REWINDS)).await?;
     Ok(copier.done.get())
 }
@@ -161,7 +163,7 @@ async fn fill(
 struct Copier<'a> {
     source: &'a EmbeddedStore,
     target: &'a PostgresStore,
-    /// By shard.
+    /// The copy's proof of ownership for each shard, indexed by shard number.
     fences: Vec<Fence>,
     done: Cell<Imported>,
     progress: &'a dyn Fn(Imported),

@@ -1,8 +1,9 @@
-//! Which writer gets a write.
+//! Assigns each write to one of the store's writers, each of which has its own database connection. A write is *open*
+//! from its submission until its acknowledgment.
 //!
-//! A statement costs the database as much as dozens of its rows, so all writes go to the first writer until that is
-//! loaded. But while commits are slow, as with a distant database, a write goes to the writer that will be free first.
-//! A shard changes its writer only while it has no open write, so that its writes keep their order.
+//! A statement costs the database as much as dozens of rows, so all writes go to the first writer until that one is
+//! fully loaded. While commits are slow, as with a distant database, a write goes to the writer that will be free
+//! first. A shard changes its writer only while it has no open write, so that its writes keep their order.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -23,11 +24,11 @@ struct Open {
     busy_since: [Option<Duration>; limits::STORE_WRITERS],
     /// Whether each of the last two commits was slow.
     were_slow: [bool; 2],
-    /// The writer of each shard with open writes, and their number.
+    /// For each shard with open writes: its writer, and the number of those writes.
     shards: HashMap<u16, (usize, usize)>,
 }
 
-/// A write that is open until this is dropped.
+/// A guard that counts a write as open until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Ticket {
     lanes: Arc<Lanes>,
@@ -70,7 +71,7 @@ impl Lanes {
         lock(&self.0).busy_since[writer] = Some(now);
     }
 
-    /// Notes that the writer has their outcomes.
+    /// Notes that a writer received the outcomes of its group.
     pub(crate) fn end(&self, writer: usize, now: Duration) {
         let mut open = lock(&self.0);
         let since = open.busy_since[writer].take().unwrap_or(now);

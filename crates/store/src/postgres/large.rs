@@ -1,4 +1,5 @@
-//! Reading the large table, and its gate. The function `large_writes` in the database carries out its writes.
+//! Reads the *large table*, the key-value table that holds the rows of threads, and checks whether all nodes are new
+//! enough to use it. Writes go through the database function `large_writes`.
 
 use std::sync::atomic::Ordering;
 
@@ -10,7 +11,7 @@ use super::shared::Shared;
 use super::types::{from_text, to_text};
 use crate::{Error, Row, RowQuery};
 
-/// Writes of rows, as [`super::rows::Call`] has them.
+/// Writes rows, with the parameters that [`super::rows::Call`] collects.
 pub(crate) const WRITES: &str = "SELECT outcome, size, (SELECT note_commit($11, $12)) \
      FROM large_writes($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)";
 const ROW: &str = "SELECT value FROM large_rows WHERE key = $1";
@@ -35,7 +36,7 @@ pub(crate) async fn rows(shared: &Shared, wanted: &RowQuery) -> Result<Vec<Row>,
     };
     let (prefix, after) = (to_text(&wanted.prefix), after.as_deref());
     let from = after.unwrap_or_default().max(&*prefix);
-    // No key has room for so many of the last character.
+    // The range ends at the prefix followed by more `char::MAX` than any key has room for.
     let last = char::MAX.to_string();
     let until = format!(
         "{prefix}{}",
@@ -54,7 +55,7 @@ pub(crate) async fn rows(shared: &Shared, wanted: &RowQuery) -> Result<Vec<Row>,
     rows.iter().map(read).collect()
 }
 
-/// Whether every node with a lease knows the large table. Each write decides that for itself.
+/// Whether every node with a lease supports the large table. The database also checks this for each write.
 pub(crate) async fn is_upgraded(shared: &Shared) -> Result<bool, Error> {
     let rows = query(shared, "read the nodes", IS_UPGRADED, &[]).await?;
     let answer = rows.first().map(|row| row.try_get(0)).transpose();

@@ -1,4 +1,5 @@
-//! Lists of runs. The statement has a condition for each criterion of the filter, so that the planner sees no others.
+//! Builds and runs the query that lists runs. The statement has conditions only for the criteria that the filter sets,
+//! so that the planner sees no unused ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,7 +49,7 @@ pub(crate) async fn list(
             Problem::from(error).into_error("the list of runs cannot be read")
         })?;
         listing.total = usize::try_from(unsigned(total)).unwrap_or(usize::MAX);
-        // A page behind the end has a total and no run.
+        // A page past the end has one row, with the total and no run.
         if run.is_some() {
             listing.runs.push(run_of(row, 1)?);
         }
@@ -69,7 +70,7 @@ impl Values {
         self.0.iter().map(|value| &**value as _).collect()
     }
 
-    /// Returns the value's name in the statement.
+    /// Adds a parameter, and returns its placeholder, such as `$3`.
     pub(super) fn add(&mut self, value: impl ToSql + Send + Sync + 'static) -> String {
         self.0.push(Box::new(value));
         format!("${}", self.0.len())
@@ -135,7 +136,8 @@ pub(super) fn statement(
     ))
 }
 
-/// What a row of `runs` must meet, but for its id and for being no child; `None` if the filter has two values for one label.
+/// The SQL conditions on `runs` for a filter, except for the id prefix and the exclusion of child runs; `None` if the
+/// filter has two values for one label.
 pub(super) fn conditions(
     filter: &Filter,
     tenants: Option<&TenantIndex>,

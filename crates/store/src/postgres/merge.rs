@@ -11,16 +11,16 @@ use super::shared::Shared;
 use super::sql;
 use super::types::Uuid;
 
-/// Events after which the rows of a run are looked at, and from which on a row is left alone.
+/// A run is considered for merging each time it grows by this many events. A row with at least this many is left alone.
 const EVENTS: i64 = 256;
 
-/// Whether an append has passed a multiple of so many events.
+/// Whether an append crossed a multiple of `EVENTS`.
 pub(crate) fn is_due(after: Seq, seq: Seq) -> bool {
     let step = EVENTS.unsigned_abs();
     after.0 / step != seq.0 / step
 }
 
-/// The rows of a run, as far as merging cares.
+/// The range of events and the size of one journal row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Extent {
     after: i64,
@@ -28,7 +28,7 @@ struct Extent {
     bytes: i64,
 }
 
-/// Rows that follow each other and become one.
+/// Consecutive journal rows that are to be merged into one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Part {
     after: i64,
@@ -61,11 +61,12 @@ pub(crate) async fn merge(shared: &Shared, run: RunId) -> Result<(), Problem> {
     Ok(())
 }
 
-/// What to merge of these rows, which are all of a run in order.
+/// Chooses the rows to merge. `extents` must be all rows of one run, in order.
 fn parts(extents: &[Extent]) -> Vec<Part> {
     let chained = extents.windows(2).all(|pair| pair[0].seq == pair[1].after);
     let Some((_, rest)) = extents.split_last().filter(|_| chained) else {
-        // With a leftover in between, the events would be joined wrongly.
+        // The rows do not form a chain, for example because one overlaps another. Merging would join their events
+        // wrongly.
         return Vec::new();
     };
     let most = i64::try_from(limits::STATEMENT_BYTES).unwrap_or(i64::MAX);

@@ -1,10 +1,10 @@
-//! The schema and its versions.
+//! Creates the PostgreSQL schema and migrates it to the current version.
 //!
-//! Migrations are SQL files in the program. Each is applied once, in order, all in one transaction
-//! under an advisory lock, so that nodes which start together do not meet. (A library for this
-//! would bring a macro, a file walker and a TOML parser for what is a loop.) A database that a newer
-//! program has migrated is refused; one that an older one has migrated is brought forward while its
-//! nodes run, so migrations only ever add. The exception is format 1, whose nodes must have stopped.
+//! Migrations are SQL files embedded in the program. Each is applied once, in order, all in one transaction under an
+//! advisory lock, so that nodes which start together do not conflict. (A library would bring a macro, a file walker and
+//! a TOML parser for what is a loop.) A database that a newer program has migrated is refused. An older database is
+//! migrated while its nodes keep running, so migrations only ever add. The exception is format 1, the first release's
+//! format, whose nodes must have stopped.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use super::problem::Problem;
 use super::{format1, replica_identity};
 use crate::Error;
 
-/// A step of the schema; what is released is never changed.
+/// One migration step. A released step is never changed.
 pub(crate) struct Migration {
     name: &'static str,
     sql: &'static str,
@@ -32,7 +32,7 @@ macro_rules! migrations {
 pub(crate) const MIGRATIONS: &[Migration] =
     migrations!["001_schema", "002_views", "003_waits", "004_payloads"];
 
-/// Pause between two looks at the leases of the nodes of format 1.
+/// The pause between two checks whether nodes of format 1 still hold leases.
 const LEASE_POLL: Duration = Duration::from_millis(250);
 
 /// Additions that older versions can ignore, each with the name of a relation or of a `table.column` that it creates.
@@ -44,7 +44,7 @@ const ADDITIONS: &[(&str, &str)] = &[
     ("run_scores", include_str!("migrations/figures.sql")),
     ("runs.code_version", include_str!("migrations/versions.sql")),
     ("large_rows", include_str!("migrations/large.sql")),
-    // It may wait for the readers of a view, so it comes before those that lock the leases.
+    // This one may wait for the readers of a view, so it comes before the additions that lock the leases.
     ("payload_chunks", include_str!("migrations/chunks.sql")),
     (
         "nodes.keeps_additions",
@@ -81,9 +81,9 @@ pub(crate) async fn migrate(connector: &Connector, upto: usize) -> Result<(), Pr
     }
 }
 
-/// Opens the transaction in Crane's schema, when no other node has one.
+/// Begins a transaction in Crane's schema, and waits for the migration lock.
 pub(super) async fn begin(client: &Client, connector: &Connector) -> Result<(), Problem> {
-    // It sees what another node has migrated meanwhile, and takes as long as the data requires.
+    // The transaction must see what another node migrated meanwhile, and must not time out on large data.
     client
         .batch_execute(
             "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL statement_timeout = 0; \
@@ -119,7 +119,7 @@ pub(super) async fn begin(client: &Client, connector: &Connector) -> Result<(), 
     Ok(())
 }
 
-/// Converts a schema of format 1, unless nodes hold a lease in it. Returns those.
+/// Converts a schema of format 1, unless nodes hold a lease in it. Returns the names of those nodes.
 async fn leave_format_1(client: &Client, connector: &Connector) -> Result<Vec<String>, Problem> {
     if !format1::is_found(client).await? {
         return Ok(Vec::new());
@@ -141,7 +141,8 @@ async fn leave_format_1(client: &Client, connector: &Connector) -> Result<Vec<St
 /// Applies the steps that are missing, and commits.
 async fn apply(client: &Client, connector: &Connector, upto: usize) -> Result<(), Problem> {
     super::import::admit(client, connector).await?;
-    // The rows that are left out keep older versions from the large table, chunks, a rewind, or an unfinished copy.
+    // Rows with higher versions are not steps. They lock older releases out of a schema with the large table, chunks, a
+    // rewind or an unfinished copy.
     let applied = client
         .query(
             "SELECT name, checksum FROM migrations WHERE version < 2147483000 ORDER BY version",
@@ -190,7 +191,7 @@ async fn add_missing(client: &Client) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Whether an applied step is the one that this program has in its place.
+/// Fails unless the applied step at `index` is the one that this program has at that position.
 fn verify(
     connector: &Connector,
     index: usize,
@@ -224,7 +225,7 @@ impl Migration {
     }
 }
 
-/// Turns a refusal into what the operator has to do about it.
+/// Converts a database problem into an error that tells the operator what to do.
 pub(crate) fn explain(problem: Problem, connector: &Connector) -> Error {
     let place = &connector.place;
     let Problem::Refused { code, detail } = problem else {

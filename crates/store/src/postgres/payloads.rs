@@ -1,4 +1,6 @@
-//! Payloads as the columns of statements, and reading them back.
+//! Writes and reads *payloads*, the large values that are stored apart from their events. A payload is split into
+//! checksummed *blocks*, and a *reference* records that a run uses it. A block may be stored as a *recipe*, a list of
+//! parts that it can share with similar values.
 //!
 //! The statement that inserts events also inserts their payloads and references. Only what is too large for one
 //! statement is uploaded before (`writer/uploads.rs`); no reader sees it until the events name it.
@@ -26,7 +28,7 @@ pub(crate) fn needs_upload(append: &Append) -> bool {
     append.payload_bytes() > limits::STATEMENT_PAYLOAD_BYTES
 }
 
-/// The references and blocks of one statement.
+/// The array parameters with which one statement inserts references and blocks.
 #[derive(Default)]
 pub(crate) struct PayloadColumns<'a> {
     runs: Vec<Uuid>,
@@ -39,21 +41,21 @@ pub(crate) struct PayloadColumns<'a> {
     data: Vec<Cow<'a, [u8]>>,
     /// The blocks in the columns above, each with its payload.
     blocks: Vec<(&'a Payload, Block<'a>)>,
-    /// Their keys: a block that two runs bring must have only one recipe.
+    /// The keys of the blocks added so far. A block that two runs write must get only one recipe.
     added: BTreeSet<(PayloadHash, usize)>,
     recipes: RecipeColumns<'a>,
 }
 
-/// Blocks of a statement that follow each other in a payload, and are better stored in parts.
+/// Consecutive blocks of one payload that are better stored as recipes, and the parts that they are split into.
 pub(crate) struct Cut<'a> {
-    /// Their places in the columns.
+    /// The indexes of these blocks in the columns.
     places: Range<usize>,
     text: &'a [u8],
     parts: Vec<Part>,
 }
 
 impl Cut<'_> {
-    /// Whether it has bytes that were not seen before. Otherwise the payload is most likely stored already.
+    /// Whether the blocks have bytes that were not seen before. Otherwise the payload is most likely stored already.
     pub(crate) fn is_new(&self) -> bool {
         self.parts.iter().any(|part| part.chunk.is_none())
     }
@@ -158,7 +160,7 @@ pub(crate) async fn begin_chunks(shared: &Shared) -> Result<bool, Error> {
     Ok(shared.chunks.note(me, &answer))
 }
 
-/// A range of a payload, checked; `None` if no run names it.
+/// Reads a byte range of a payload and verifies its checksums; `None` if no run refers to the payload.
 pub(crate) async fn read(
     shared: &Shared,
     hash: PayloadHash,

@@ -1,4 +1,5 @@
-//! A few connections for everything that is not a write of a run and not a renewal.
+//! A small pool of PostgreSQL connections for reads and maintenance. The writers and lease renewals have their own
+//! connections.
 
 use std::sync::Mutex;
 
@@ -8,7 +9,7 @@ use super::connect::{Conn, Connector, Purpose};
 use super::lock;
 use super::problem::Problem;
 
-/// Connections that are lent out for one question at a time.
+/// Connections that are lent out for one operation at a time.
 pub(crate) struct Pool {
     purpose: Purpose,
     permits: Semaphore,
@@ -69,7 +70,7 @@ impl Loan<'_> {
             .ok_or_else(|| Problem::Lost("the connection was given up".into()))
     }
 
-    /// It is not to be used again: a statement on it may still be running.
+    /// Discards the connection instead of returning it to the pool, since a statement on it may still be running.
     pub(crate) fn give_up(&mut self) {
         self.conn = None;
     }

@@ -1,4 +1,4 @@
-//! What an error of the database means for the statement that met it.
+//! Classifies PostgreSQL errors, so that a caller knows whether its statement may have run and whether to retry it.
 
 use std::error::Error as StdError;
 use std::sync::Arc;
@@ -13,21 +13,21 @@ use crate::Error;
 pub(crate) enum Problem {
     /// The connection is gone. Whether the statement was carried out is not known.
     Lost(Arc<str>),
-    /// The statement was refused for a reason that passes: a lock, a timeout, a full disk.
+    /// The statement was refused for a temporary reason, such as a lock, a timeout or a full disk.
     Busy {
         /// SQLSTATE.
         code: Box<str>,
-        /// The server's words.
+        /// The server's message.
         detail: Arc<str>,
     },
     /// The statement will never be carried out.
     Refused {
         /// SQLSTATE.
         code: Box<str>,
-        /// The server's words.
+        /// The server's message.
         detail: Arc<str>,
     },
-    /// Not the database's doing: damaged bytes, an unknown schema version.
+    /// An error that did not come from the database, such as damaged bytes or an unknown schema version.
     Other(Error),
 }
 
@@ -44,7 +44,7 @@ impl Problem {
         matches!(self, Self::Busy { code, .. } if **code == *SqlState::LOCK_NOT_AVAILABLE.code())
     }
 
-    /// In words.
+    /// The error message.
     pub(crate) fn detail(&self) -> Arc<str> {
         match self {
             Self::Lost(detail) | Self::Busy { detail, .. } | Self::Refused { detail, .. } => {
@@ -54,7 +54,7 @@ impl Problem {
         }
     }
 
-    /// This problem, with the words of another attempt if they differ.
+    /// Appends the message of another attempt to this problem, if the two differ.
     pub(crate) fn and(mut self, attempt: &str, other: &Self) -> Self {
         if let Self::Lost(detail) | Self::Busy { detail, .. } | Self::Refused { detail, .. } =
             &mut self
@@ -65,7 +65,7 @@ impl Problem {
         self
     }
 
-    /// As an error of the store, when it is not tried again.
+    /// Converts a problem that will not be retried into the store's error type.
     pub(crate) fn into_error(self, context: &str) -> Error {
         match self {
             Self::Lost(detail) | Self::Busy { detail, .. } => Error::Unavailable(detail),
@@ -88,7 +88,7 @@ impl From<tokio_postgres::Error> for Problem {
     fn from(error: tokio_postgres::Error) -> Self {
         let detail: Arc<str> = words(&error).into();
         let Some(code) = error.code() else {
-            // The client's error about a statement and its values, not about a connection that broke.
+            // These client-side errors concern the statement and its values, not a broken connection.
             let of_statement = ["error serializing", "error deserializing", "invalid column"];
             if of_statement.iter().any(|begin| detail.starts_with(begin)) {
                 return Self::Refused {
@@ -98,7 +98,8 @@ impl From<tokio_postgres::Error> for Problem {
             }
             return Self::Lost(detail);
         };
-        // The connection has lost its backend, as when a pooler changes its mode. A new one is checked for that.
+        // The connection now leads to another backend, as when a pooler changes its mode. A new connection is checked
+        // for such a pooler.
         if *code == SqlState::UNDEFINED_PSTATEMENT || *code == SqlState::DUPLICATE_PSTATEMENT {
             let remedy = pooler::REMEDY;
             let text = format!("{detail}; if a pooler in transaction mode is the cause, {remedy}");

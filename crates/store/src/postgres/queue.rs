@@ -17,7 +17,7 @@ pub(crate) use crate::waiter::Waiter;
 pub(crate) enum Task {
     /// What a caller submitted.
     Write(Write),
-    /// A commit that leaves nothing behind, to see whether it becomes durable.
+    /// An empty commit, which tests whether writes become durable.
     Probe,
 }
 
@@ -82,7 +82,7 @@ impl Queue {
         jobs.append(&mut lock(&self.inner).jobs);
     }
 
-    /// Takes no more writes; what is queued is still taken.
+    /// Refuses further writes. The writer still gets those that are already queued.
     pub(crate) fn close(&self) {
         lock(&self.inner).closed = true;
         self.wake.notify_one();

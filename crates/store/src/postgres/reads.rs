@@ -1,8 +1,7 @@
-//! Reading runs and rows of tables.
+//! Reads runs and the rows of key-value tables from PostgreSQL.
 //!
-//! Nothing is kept in memory: every answer is what the database holds. Unfinished runs are restored
-//! a page at a time, each page from where the last one ended, so that neither their number nor an
-//! outage in between matters.
+//! Nothing is cached: every answer is what the database holds. Unfinished runs are restored a page at a time, each page
+//! starting where the last one ended, so that neither their number nor an outage between pages matters.
 
 use std::sync::Arc;
 
@@ -18,7 +17,7 @@ use super::types::{Time, Uuid, big, from_text, status_of, to_text, unsigned};
 use super::{rows, shards, sql};
 use crate::{Encoded, Error, Fence, Row, RowQuery, RunImage, Summary, Table, Unfinished};
 
-/// The rows of a statement; tried again while the database is away.
+/// Runs a statement and returns its rows. Retries while the database is unreachable.
 pub(crate) async fn query(
     shared: &Shared,
     op: &'static str,
@@ -28,8 +27,8 @@ pub(crate) async fn query(
     query_planned(shared, op, statement, params, Planning::Kept).await
 }
 
-/// The rows of a statement, which is tried again while the database is away. `planning` says whether its query plan is
-/// kept or made anew.
+/// Runs a statement and returns its rows, retrying while the database is unreachable. `planning` says whether its query
+/// plan is cached or made anew.
 pub(super) async fn query_planned(
     shared: &Shared,
     op: &'static str,
@@ -78,8 +77,8 @@ pub(crate) async fn load(shared: &Shared, run: RunId) -> Result<Option<RunImage>
     }))
 }
 
-/// Joins rows `(.., after, seq, events)`, whose columns begin at `first`, to what they hold
-/// together. Leftovers, which lie within an earlier row, are passed over.
+/// Concatenates the events of journal rows `(.., after, seq, events)`, whose columns begin at index `first`. A leftover
+/// row, whose events an earlier row already covers, is skipped.
 pub(crate) fn chain(
     run: RunId,
     rows: &[tokio_postgres::Row],
@@ -176,7 +175,7 @@ pub(crate) async fn summary(shared: &Shared, run: RunId) -> Result<Option<Summar
     Ok(found.map(|(_, summary)| summary))
 }
 
-/// Keeps what a reader has found out: that these runs had no unknown outcome at these events.
+/// Records what a reader found: that each run had no unknown outcome as of the given event.
 pub(crate) async fn mark_certain(shared: &Shared, runs: &[(RunId, Seq)]) -> Result<(), Error> {
     let columns = runs.iter().map(|(run, seq)| (Uuid(*run), big(seq.0)));
     let (runs, seqs): (Vec<_>, Vec<_>) = columns.unzip();
@@ -193,7 +192,7 @@ pub(crate) async fn waits(shared: &Shared) -> Result<Vec<OpenWaits>, Error> {
         let Time(since) = row.try_get(2).map_err(unreadable)?;
         let mut kinds = OpenWaits::KINDS.into_iter();
         let count = u32::try_from(count).unwrap_or(u32::MAX);
-        // A kind that only a newer version knows is counted by its nodes.
+        // A kind of wait that only a newer version knows is skipped; the nodes of that version count it.
         all.extend(
             kinds
                 .find(|kind| kind.as_str() == name)
@@ -203,7 +202,7 @@ pub(crate) async fn waits(shared: &Shared) -> Result<Vec<OpenWaits>, Error> {
     Ok(OpenWaits::sum(all))
 }
 
-/// Where a restore has got to.
+/// A cursor over the unfinished runs that are being restored.
 pub(crate) struct Restore {
     pub(crate) shared: Arc<Shared>,
     shards: Vec<i16>,
@@ -212,7 +211,7 @@ pub(crate) struct Restore {
 }
 
 impl Restore {
-    /// Of the unfinished runs of these shards.
+    /// Starts a cursor over the unfinished runs of these shards.
     pub(crate) fn new(shared: Arc<Shared>, fences: &[Fence]) -> Self {
         Self {
             shared,
@@ -260,7 +259,7 @@ fn labels_of(text: &str) -> Result<Arc<Labels>, serde_json::Error> {
     Ok(Arc::new(labels.collect()))
 }
 
-/// What a write with an idempotency key has returned.
+/// The saved result of a write with this idempotency key.
 pub(crate) async fn receipt(
     shared: &Shared,
     table: &Table,

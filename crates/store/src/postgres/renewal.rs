@@ -1,6 +1,6 @@
-//! Renewing the lease when the node asks for it, on a connection that does nothing else.
+//! Renews the node's lease in PostgreSQL when the node asks for it, on a dedicated connection.
 //!
-//! Connecting takes many round trips, so it has no part in the time that a renewal gets.
+//! Connecting takes many round trips, so it does not count toward the timeout of a renewal.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::Error;
 use crate::metrics::{self, Trouble};
 use crane_system::boot_time;
 
-/// The connection for renewals, and the last one that was sent.
+/// The connection for renewals, and the commit number of the last renewal that was sent.
 #[derive(Default)]
 pub(crate) struct RenewalConn(Mutex<Option<Conn>>, std::sync::Mutex<Commit>);
 
@@ -62,7 +62,7 @@ pub(crate) async fn renew(shared: &Shared) -> Result<(), Error> {
     }
 }
 
-/// What became of one statement.
+/// The outcome of one renewal statement.
 enum Answer {
     Renewed {
         sent: Duration,
@@ -84,7 +84,8 @@ async fn ask(
         other => other.insert(connect(shared).await?),
     };
     let (sent, ttl) = (boot_time(), shared.lease.ttl());
-    // An idle node thereby notices a loss, which may include the writes of a node that has died with the server.
+    // Renewals are numbered too, so that even an idle node notices lost commits. The loss may include the writes of a
+    // node that died with the server.
     let commit = lock(&shared.renewal.1).advance();
     let me = super::types::big(generation.0);
     let params: Params<'_> = &[&me, &shards::millis(ttl), &commit.series, &commit.number];
@@ -110,7 +111,7 @@ async fn ask(
 
 async fn connect(shared: &Shared) -> Result<Conn, Problem> {
     let conn = shared.connector.connect_checked(Purpose::Renew).await?;
-    // It may be another server than before.
+    // The new connection may lead to another server, after a failover.
     within(shared.connector.patience(), shards::follow_timeline(&conn)).await?;
     Ok(conn)
 }

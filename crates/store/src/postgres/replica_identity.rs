@@ -1,7 +1,8 @@
-//! The replica identity of the tables that have no primary key.
+//! Sets `REPLICA IDENTITY FULL` on the tables that have no primary key, so that they work with logical replication.
 //!
-//! PostgreSQL refuses to update a published table without one, and so to note a failover or to mark a rewind. Older
-//! versions can ignore it. A running node can meet a schema without it too, in a dump or on a standby that lagged.
+//! PostgreSQL refuses to update a published table without a replica identity, which would keep Crane from recording a
+//! failover or a rewind. Older versions of Crane can ignore the setting. A running node can also meet a schema that
+//! lacks it, from a dump or on a standby that lagged.
 
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
@@ -10,8 +11,8 @@ use tokio_postgres::types::Type;
 use super::problem::Problem;
 use crate::Error;
 
-/// The tables that need an identity and lack it: each with its schema, and a publication that it has. Both have one
-/// row, so all their columns can be the identity.
+/// Selects the tables that need an identity and lack it, each with its schema and with a publication that includes it.
+/// Both keyless tables have one row, so all their columns can be the identity.
 const LACKING: &str = "SELECT format('%I.%I', n.nspname, c.relname),
         (SELECT min(pubname::text) FROM pg_publication JOIN pg_publication_tables t USING (pubname)
          WHERE t.schemaname = n.nspname AND t.tablename = c.relname AND (pubupdate OR pubdelete))
@@ -20,7 +21,8 @@ const LACKING: &str = "SELECT format('%I.%I', n.nspname, c.relname),
 
 const KEYLESS: [&str; 2] = ["timeline", "marker"];
 
-/// A dump holds its locks for long, and the new connections of all nodes would wait behind the change.
+/// A short lock timeout. A dump holds its locks for long, and the new connections of all nodes would queue behind a
+/// waiting `ALTER TABLE`.
 const BRIEFLY: &str = "SET LOCAL lock_timeout = '200ms'";
 
 /// Whether a statement may have failed for lack of an identity.
@@ -29,7 +31,8 @@ pub(super) fn may_be_missing(problem: &Problem) -> bool {
     matches!(problem, Problem::Refused { code, .. } if **code == *lacking.code())
 }
 
-/// Adds what the schema in the search path lacks. That may fail for a table that is not published, which works without.
+/// Adds the missing identities to the schema in the search path. A failure is tolerated for an unpublished table, which
+/// works without one.
 ///
 /// Each table has a transaction of its own, so that no lock is held while another is awaited.
 pub(super) async fn add_missing(client: &Client) -> Result<(), Problem> {

@@ -1,4 +1,7 @@
-//! Removes old runs, except for those that are [unchecked](crate::erasure::unchecked).
+//! Deletes runs that ended longer ago than the retention age. It keeps [unchecked](crate::erasure::unchecked) runs for
+//! longer: those that ended with an unknown outcome or with undos left, and that nobody has checked.
+//!
+//! A run is *in doubt* here if its row does not rule that out, so that its events and receipts must be read to decide.
 
 use crane_core::{RunId, Seq, Timestamp, limits};
 
@@ -9,10 +12,11 @@ use super::types::{Time, Uuid};
 use super::{erasure, payloads, reads, sql};
 use crate::erasure::unchecked::{Verdicts, is_unchecked};
 
-/// Removes some of the runs that ended before $1; of those that somebody is looking at (a run that
-/// is being reopened) none. One that is in doubt must have ended before $3, or be among $4 and $5. Answers how many.
+/// Deletes a batch of the runs that ended before $1, and returns how many. It skips locked runs, such as one that is
+/// being reopened. A run in doubt must have ended before $3, or be listed in $4 and $5.
 ///
-/// `OFFSET 0` makes it look up the row that spares each run, and never join the whole large table.
+/// `OFFSET 0` makes the planner look up the row that protects each run from deletion, instead of joining the whole
+/// large table.
 const RETIRE: &str = "WITH old AS (
         SELECT run_id FROM runs WHERE status >= 10 AND completed_at < $1
             AND (certain_seq = seq OR completed_at < $3
@@ -28,7 +32,8 @@ const RETIRE: &str = "WITH old AS (
     )
     DELETE FROM runs r USING old WHERE r.run_id = old.run_id";
 
-/// A page of the runs in doubt that ended before $1 and not before $3, behind the run $5 that was accepted at $4.
+/// Selects a page of the runs in doubt that ended before $1 and not before $3. The page starts after the run $5, which
+/// was accepted at $4.
 const IN_DOUBT: &str = "SELECT created_at, run_id, seq, (SELECT count(*) FROM receipts t WHERE t.run_id = r.run_id)
     FROM runs r WHERE certain_seq IS DISTINCT FROM seq AND status >= 10 AND completed_at < $1 AND completed_at >= $3
         AND created_at < $1 AND (created_at, run_id) > ($4, $5)
@@ -36,7 +41,7 @@ const IN_DOUBT: &str = "SELECT created_at, run_id, seq, (SELECT count(*) FROM re
 
 const RECEIPTS: &str = "SELECT key, value FROM receipts WHERE run_id = $1";
 
-/// Applies retention. `verdicts` are those of the last time, and are replaced.
+/// Applies retention. `verdicts` caches the runs that the previous pass decided to keep, and is replaced.
 pub(super) async fn retire(shared: &Shared, verdicts: &mut Verdicts) -> Result<(), Problem> {
     // The database's clock may be the wrong one, so the machine's must agree that a run is old.
     let machine = shared.store_clock.as_ref().map(|clock| clock.machine());
@@ -45,7 +50,7 @@ pub(super) async fn retire(shared: &Shared, verdicts: &mut Verdicts) -> Result<(
     let long_before = Time(before.0.before(limits::UNCHECKED_TIME));
     let mut last = (Time(Timestamp(0)), Uuid(RunId::from_bytes([0; 16])));
     let (mut spared, batch) = (Verdicts::new(), limits::RETIRE_BATCH);
-    // The runs in doubt that may go.
+    // The runs in doubt that may be deleted.
     let (mut runs, mut seqs) = (Vec::<Uuid>::new(), Vec::<i64>::new());
     loop {
         let loan = shared.pool.get(&shared.connector).await?;

@@ -1,8 +1,9 @@
-//! Noticing that the database was rewound, and marking it.
+//! Detects that the database was *rewound*, which means that it lost acknowledged commits, as after a restore. The
+//! rewind is recorded as a *mark*, so that runs do not blindly repeat at-most-once calls.
 //!
-//! An open store checks each new connection before it uses it. If one of its [commits](super::commits) is gone, the
-//! rewind is certain. If only the marker row has been through a dump, it is possible. The trigger `follow_rewind` ends
-//! all leases in the transaction of the mark.
+//! An open store checks each new connection before it uses it. If one of the store's [commits](super::commits) is gone,
+//! the rewind is certain. If the row in `marker` only shows that it was loaded from a dump, the rewind is possible. The
+//! trigger `follow_rewind` ends all leases in the transaction that writes the mark.
 
 use std::sync::Mutex;
 
@@ -23,15 +24,16 @@ use crate::rewinds::{KEY, encode, parse};
 use crate::tables::REWINDS;
 use crate::{Error, RowWrite, Table};
 
-/// Whether one of some commits ($1, $2) is lost, whether a certain mark is later than an incarnation ($3), and whether
-/// the marker was loaded from a dump.
+/// Selects three signs: whether any of the given commits ($1, $2) is lost, whether a certain rewind was marked after an
+/// incarnation ($3) joined, and whether the marker row was loaded from a dump.
 const SIGNS: &str =
     "SELECT EXISTS (SELECT FROM unnest($1, $2) mine (series, number) WHERE NOT EXISTS (
             SELECT FROM commits c WHERE c.series = mine.series AND c.number >= mine.number)),
         EXISTS (SELECT FROM migrations WHERE name = 'rewound' AND checksum > $3),
         (SELECT bool_and(xmin = written_in AND tableoid = relation) FROM marker) IS NOT TRUE";
 
-/// The time for a mark. There is none while a dump is loaded, which creates the triggers last.
+/// Selects the timestamp for a new mark. It returns no row while a dump is still being loaded, since a dump creates the
+/// triggers last.
 const TIME: &str = "SELECT greatest(clock_timestamp(), (SELECT max(created_at) FROM runs) + interval '1 microsecond') \
      FROM pg_trigger WHERE tgrelid = 'table_rows'::regclass AND tgname = 'follow_rewind'";
 
@@ -40,14 +42,15 @@ const HAS_MARKER: &str = "SELECT WHERE to_regclass('marker') IS NOT NULL";
 const INCOMPLETE: &str = "the schema is incomplete; if a dump is being loaded, wait for its end, \
      and if it is of an older version, stop all nodes and run `crane store rewound`";
 
-/// What a server shows.
+/// The signs of a rewind that a server shows.
 struct Signs {
     has_lost: bool,
-    /// The mark that it lacks, with its cause.
+    /// The rewind that still needs a mark, with its cause.
     unmarked: Option<(Extent, &'static str)>,
 }
 
-/// The marks of the store that `options` lead to, with that of a dump which no node has met yet. It writes nothing.
+/// Reads the rewind marks of the store that `options` lead to, including the mark due for a loaded dump that no node
+/// has seen yet. It writes nothing.
 ///
 /// # Errors
 /// As [`PostgresStore::open`](super::PostgresStore::open), and if the schema holds no store.
@@ -83,7 +86,8 @@ pub(crate) async fn check(conn: &Conn, confirmed: &Mutex<Confirmed>) -> Result<(
         Ok::<_, Problem>(())
     };
     checked.await.map_err(|problem| match problem {
-        // The node waits, since its end would be that of its knowledge.
+        // A table is missing. The node waits instead of stopping, since it would otherwise forget which commits were
+        // acknowledged.
         Problem::Refused { code, detail } if &*code == "42P01" => {
             Problem::Lost(format!("{detail}: {INCOMPLETE}").into())
         }

@@ -1,8 +1,8 @@
-//! Writes of rows.
+//! Turns writes to key-value tables into PostgreSQL statements, and decodes their outcomes.
 //!
-//! What must be exact among all nodes (fences, expectations, a key that counts once, the limits of a
-//! table) is decided by the function `row_writes` or `large_writes` in the database; what can be seen
-//! from a write alone is decided here.
+//! Checks that must be exact across nodes (shard ownership, expected values, idempotency keys and the limits of a
+//! table) are made by the database function `row_writes` or `large_writes`. Checks that need only the write itself are
+//! made here.
 
 use crane_core::{Epoch, ShardId, limits};
 use tokio_postgres::Row;
@@ -14,17 +14,17 @@ use super::{large, shards, sql};
 use crate::rows::{check_size, needs_upgrade};
 use crate::{Error, RowWrite};
 
-/// Stands for the shard of a table that all nodes share.
+/// The shard number stored for a table that all nodes share.
 const SHARED: i16 = -1;
 
-/// A write and what it gets.
+/// The index of a write in its group, and its result.
 pub(crate) type Outcome = (usize, Result<(), Error>);
 
-/// Writes of a group.
+/// The row writes of one group commit, divided into statements.
 pub(crate) struct Calls<'a> {
-    /// Writes that are refused for what they are; a repeat of one was refused before, too.
+    /// Writes that are invalid in themselves, so any earlier attempt at them was refused too.
     pub(crate) refused: Vec<Outcome>,
-    /// The others.
+    /// The statements that carry the valid writes.
     pub(crate) statements: Vec<Call<'a>>,
 }
 
@@ -58,7 +58,7 @@ impl<'a> Calls<'a> {
     }
 }
 
-/// One statement.
+/// The array parameters of one call of `row_writes` or `large_writes`.
 #[derive(Default)]
 pub(crate) struct Call<'a> {
     jobs: Vec<(usize, &'a RowWrite)>,
@@ -173,7 +173,7 @@ impl<'a> Call<'a> {
         self.epochs.iter().any(Option::is_some)
     }
 
-    /// What each write gets.
+    /// Decodes the statement's result into an outcome for each write.
     pub(crate) fn outcomes(&self, rows: &[Row]) -> Result<Vec<Outcome>, Problem> {
         let mut outcomes = Vec::with_capacity(self.jobs.len());
         for ((job, write), row) in self.jobs.iter().zip(rows) {
@@ -220,7 +220,7 @@ fn past(write: &RowWrite, what: &str, size: u64, limit: usize) -> Result<(), Err
     })
 }
 
-/// The row with this place among the expected ones, from 1, is another.
+/// The error for an expected row that has another value. `place` is its position among the expected rows, from 1.
 fn changed(write: &RowWrite, place: u64) -> Error {
     let place = usize::try_from(place).unwrap_or(usize::MAX);
     let key = write.expected.keys().nth(place.saturating_sub(1));

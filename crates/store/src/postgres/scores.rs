@@ -1,4 +1,4 @@
-//! The table of scores.
+//! Writes and reads the scores of runs, such as an evaluation's grades, in the table `run_scores`.
 
 use crane_core::RunId;
 use crane_core::score::Score;
@@ -15,8 +15,8 @@ use crate::scores::ByRun;
 const READ: &str = "SELECT run_id, name, value, comment, given_by, given_at, changes \
      FROM run_scores WHERE run_id = ANY ($1)";
 
-/// The lock keeps the run from being removed meanwhile. Statements that run at the same moment do not see each other's
-/// changes, so the limits of a run can be exceeded by as many.
+/// Sets a score if the run's number of score changes is still $2. The lock keeps the run from being deleted meanwhile.
+/// Concurrent statements do not see each other's changes, so each of them can exceed a run's limits by one.
 const PUT: &str =
     "INSERT INTO run_scores AS s (run_id, name, value, comment, given_by, given_at, changes)
     SELECT run_id, $3::text, $4::float8, $5::text, $6::text, $7::timestamptz, 1 FROM runs

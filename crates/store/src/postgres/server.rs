@@ -1,4 +1,5 @@
-//! Whether a server may be used: its version, its role, and whether its commits hang.
+//! Checks whether a new connection leads to a usable PostgreSQL server: a supported version, a primary, and no commits
+//! that hang.
 
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use super::connect::{Conn, Purpose};
 use super::problem::Problem;
 use crate::Error;
 
-/// The oldest version that is taken, as `server_version_num` counts.
+/// The oldest supported version, in the form of `server_version_num`.
 const OLDEST: i32 = 140_000;
 
 const SETTINGS: &str = "SELECT current_setting('server_version_num')::int, \
@@ -21,25 +22,25 @@ const SETTINGS: &str = "SELECT current_setting('server_version_num')::int, \
      extract(epoch FROM pg_postmaster_start_time())::text, \
      pg_backend_pid()";
 
-/// What a server has told a new connection.
+/// The facts that a server reported to a new connection.
 pub(crate) struct Met {
     /// The settings for durability that are off.
     pub(crate) off: Vec<String>,
-    /// When it has started.
+    /// When the server started.
     pub(crate) started: String,
     /// The id of the process that has answered.
     pub(crate) process: i32,
 }
 
-/// The commits of this store that have waited for a standby or for the disk for more than $1 seconds.
+/// Counts this store's commits that have waited for a standby or for the disk for more than $1 seconds.
 const BACKLOG: &str = "SELECT count(*) FROM pg_stat_activity \
      WHERE application_name = current_setting('application_name') AND wait_event ~* '^(SyncRep|WAL)' \
        AND query_start < clock_timestamp() - $1 * interval '1 second'";
 
-/// Refuses a connection that would only join those whose commits hang.
+/// Refuses a new connection while earlier commits hang, since its own commits would hang too.
 ///
-/// The server keeps such a backend although its connection was given up. Ending it is no remedy, since readers would
-/// then see a commit that the standby lacks.
+/// The server keeps a hanging backend even after Crane gives up its connection. Terminating the backend is no remedy,
+/// since readers would then see a commit that the standby lacks.
 pub(crate) async fn check_backlog(
     conn: &Conn,
     purpose: Purpose,
@@ -47,9 +48,9 @@ pub(crate) async fn check_backlog(
 ) -> Result<(), Problem> {
     let most = match purpose {
         Purpose::Write => 0,
-        // Most of their statements commit nothing.
+        // Most statements on these connections commit nothing, so some backlog is tolerated.
         Purpose::Read | Purpose::Describe => limits::STORE_WRITERS + limits::STORE_READERS,
-        // Renewals end with the lease.
+        // Renewals stop when the lease ends, so they cannot pile up.
         Purpose::Renew => return Ok(()),
     };
     let seconds = lease.as_secs_f64();

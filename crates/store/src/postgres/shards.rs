@@ -1,10 +1,10 @@
-//! Joining, taking shards over, handing them on.
+//! Shard ownership in PostgreSQL: taking a lease (*joining*), taking over shards, and handing them to another node. An
+//! *incarnation* is one lease of a node, and a shard's *epoch* rises whenever its owner changes.
 //!
-//! A takeover has an order: first the old incarnation is declared dead, under the lock of its row
-//! and only if its lease has run out, so that it cannot renew any more; then the epochs of its
-//! shards are raised, which waits for appends in progress; only then is the journal read.
-//! Each is a statement of its own: a node that dies between them leaves nothing that the next one
-//! could not do again.
+//! A takeover has a fixed order. First, the old incarnation is declared dead, under the lock of its row and only if its
+//! lease has expired, so that it cannot renew any more. Then the epochs of its shards are raised, which waits for
+//! appends in progress. Only then is the journal read. Each of these is a separate statement, and if a node dies
+//! between them, the next node can repeat them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub(crate) fn millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// The lease that is held, or a new one.
+/// Returns the lease that this node holds, or takes a new one.
 pub(crate) async fn join(shared: &Shared) -> Result<Owner, Error> {
     shared.still_open()?;
     shared.lease.lose_if_over("no renewal was answered");
@@ -53,7 +53,7 @@ pub(crate) async fn join(shared: &Shared) -> Result<Owner, Error> {
         if let Some((generation, sent)) = retries.judge(result.await).await? {
             lock(&shared.connector.confirmed).incarnation = big(generation.0);
             let owner = shared.lease.granted(generation, sent);
-            // It has just written something.
+            // Joining was a successful write, so any outage is over.
             shared.outage.end();
             tracing::info!(node = %owner.node, %generation, place = %shared.connector.place, "joined");
             return Ok(owner);
@@ -65,8 +65,8 @@ fn no_row(what: &str) -> Problem {
     Problem::Lost(format!("the database answered nothing to {what}").into())
 }
 
-/// After a failover the epochs may be older than they were, and be given out twice: all are raised
-/// far beyond, and every lease is ended.
+/// Detects a failover by a change of the server's timeline. The new server may have older epochs, which could be given
+/// out twice, so all epochs are raised by a large step and every lease is ended.
 pub(crate) async fn follow_timeline(conn: &Conn) -> Result<(), Problem> {
     let Some(timeline) = timeline(conn).await? else {
         return Ok(());
@@ -153,7 +153,8 @@ async fn take(
         .query(sql::OWNERS, &[&wanted, &me, &owner.node.as_str(), &ttl])
         .await?;
     if rows.is_empty() {
-        // A node is awaited, and the caller asks again at once.
+        // After a failover, no shard is available until the other nodes have had time to return. Pause, since the
+        // caller asks again at once.
         tokio::time::sleep(limits::STORE_PAUSE).await;
     }
     let candidates = candidates(&rows)?;
@@ -198,7 +199,7 @@ fn candidates(rows: &[Row]) -> Result<Candidates, Problem> {
     Ok(found)
 }
 
-/// Gives shards back to nobody.
+/// Releases shards, so that they have no owner.
 pub(crate) async fn release(shared: &Shared, held: &[Fence]) -> Result<(), Error> {
     let moved = hand_over(shared, "release", held, None).await?;
     tracing::debug!(shards = moved.len(), "released");
@@ -213,7 +214,7 @@ pub(crate) async fn hand_over(
     heir: Option<Generation>,
 ) -> Result<Vec<Fence>, Error> {
     let Some(me) = shared.incarnation() else {
-        // What it held is lost already.
+        // Without a lease, this node has already lost its shards.
         return Ok(Vec::new());
     };
     let (shards, epochs): (Vec<i16>, Vec<i64>) = held
@@ -238,7 +239,7 @@ pub(crate) async fn hand_over(
     }
 }
 
-/// Gives everything back, the lease with it. Tried once: what is not given back runs out.
+/// Releases all shards and the lease. It is tried only once, since a lease that is not released expires anyway.
 pub(crate) async fn leave(shared: &Shared) {
     let Some(owner) = shared.lease.give_back() else {
         return;
@@ -258,8 +259,8 @@ pub(crate) async fn leave(shared: &Shared) {
     }
 }
 
-/// Declares an incarnation dead; on the ground that its lease has run out only if it has, which is
-/// looked at when its row is locked.
+/// Declares an incarnation dead. If the reason (`ground`) is an expired lease, the expiry is verified under the lock of
+/// its row.
 pub(crate) async fn declare_dead(
     shared: &Shared,
     which: Generation,
@@ -295,14 +296,14 @@ pub(crate) async fn identity(shared: &Shared) -> Result<String, Error> {
     Ok(format!("{made:x}"))
 }
 
-/// The whole table.
+/// Reads the owners of all shards and the leases of all nodes.
 pub(crate) async fn table(shared: &Shared) -> Result<ShardTable, Error> {
     let mut retries = shared.retries("table");
     loop {
         let result = async {
             let loan = shared.pool.get(&shared.connector).await?;
             let conn = loan.conn()?;
-            // Shards first: the owner of each then has a row in what is read next.
+            // Read the shards first, so that each owner has a row among the nodes that are read next.
             let shards = conn.query(sql::SHARDS, &[]).await?;
             let nodes = conn.query(sql::NODES, &[]).await?;
             read_table(&shards, &nodes)

@@ -1,4 +1,5 @@
-//! What the parts of an open store share.
+//! The state that the tasks of an open PostgreSQL store share, and their helpers for retries and for tracking an
+//! outage.
 
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex};
@@ -29,7 +30,7 @@ pub(crate) struct Shared {
     pub(crate) lease: Lease,
     pub(crate) renewal: RenewalConn,
     pub(crate) pool: Pool,
-    /// One connection that finds runs only by their ids.
+    /// The historian's one connection for describing ended runs. It looks up runs only by id.
     pub(crate) describing: Pool,
     pub(crate) jobs: Jobs,
     pub(crate) chunks: Chunks,
@@ -45,7 +46,7 @@ pub(crate) struct Shared {
     pub(crate) failover: FailoverWatch,
     /// Whether all nodes were found to have the large table.
     pub(crate) is_upgraded: AtomicBool,
-    /// The second since the boot in which all nodes were last found to keep additions.
+    /// When all nodes were last found to support additions, in seconds since boot.
     pub(crate) additions_kept_at: AtomicU64,
 }
 
@@ -81,7 +82,7 @@ impl Shared {
         Err(self.stopped())
     }
 
-    /// How long an operation keeps trying while the database is away.
+    /// Starts the retries of an operation, which last for one lease period while the database is unreachable.
     pub(crate) fn retries(&self, op: &'static str) -> Retries {
         Retries {
             op,
@@ -95,7 +96,7 @@ impl Shared {
 pub(crate) struct Delays(backon::ExponentialBackoff);
 
 impl Delays {
-    /// From [`limits::STORE_PAUSE`] on, never longer than a fraction of a lease.
+    /// Delays start at [`limits::STORE_PAUSE`], and never exceed a fraction of the lease period.
     pub(crate) fn new(ttl: Duration) -> Self {
         let longest = (ttl / 8).clamp(limits::STORE_PAUSE, limits::STORE_PAUSE_MAX);
         let builder = ExponentialBuilder::new()
@@ -112,7 +113,7 @@ impl Delays {
     }
 }
 
-/// Tries of one operation, until a lease would have run out.
+/// The retry state of one operation, which gives up after one lease period.
 pub(crate) struct Retries {
     op: &'static str,
     until: Duration,
@@ -141,7 +142,7 @@ impl Retries {
     }
 }
 
-/// Since when writes do not get through, and why.
+/// The start and the cause of the current outage, during which writes fail to reach the database.
 #[derive(Default)]
 pub(crate) struct Outage(Mutex<Option<(Duration, Arc<str>)>>);
 
@@ -164,7 +165,7 @@ impl Outage {
         }
     }
 
-    /// Why there is one, if it has lasted for `least`.
+    /// The cause of the current outage, if it has lasted at least `least`.
     pub(crate) fn lasting(&self, least: Duration) -> Option<Arc<str>> {
         let outage = lock(&self.0);
         let (since, detail) = outage.as_ref()?;

@@ -1,16 +1,18 @@
-//! The statements of the store, but for those of lists.
+//! The SQL statements of the PostgreSQL store, except for those that list runs. An *incarnation* is one lease of a
+//! node, and a shard's *epoch* rises whenever its owner changes.
 //!
-//! All of them run in READ COMMITTED and in transactions of their own. What they rely on: a
-//! statement that had to wait for a row looks at that row, and only at it, as it is then (PostgreSQL
-//! 15, 13.2.1), so a condition that must hold *after* the wait is one on the locked row itself.
+//! Each statement runs in READ COMMITTED, in its own transaction. A statement that had to wait for a row lock sees the
+//! new version of that row, but of no other row (PostgreSQL 15, 13.2.1). So a condition that must hold *after* the wait
+//! has to be a condition on the locked row itself.
 
-/// An append in two forms, which insert the same events. PostgreSQL sets up each part of a statement every time, even
-/// one that it then skips, and that costs more than ten rows do.
+/// The append statement in two forms, which insert the same events. The brief form exists because PostgreSQL sets up
+/// every part of a statement each time, even a part that it skips, and that costs more than ten rows do.
 pub(crate) struct AppendSql {
     /// Takes no payloads, and answers only with the runs whose rows it has inserted.
     pub(crate) brief: &'static str,
-    /// Also inserts the payloads and references of the rows that it inserts. Answers for each row, in order: owned,
-    /// last event stored before, inserted, stored already with the same bytes, the shard's epoch.
+    /// Also inserts the payloads and references of the inserted rows. For each row, in order, it returns: whether this
+    /// node owns the shard, the last event stored before, whether the row was inserted, whether it was already stored
+    /// with the same bytes, and the shard's epoch.
     pub(crate) full: &'static str,
 }
 
@@ -37,7 +39,7 @@ macro_rules! append {
     };
 }
 
-/// Appends one batch of rows, at most one of a run.
+/// Appends one batch of journal rows, with at most one row per run. The statement has these parts:
 ///
 /// * `fence` locks the rows of the shards that this incarnation still owns in the epochs named. A
 ///   takeover changes these rows, so that it waits for this statement, or this one for it; in the
@@ -60,7 +62,7 @@ pub(crate) const APPEND: AppendSql = append!(
     ),"
 );
 
-/// The negative control of the tests: [`APPEND`] that believes every epoch.
+/// The negative control of the tests: [`APPEND`] without the check of epochs.
 #[cfg(any(test, debug_assertions))]
 pub(crate) const APPEND_UNFENCED: AppendSql = append!(
     "fence AS MATERIALIZED (
@@ -75,7 +77,8 @@ pub(crate) const UPLOAD: &str = concat!(
     "SELECT epoch FROM fence"
 );
 
-/// Ends what a run ($1) has uploaded in an epoch ($2): from now on only its events keep a payload.
+/// Ends the uploads that a run ($1) made in an epoch ($2). From then on, only the run's events keep a payload from
+/// being deleted.
 pub(crate) const END_UPLOAD: &str =
     "UPDATE payload_references SET upload_epoch = NULL WHERE run_id = $1 AND upload_epoch = $2";
 
@@ -96,14 +99,14 @@ pub(crate) const HEAD: &str =
 pub(crate) const RANGE: &str = "SELECT after, seq, events FROM journal \
      WHERE run_id = $1 AND seq > $2 AND after < $3 ORDER BY after";
 
-/// Something that a commit makes durable and nobody ever sees.
+/// A write that changes no table but needs a durable commit, to test the server.
 pub(crate) const PROBE: &str = "SELECT pg_logical_emit_message(true, 'crane', '')::text";
 
 /// Writes of rows; see the migration.
 pub(crate) const ROW_WRITES: &str = "SELECT outcome, size, (SELECT note_commit($18, $19)) FROM row_writes(\
      $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17)";
 
-/// What a write with an idempotency key has returned.
+/// The saved result of a write with an idempotency key.
 pub(crate) const RECEIPT: &str =
     "SELECT value FROM receipts WHERE name = $1 AND shard = $2 AND key = $3";
 
@@ -111,8 +114,7 @@ pub(crate) const RECEIPT: &str =
 pub(crate) const ROW: &str =
     "SELECT value FROM table_rows WHERE name = $1 AND shard = $2 AND key = $3";
 
-/// The rows of the tables that some shards ($2) have under one name, from a key ($3) on and behind
-/// ($4, $5), at most $6.
+/// At most $6 rows of the table $1 in the shards $2, whose keys have the prefix $3, after the cursor ($4, $5).
 pub(crate) const ROWS: &str = "SELECT shard, key, value FROM table_rows \
      WHERE name = $1 AND shard = ANY ($2) AND key >= $3 AND starts_with(key, $3) \
        AND (shard, key) > ($4, $5) \
@@ -154,7 +156,8 @@ pub(crate) const UNFINISHED: &str = summaries!(
     "ORDER BY r.created_at, r.run_id"
 );
 
-/// Ends the doubt about runs ($1) whose rows have not changed behind an event ($2). It waits for no append.
+/// Marks runs ($1) as having no call with an unknown outcome, unless their rows changed after the given events ($2). It
+/// skips locked rows, so it waits for no append.
 pub(crate) const MARK_CERTAIN: &str = "UPDATE runs SET certain_seq = seq WHERE run_id IN ( \
      SELECT r.run_id FROM runs r JOIN unnest($1::uuid[], $2::bigint[]) x (run_id, seq) USING (run_id) \
      WHERE r.seq <= x.seq FOR UPDATE OF r SKIP LOCKED)";
@@ -178,8 +181,8 @@ pub(crate) const UNFINISHED_COUNTS: &str = r#"SELECT status, count(*) FROM runs
 pub(crate) const TIMELINE: &str =
     "SELECT ('x' || substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8))::bit(32)::bigint";
 
-/// Raises all epochs and ends all leases when the server's timeline ($1) is another than it was. The nodes get time
-/// to give up a silent server and to check this one.
+/// Raises all epochs and ends all leases if the server's timeline ($1) has changed, which means a failover. The nodes
+/// then get time to give up the silent old server and to check this one.
 pub(crate) const FOLLOW_TIMELINE: &str = "WITH moved AS (
         UPDATE timeline t SET id = $1 FROM (SELECT id FROM timeline) before
         WHERE t.id <> $1 RETURNING before.id
@@ -205,7 +208,8 @@ pub(crate) const KEEPS_ADDITIONS: &str = "SELECT NOT EXISTS (SELECT FROM nodes \
 pub(crate) const FORGET_NODES: &str = "DELETE FROM nodes n WHERE n.lease_until < clock_timestamp() - interval '1 day' \
      AND NOT EXISTS (SELECT FROM shards s WHERE s.incarnation = n.incarnation)";
 
-/// Keeps only the last commit of each series, for which its node may ask after any time.
+/// Keeps only the last commit number of each series. That one must stay, since its node may look for it at any later
+/// time.
 pub(crate) const FORGET_COMMITS: &str = "DELETE FROM commits WHERE ctid = ANY (ARRAY( \
      SELECT ctid FROM commits c WHERE number < (SELECT max(number) FROM commits WHERE series = c.series) \
      FOR UPDATE SKIP LOCKED))";
@@ -214,12 +218,12 @@ pub(crate) const FORGET_COMMITS: &str = "DELETE FROM commits WHERE ctid = ANY (A
 pub(crate) const RENEW: &str = "UPDATE nodes SET lease_until = clock_timestamp() + $2::bigint * interval '1 millisecond' \
      WHERE incarnation = $1 AND NOT dead AND lease_until > clock_timestamp() RETURNING note_commit($3, $4)";
 
-/// For each shard of $1: epoch; whether nobody owns it, or we ($2) do; whether the lease of its
-/// owner has run out and it may be declared dead. That goes at once for an earlier start of the
-/// same node ($3); others must wait until we have been a member for as long as a lease ($4): after
-/// an outage all leases have run out, and the first to return must not take everything.
+/// For each shard of $1: its epoch; whether it is unowned or ours ($2); and whether its owner's lease has expired and
+/// the owner may be declared dead. An earlier start of the same node ($3) may be declared dead at once. For other
+/// owners, we must have been a member for one lease period ($4): after an outage all leases have expired, and the first
+/// node to return must not take every shard.
 ///
-/// It has no rows while a node is awaited after a failover.
+/// It returns no rows while a node is still awaited after a failover.
 pub(crate) const OWNERS: &str = "SELECT s.shard, s.epoch, \
             coalesce(n.dead, true) OR s.incarnation = $2 AS free, \
             coalesce(NOT n.dead AND n.lease_until <= clock_timestamp() AND ( \
@@ -242,7 +246,7 @@ pub(crate) const DECLARE_DEAD: &str = "UPDATE nodes SET dead = true WHERE incarn
 pub(crate) const IS_DEAD: &str =
     "SELECT coalesce((SELECT dead FROM nodes WHERE incarnation = $1), true)";
 
-/// Takes shards ($1) that have still the epochs ($2) seen and no living owner but us ($3).
+/// Takes the shards ($1) that still have the epochs seen earlier ($2), and no living owner other than us ($3).
 pub(crate) const TAKE: &str = "WITH target AS (
         SELECT s.shard FROM shards s
         JOIN unnest($1::smallint[], $2::bigint[]) w (shard, epoch)
@@ -255,7 +259,8 @@ pub(crate) const TAKE: &str = "WITH target AS (
     UPDATE shards s SET epoch = s.epoch + 1, incarnation = $3
     FROM target t WHERE s.shard = t.shard RETURNING s.shard, s.epoch";
 
-/// Ends the connections of dead nodes, but none whose commit the standby lacks: readers would see it.
+/// Terminates the connections of dead nodes. It spares those that wait for the standby, since readers would then see a
+/// commit that the standby lacks.
 pub(crate) const END_CONNECTIONS: &str = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity \
      WHERE application_name = ANY ($1) AND pid <> pg_backend_pid() AND wait_event IS DISTINCT FROM 'SyncRep'";
 
@@ -285,7 +290,7 @@ pub(crate) const RELEASE_ALL: &str = "WITH target AS (
 /// Ends a lease.
 pub(crate) const LEAVE: &str = "DELETE FROM nodes WHERE incarnation = $1";
 
-/// When the schema was made, in microseconds since 1970: no two have that in common.
+/// The schema's creation time in microseconds since 1970, which serves as its unique id.
 pub(crate) const IDENTITY: &str =
     "SELECT (extract(epoch FROM applied_at) * 1000000)::bigint FROM migrations WHERE version = 1";
 
@@ -317,7 +322,7 @@ pub(crate) const MERGE: &str = "WITH first AS (
                          incarnation = part.incarnation
     FROM first, part WHERE j.run_id = $1 AND j.after = first.after";
 
-/// Ended runs of some shards that SQL cannot read yet.
+/// Ended runs of some shards that have no history for the SQL views yet.
 pub(crate) const UNDESCRIBED: &str = "SELECT run_id FROM runs \
      WHERE status >= 10 AND history IS NULL AND shard = ANY ($1) LIMIT $2";
 
@@ -327,7 +332,8 @@ pub(crate) const EVENTS: &str = "SELECT r.run_id, j.after, j.seq, j.events \
      FROM runs r JOIN journal j ON j.run_id = r.run_id \
      WHERE r.run_id = ANY ($1) AND r.status + 0 >= 10 ORDER BY r.run_id, j.after";
 
-/// Writes what SQL can read of runs ($1) that are still where they were ($2) when it was made.
+/// Writes the histories of runs ($1) for the SQL views, unless a run has moved past the event ($2) at which its history
+/// was made.
 pub(crate) const DESCRIBE: &str = "UPDATE runs r SET history = x.history::jsonb \
      FROM unnest($1::uuid[], $2::bigint[], $3::text[]) x (run_id, seq, history) \
      WHERE r.run_id = x.run_id AND r.status + 0 >= 10 AND r.seq = x.seq";
@@ -346,8 +352,8 @@ pub(crate) const PAYLOAD_RUNS: &str =
 pub(crate) const ORPHANS: &str = "SELECT DISTINCT j.run_id FROM journal j \
      WHERE NOT EXISTS (SELECT FROM runs r WHERE r.run_id = j.run_id) LIMIT 100";
 
-/// Rows that are there twice although their key forbids it: the index of a key may be
-/// damaged, so that the tables themselves are read.
+/// Disables index scans for the search for duplicate keys. The index of a key may be damaged, so the tables themselves
+/// must be read.
 pub(crate) const WITHOUT_INDEXES: &str = "SET LOCAL enable_indexscan = off; \
      SET LOCAL enable_indexonlyscan = off; SET LOCAL enable_bitmapscan = off";
 

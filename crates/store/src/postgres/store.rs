@@ -1,4 +1,4 @@
-//! `PostgresStore`: opening, its threads, closing.
+//! Opens and closes `PostgresStore`, starts its background tasks on its own threads, and queues writes for its writers.
 
 mod traits;
 
@@ -29,7 +29,7 @@ use crate::leases::Lease;
 use crate::metrics::Metrics;
 use crate::{Ack, Error, Write};
 
-/// Threads of a store: so that a renewal does not wait while another one works.
+/// The store has two threads, so that a lease renewal need not wait while the other thread is busy.
 const THREADS: usize = 2;
 
 /// The store of a cluster: a handle to its writers, its historian and its connections.
@@ -38,7 +38,7 @@ pub struct PostgresStore {
     queues: Vec<Arc<Queue>>,
     lanes: Arc<Lanes>,
     engine: Engine,
-    /// Writers and historian, until they were waited for.
+    /// The tasks of the writers and the historian, until closing has joined them.
     workers: Mutex<Vec<JoinHandle<()>>>,
 }
 
@@ -48,7 +48,7 @@ impl PostgresStore {
     /// # Errors
     /// [`Error::Unsuitable`] with what to do about it, [`Error::Unavailable`] when the database was
     /// not reached for as long as a lease lives.
-    // By value: who opens a store has no further use for its options.
+    // Taken by value, since the caller has no further use for the options.
     #[allow(clippy::needless_pass_by_value)]
     pub fn open(options: Options) -> BoxFuture<'static, Result<Self, Error>> {
         Box::pin(async move {
@@ -108,7 +108,7 @@ impl PostgresStore {
         }
         let historian = historian::run(Arc::clone(&self.shared));
         workers.push(supervised(engine, &self.shared, "the historian", historian));
-        // It holds nothing that has to be finished, so closing does not wait for it.
+        // These tasks have nothing to finish, so closing does not wait for them.
         let watch = failover::watch(Arc::clone(&self.shared));
         drop(supervised(
             engine,
@@ -139,7 +139,7 @@ impl PostgresStore {
     fn write(&self, write: Write, ack: Ack) {
         let shard = match &write {
             Write::Append(append) => append.run.shard().0,
-            // Behind what the owner of its shard, or its run, has written.
+            // Use the fence's shard, so that the write is ordered after the earlier writes of that shard and its runs.
             Write::Rows(write) => write.fence.map_or(0, |fence| fence.shard.0),
         };
         let task = Task::Write(write);
@@ -152,8 +152,8 @@ impl PostgresStore {
         self.queue(queue, task, ack);
     }
 
-    /// Queues a task. When the store is closed, the answer comes from elsewhere: callers may hold
-    /// locks here.
+    /// Queues a task. If the store is closed, the error is delivered from another task, because the caller may hold
+    /// locks.
     fn queue(&self, queue: &Queue, task: Task, ack: Ack) {
         let waiter = Waiter::new(ack);
         if let Some(job) = queue.push(Job { task, waiter }) {
@@ -166,7 +166,7 @@ impl PostgresStore {
         }
     }
 
-    /// What is queued is written; then the historian finishes; then the lease is given back.
+    /// Writes what is queued, lets the historian finish, and then releases the lease.
     async fn finish(&self) {
         for queue in &self.queues {
             queue.close();
@@ -183,7 +183,7 @@ impl PostgresStore {
             renewal::close(&shared).await;
             Ok(())
         });
-        // An engine that is gone has nothing to give back.
+        // If the store's threads are already gone, nothing can be released.
         let _ = left.await;
         self.shared.pool.close();
         self.shared.describing.close();
@@ -197,7 +197,7 @@ async fn make_ready(shared: &Shared) -> Result<(), Error> {
     loop {
         let result = async {
             migrate::migrate(&shared.connector, MIGRATIONS.len()).await?;
-            // The checks that migrating does not make.
+            // A pooled connection gets the checks that the migration's connection skips.
             let loan = shared.pool.get(&shared.connector).await?;
             // Nothing is written or removed before the store's clock is known.
             failover::look(shared, loan.conn()?).await
@@ -245,7 +245,7 @@ impl Drop for PostgresStore {
         for queue in &self.queues {
             queue.close();
         }
-        // Not closed before: as a crash would leave it. The lease runs out.
+        // A store that is dropped without being closed ends as in a crash: its lease simply expires.
         self.shared.lifecycle.close();
     }
 }

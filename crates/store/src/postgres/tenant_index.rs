@@ -1,6 +1,8 @@
-//! The index of runs by tenant and time, through which a tenant's page costs the same among any number of runs.
+//! Builds the index of runs by tenant and time, which makes listing one tenant's runs equally fast however many runs
+//! there are.
 //!
-//! Only a database with tenants has it. It is built beside the running nodes, and lists are right without it.
+//! Only a database with tenants has the index. It is built concurrently while the nodes run, and lists are correct
+//! without it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,9 +13,9 @@ use super::types::to_text;
 
 /// Key of the advisory lock: `tenant` as a number.
 const LOCK: i64 = 0x7465_6e61_6e74;
-/// Pause before another attempt, and between two looks at the build of another node.
+/// The pause before a retry, and between checks while another node builds the index.
 const PAUSE: Duration = Duration::from_secs(60);
-/// The size of the table of runs from which on the planner is told about a new index's values.
+/// The size of the table `runs` from which it is analyzed after the index is built.
 const ANALYZED_BYTES: i64 = 512 * 1024;
 
 /// The index for one label.
@@ -33,7 +35,7 @@ impl TenantIndex {
         }
     }
 
-    /// Builds it unless it is there. Returns false if another node is at work.
+    /// Builds the index unless it exists. Returns false if another node is building it.
     pub(super) async fn build(&self, shared: &Shared) -> Result<bool, Problem> {
         let conn = shared.connector.connect_bare().await?;
         let (client, schema) = (&conn.client, shared.connector.schema());
@@ -41,7 +43,8 @@ impl TenantIndex {
             "runs_by_tenant_{:08x}",
             crc32c::crc32c(self.label.as_bytes())
         );
-        // The lock ends with the connection. Waiting for it would be a transaction that the build waits for in turn.
+        // The lock ends with the connection. Do not wait for it: the other node's build would in turn wait for the
+        // waiting transaction.
         let is_mine = client.query_one("SELECT pg_try_advisory_lock($1)", &[&LOCK]);
         if !is_mine.await?.try_get::<_, bool>(0)? {
             return Ok(false);
@@ -81,7 +84,7 @@ impl TenantIndex {
     }
 }
 
-/// Sees to the index of a store that has tenants.
+/// Keeps trying to build the index until it exists, if the store has tenants.
 pub(super) async fn keep(shared: Arc<Shared>) {
     while let Some(index) = &shared.tenant_index {
         match index.build(&shared).await {

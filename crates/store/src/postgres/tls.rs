@@ -36,7 +36,8 @@ pub(crate) struct TlsOptions {
     pub(crate) cert: Option<PathBuf>,
     /// Its key, unless that is in the same file.
     pub(crate) key: Option<PathBuf>,
-    /// Whether a certificate of `ca` must name the host. One of a public authority always must: anybody can get one.
+    /// Whether a certificate issued by `ca` must name the host. A certificate from a public authority always must,
+    /// since anybody can get one.
     pub(crate) checks_name: bool,
     /// Whether the handshake names the host (SNI).
     pub(crate) sends_name: bool,
@@ -79,13 +80,13 @@ impl Tls {
             None => builder.with_no_client_auth(),
         };
         config.enable_sni = options.sends_name;
-        // Wanted by servers that are spoken to in TLS from the first byte.
+        // Servers require ALPN for direct TLS, where the handshake starts with the first byte.
         config.alpn_protocols = vec![b"postgresql".to_vec()];
         Ok(Self(TlsConnector::from(Arc::new(config))))
     }
 }
 
-/// Everything of one kind in a PEM file; `what` is its plural.
+/// Reads all items of one type from a PEM file. `what` names them in the plural, for errors.
 fn read_all<T: PemObject>(what: &str, path: &Path) -> Result<Vec<T>, Error> {
     let pem = std::fs::read(path).and_then(crane_core::text::to_utf8);
     let pem = pem.map_err(|error| unreadable(what, path, error))?;
@@ -100,7 +101,7 @@ fn unreadable(what: &str, path: &Path, detail: impl Display) -> Error {
     Error::Unsuitable(format!("cannot read {what} from {}: {detail}", path.display()).into())
 }
 
-/// Adds what to do to the error of a handshake.
+/// Adds advice for the operator to a handshake error.
 fn with_advice(error: io::Error) -> io::Error {
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
     let Some(rustls::Error::InvalidCertificate(cause)) = cause else {

@@ -1,4 +1,4 @@
-//! How ids, times, statuses and texts look to the database.
+//! Converts ids, times, statuses and text between Crane's types and PostgreSQL's.
 
 use std::borrow::Cow;
 use std::error::Error as StdError;
@@ -77,7 +77,7 @@ impl ToSql for Interval {
     to_sql_checked!();
 }
 
-/// First status of a run that has ended; the partial indexes of the schema know it.
+/// The lowest status number of an ended run. The schema's partial indexes depend on this value.
 const ENDED: i16 = 10;
 
 /// A status as a number.
@@ -99,8 +99,8 @@ pub(crate) fn status_of(number: i16) -> Option<RunStatus> {
         .find(|status| status_number(*status) == number)
 }
 
-/// Text that the database takes: its `text` cannot hold a zero byte, so that one is written as
-/// U+0001 and `0`, and U+0001 as U+0001 and `1`.
+/// Escapes text for PostgreSQL, whose `text` cannot hold a zero byte. A zero byte is written as U+0001 and `0`, and
+/// U+0001 as U+0001 and `1`.
 pub(crate) fn to_text(text: &str) -> Cow<'_, str> {
     if !text.contains(['\0', '\u{1}']) {
         return Cow::Borrowed(text);
@@ -116,7 +116,7 @@ pub(crate) fn to_text(text: &str) -> Cow<'_, str> {
     Cow::Owned(out)
 }
 
-/// What [`to_text`] was given.
+/// Reverses [`to_text`].
 pub(crate) fn from_text(text: &str) -> String {
     if !text.contains('\u{1}') {
         return text.to_owned();

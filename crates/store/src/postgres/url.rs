@@ -1,7 +1,8 @@
-//! The connection string of a database, with the options of libpq.
+//! Parses a PostgreSQL connection string, with the options of libpq.
 //!
-//! `syntax` makes one list of options of both forms. Here each option is given to tokio-postgres, kept for TLS,
-//! ignored because it changes nothing for Crane, or refused because Crane cannot do what it demands.
+//! `syntax` turns either form, URL or `key=value`, into a list of options. Here each option is passed to
+//! tokio-postgres, kept for TLS, ignored because it changes nothing for Crane, or refused because Crane cannot do what
+//! it demands.
 
 pub(super) mod passfile;
 mod syntax;
@@ -54,7 +55,8 @@ const OWN: &[&str] = &[
     "target_session_attrs",
     "tcp_user_timeout",
 ];
-/// Options without an effect: Crane speaks UTF-8, names its connections, and times their probes by its lease.
+/// Options that have no effect: Crane always uses UTF-8, names its own connections, and derives their keepalive probes
+/// from its lease.
 const IGNORED: &[&str] = &[
     "client_encoding",
     "fallback_application_name",
@@ -80,11 +82,11 @@ pub(crate) struct Target {
     pub(crate) config: Config,
     /// How to connect to each of the hosts alone.
     pub(crate) hosts: Vec<Config>,
-    /// The mode of a second attempt, if the server or its certificate does not suit that of `config`.
+    /// The TLS mode of a second attempt, if the server or its certificate does not suit the mode in `config`.
     pub(crate) fallback: Option<SslMode>,
     /// Its options for TLS.
     pub(crate) tls: TlsOptions,
-    /// The file with the password, if it has none of its own.
+    /// The password file, if the connection string has no password.
     pub(crate) passfile: Option<PathBuf>,
 }
 
@@ -106,7 +108,7 @@ fn is_option(key: &str) -> bool {
     [PASSED, OWN, IGNORED].iter().any(is_listed)
 }
 
-/// The options that have a value. Of a repeated one the last counts, but hosts and their ports add up.
+/// The options that have a value. If an option is repeated, the last value counts, but hosts and ports accumulate.
 #[derive(Clone)]
 struct Given {
     values: BTreeMap<String, String>,
@@ -293,7 +295,7 @@ impl Given {
     }
 }
 
-/// Where it leads, for messages: user, host and database, never the password.
+/// Describes the connection for messages: user, host and database, but never the password.
 pub(crate) fn describe(config: &Config) -> String {
     let user = config.get_user().unwrap_or("(default user)");
     let database = config.get_dbname().unwrap_or(user);

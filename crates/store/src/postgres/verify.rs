@@ -31,7 +31,7 @@ use crate::format1::Converter;
 use crate::named::{NamedPayload, NamedPayloads};
 use crate::{Error, codec};
 
-/// A row if the schema has chunks.
+/// Returns a row if the schema supports payload chunks.
 const HAS_CHUNKS: &str = "SELECT 1 WHERE to_regclass('whole_blocks') IS NOT NULL";
 
 /// Verifies the store that `options` lead to.
@@ -150,7 +150,7 @@ struct RunCheck {
     shard: i16,
     status: i16,
     round: i32,
-    /// As in the run's own row.
+    /// The sequence number in the run's row of `runs`.
     seq: i64,
     /// `None` for a shard that does not exist.
     shard_epoch: Option<i64>,
@@ -208,7 +208,7 @@ impl Check {
         let seq: i64 = row.try_get(7)?;
         self.report.frames += 1;
         if seq <= run.upto {
-            // A leftover: it lies within what was read.
+            // This row is a leftover whose events an earlier row already covered.
             return Ok(());
         }
         if after > run.upto {
@@ -224,7 +224,7 @@ impl Check {
         Ok(())
     }
 
-    /// A row was written in `epoch`, by the start of a node that is called `by`.
+    /// Checks a journal row that the node incarnation `by` wrote in `epoch`.
     fn epoch(&mut self, run: &mut RunCheck, epoch: i64, by: i64) {
         if epoch < run.epoch {
             let detail = format!("epoch e{epoch} follows e{}", run.epoch);

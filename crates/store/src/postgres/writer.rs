@@ -1,4 +1,5 @@
-//! A writer: takes what has queued up, sends it as one statement, and finds out the outcome.
+//! A writer task of the PostgreSQL store. It takes all queued writes as a *group*, sends their appends as one
+//! statement, and determines the outcome of each write.
 //!
 //! ```text
 //!   queue ──> group ──> append ──> inserted, or there already ─────────────> Ok
@@ -33,7 +34,7 @@ use crate::{Append, Error, Write, codec, files};
 
 /// Why a statement is not sent again.
 pub(crate) enum Stop {
-    /// The lease has run out while the database was away.
+    /// The node's lease expired while the database was unreachable.
     LeaseOver,
     /// The database will never carry it out.
     Refused(Problem),
@@ -44,9 +45,9 @@ pub(crate) struct Writer {
     shared: Arc<Shared>,
     queue: Arc<Queue>,
     conn: Option<Conn>,
-    /// The last one that was sent.
+    /// The commit number of the last statement that was sent, for detecting lost commits.
     commit: Commit,
-    /// They take turns with each other, and with all other writes.
+    /// Uploads of large payloads in progress. They take turns with each other, and with all other writes.
     uploads: VecDeque<uploads::Upload>,
 }
 
@@ -93,7 +94,7 @@ impl Writer {
             group.settle_rest(|_| error.clone());
             return;
         }
-        // A run's files are named no later than its events are durable.
+        // A run's references to files must be durable no later than its events, so they go first.
         if let Err(stop) = self.rows(group, files::is_naming).await {
             self.give_up(group, stop);
             return;
@@ -111,7 +112,7 @@ impl Writer {
         }
     }
 
-    /// Counts what was written, and hands the historian its work.
+    /// Updates the metrics, and queues follow-up work for the historian.
     fn report(&self, group: &Group) {
         let (mut bytes, mut payload_bytes) = (0, 0);
         for (job, outcome) in group.outcomes.iter().enumerate() {
@@ -146,7 +147,8 @@ impl Writer {
             Stop::Refused(problem) => {
                 metrics::error(Trouble::Append);
                 let detail = problem.detail();
-                // Not the values: the schema, the permissions. Nothing can be written any more.
+                // The fault is not in the values but, for example, in the schema or the permissions, so no write can
+                // succeed any more.
                 self.shared
                     .fail(&format!("the database refuses to write: {detail}"));
                 let error = self.shared.stopped();
@@ -196,7 +198,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Settles the batches that the cheaper statement inserts, which are nearly all.
+    /// Tries the cheaper form of the append statement, and completes the batches that it inserts, which are nearly all.
     async fn append_briefly(&mut self, group: &mut Group) -> Result<(), Stop> {
         let has_payloads = |job| {
             group
@@ -294,7 +296,7 @@ impl Writer {
             .await
     }
 
-    /// Sends a form of the append until there is an answer.
+    /// Sends one form of the append statement, and retries until the database answers.
     async fn send<T: Send>(
         &mut self,
         statement: &'static str,
@@ -306,7 +308,7 @@ impl Writer {
         loop {
             let me = match self.shared.incarnation() {
                 Some(me) => me,
-                // The negative control continues without an owner.
+                // With fencing switched off, as in the tests' negative control, continue without a lease.
                 None if !self.shared.fenced => 0,
                 None => return Err(Stop::LeaseOver),
             };
@@ -346,7 +348,7 @@ impl Writer {
         }
     }
 
-    /// A commit that leaves nothing behind, if somebody wants to know.
+    /// Makes an empty commit, if the group contains a health probe.
     async fn probe(&mut self, group: &mut Group) -> Result<(), Stop> {
         let probes = group.probes();
         if probes.is_empty() {
@@ -365,7 +367,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Whether the run has the mark of an erased one.
+    /// Whether the run has a tombstone, because it was erased.
     async fn is_erased(&mut self, append: &Append) -> Result<bool, Stop> {
         let mut delays = Delays::new(self.shared.lease.ttl());
         loop {
@@ -411,7 +413,7 @@ impl Writer {
         Ok(same())
     }
 
-    /// Sends a statement that notes its commit with its first row.
+    /// Sends a statement with the next commit number. The statement records that number only if it returns a row.
     async fn write(
         &mut self,
         statement: &'static str,
@@ -460,7 +462,7 @@ impl Writer {
         match problem {
             Problem::Refused { .. } => return Err(Stop::Refused(problem)),
             Problem::Busy { .. } => {}
-            // An unsuitable server, after a failover, is as good as none.
+            // After a failover, treat an unsuitable server like a lost connection.
             Problem::Lost(_) | Problem::Other(_) => self.conn = None,
         }
         metrics::error(Trouble::Append);

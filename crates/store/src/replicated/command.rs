@@ -1,4 +1,5 @@
-//! Commands: what the entries of the replicated log hold. They are stored, so their forms only grow.
+//! Encodes and decodes *commands*, the entries of the replicated log. They are stored, so their formats may only be
+//! extended.
 //!
 //! ```text
 //!   command:  kind u8 | member u64 | session u64 | number u64 | body
@@ -55,7 +56,7 @@ pub(super) enum Kind {
     Change = 3,
 }
 
-/// The place of a command in the sequence of its proposer. A command that is out of sequence is skipped.
+/// Identifies a command by its proposer and its sequence number. A command that is out of sequence is skipped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Origin {
     /// The member that proposed it; 0 for the command of a recovery.
@@ -66,7 +67,8 @@ pub(super) struct Origin {
     pub(super) number: u64,
 }
 
-/// A command that is not a write. Nodes are named by their generation, and shards have their epochs beside them.
+/// A command that is not a write. A *life* is one lease of a node, and is identified by its *generation* number. The
+/// *horizon* is the retention cutoff: runs that ended before it are deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Change {
@@ -80,7 +82,8 @@ pub(crate) enum Change {
         shards: Vec<(u16, u64)>,
         heir: Option<u64>,
     },
-    /// Ends a life. With a term, only if the entry is of that term, whose leader has seen the lease run out.
+    /// Ends a life. If `term` is set, it takes effect only in a log entry of that term, whose leader saw the lease
+    /// expire.
     DeclareDead { generation: u64, term: Option<u64> },
     /// Ends a life, and gives its shards to nobody.
     Leave { by: u64 },
@@ -279,8 +282,8 @@ pub(super) fn fence((shard, epoch): (u16, u64)) -> Fence {
     }
 }
 
-/// The log has checksums, so only a newer version writes what this one cannot read. Skipping it would make this copy
-/// differ from the others.
+/// The error for an unreadable command. The log has checksums, so a newer version must have written it. Skipping it
+/// would make this copy differ from the others.
 fn unknown() -> Error {
     Error::Schema(
         "the replicated log has a command that this version of crane does not know".to_owned(),

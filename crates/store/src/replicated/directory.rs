@@ -1,4 +1,5 @@
-//! The directory `replica/` of a member, and the settings of its log.
+//! Manages `replica/`, the directory in which a member of a replicated store keeps its Raft log, and chooses the
+//! settings of that log.
 //!
 //! ```text
 //!   replica/node     the name of the node, and how often it has started
@@ -26,7 +27,8 @@ pub(super) struct NodeFile {
     /// A recovery has begun to change the store, and the log may still be that of the old cluster.
     #[serde(default)]
     pub(super) is_recovering: bool,
-    /// The log has had every command of the store. A copy of another member's store is ahead of it for a while.
+    /// Whether the log has caught up with the store. After the store is copied from another member, it is ahead of the
+    /// log for a while.
     #[serde(default)]
     pub(super) is_caught_up: bool,
 }
@@ -42,7 +44,8 @@ impl NodeFile {
         }
     }
 
-    /// The error for a member that has lost this file. Its commands would be taken for those of an earlier start.
+    /// The error for a member that lost this file. Without its count of starts, its commands would be mistaken for
+    /// those of an earlier start.
     pub(super) fn lost(root: &Path) -> Error {
         let problem = format!(
             "{} is missing or damaged; move the data directory aside, and the node copies the runs from the others",

@@ -1,4 +1,5 @@
-//! How a node gets its log: it has one, it joins a cluster that it finds, or it founds one.
+//! Starts a node's Raft replica: the node opens its existing log, joins a cluster that it finds through its seed
+//! addresses, or founds a new cluster. A *survey* is one round of greeting all seeds.
 //!
 //! Two founders would make two clusters that both accept runs. So a node founds a cluster only when all of its seeds
 //! respond, none is a member, and all have the same seeds; then they all choose the same founder.
@@ -22,8 +23,8 @@ use crate::embedded::{is_store, lock};
 use crate::{Error, RunStore as _};
 use crane_system::boot_time;
 
-/// How long a node without other seeds listens before it founds a cluster. If it has lost its disk, the other members
-/// call in this time, unless they are down or cut off.
+/// How long a node without other seeds listens before it founds a cluster. If it is a former member that lost its disk,
+/// the other members contact it within this time, unless they are down or cut off.
 const LISTENING: Duration = Duration::from_secs(3);
 const ALONE: &str = "founding a cluster of one, unless an existing cluster calls within 3s";
 /// The pause between two surveys of the seeds.
@@ -35,7 +36,7 @@ pub(super) const QUIET_WAIT: Duration = Duration::from_secs(2);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Decision {
     Join(ClusterId),
-    /// Found a cluster, in which so many nodes are expected.
+    /// Found a cluster that expects this many nodes.
     Found(usize),
     Wait(String),
     Refuse(String),
@@ -72,7 +73,7 @@ pub(super) fn start(shared: &Arc<Shared>) -> Result<Option<Replica<FileDisk, Mac
         ..before
     };
     if !has_log {
-        // First, so that a log without this file always means a loss.
+        // Write this file before the log, so that a log without it always means that the file was lost.
         file.write(root)?;
     }
     let created = if has_log {
@@ -102,8 +103,8 @@ pub(super) fn start(shared: &Arc<Shared>) -> Result<Option<Replica<FileDisk, Mac
     Ok(Some(replica))
 }
 
-/// Refuses a log that has lost its end. In the log itself, that looks like a write which a power loss has torn. But a
-/// command is synced before it is applied, so the store shows the difference, as far as its journal has been written.
+/// Refuses a log that lost its last entries. In the log itself, that looks like a write torn by a power loss. But a
+/// command is synced before it is applied, so the store reveals the loss, as far as its journal has been written.
 fn check_end_of_log(replica: &Replica<FileDisk, Machine>, root: &Path) -> Result<(), Error> {
     let (last, applied) = (replica.status().last_index, replica.machine().index());
     if applied <= last {
@@ -216,7 +217,7 @@ fn discover(shared: &Arc<Shared>, member: MemberId) -> Option<Decision> {
                 }
                 Input::Surveyed(survey) => {
                     next_survey = Some(boot_time() + PAUSE);
-                    // A member without a leader keeps calling.
+                    // A member without a leader keeps contacting this node, so forget it only after it stops.
                     caller.take_if(|called| boot_time().saturating_sub(*called) > LISTENING);
                     caller
                         .is_none()

@@ -1,8 +1,10 @@
-//! The thread of the replicated log: it takes all inputs, and then lets the replica write, send and apply.
+//! The *driver*, the thread that owns this node's Raft replica. In a loop, it takes all queued inputs and then lets the
+//! replica write its log, send messages and apply commands. Its ticks run faster when the leader's connection breaks
+//! (*haste*), and slower while the cluster is idle (*rest*).
 //!
-//! `leader.rs` has what only the leader does, `peers.rs` hellos and requests, `reads.rs` the readers and requests that wait, `copying.rs` the way
-//! back for a member that the log has left behind, `upkeep.rs` the needs of the local store, and `status.rs` what
-//! other threads and nodes see.
+//! `leader.rs` has the leader's duties, `peers.rs` the greetings (*hellos*) and requests between nodes, and `reads.rs`
+//! the waiting readers and requests. `copying.rs` catches up a member that is too far behind for the log, `upkeep.rs`
+//! maintains the local store, and `status.rs` publishes what other threads and nodes see.
 
 mod copying;
 mod leader;
@@ -42,18 +44,18 @@ pub(super) const TICK: Duration = Duration::from_millis(100);
 pub(super) const ELECTION_TICKS: u32 = 7;
 /// Ticks between two heartbeats, which are most of the work of an idle cluster.
 pub(super) const HEARTBEAT_TICKS: u32 = 2;
-/// Ticks are so much faster when the connection to the leader has ended, which a slow disk does not cause.
+/// The factor by which ticks speed up when the connection to the leader has closed. A slow disk does not close it.
 const HASTE: u32 = 3;
-// Only the connection in one direction may have ended, and then heartbeats must still come in time. Those of a leader at
-// rest may not; the others then refuse the pre-vote, and the leader ends its rest.
+// The connection may have closed in one direction only, so heartbeats must still arrive in time during haste. A resting
+// leader's heartbeats may not; the others then refuse the pre-vote, and the leader ends its rest.
 const _: () = assert!(ELECTION_TICKS > HASTE * HEARTBEAT_TICKS);
-/// Ticks are so much slower while the cluster is idle.
+/// The factor by which ticks slow down while the cluster is idle.
 const REST: u32 = 2;
-// A follower that does not rest must get the heartbeats of a leader that does in time.
+// A follower at normal speed must get the heartbeats of a resting leader in time.
 const _: () = assert!(ELECTION_TICKS > REST * HEARTBEAT_TICKS);
 /// A leader that is silent for longer counts as lost, and haste ends.
 const SILENCE: Duration = Duration::from_millis(1_500);
-/// The pause between two searches of a node without a leader.
+/// The pause between two rounds of greetings by a node that has no leader.
 const SURVEY_PAUSE: Duration = Duration::from_millis(300);
 /// Links that are not used for so long are closed.
 const PRUNE_EVERY: Duration = Duration::from_secs(30);
@@ -90,12 +92,12 @@ pub(super) fn run(shared: &Arc<Shared>) {
 /// What this node knows of another one from its connections.
 #[derive(Debug, Default)]
 struct Peer {
-    /// Where it is now, which may differ from what the log has.
+    /// The peer's current address, which may differ from the one in the log.
     address: Option<String>,
     heard_at: Duration,
     /// Its clock in its last hello, and when that arrived.
     clock: Option<(Timestamp, Duration)>,
-    /// Whether its last hello has shown a version whose horizon can spare runs.
+    /// Whether its last hello showed a version that can exempt runs from retention.
     spares_runs: bool,
 }
 
@@ -109,9 +111,9 @@ struct Driver {
     requests: Requests,
     copying: Copying,
     gauges: Gauges,
-    /// While this node is the leader.
+    /// The leader's state, while this node is the leader.
     leadership: Option<Leadership>,
-    /// The term and the leader that the session has proposed to.
+    /// The term and the leader to which this node's commands were proposed.
     view: (u64, Option<MemberId>),
     /// The last leader, and when this node was last in touch with one.
     last_leader: Option<MemberId>,
@@ -120,7 +122,7 @@ struct Driver {
     report: Report,
     /// Since when the leader refuses to admit this node.
     refused_since: Option<Duration>,
-    /// The move of the horizon that is in progress.
+    /// The outcome of the retention command that is in progress.
     retiring: Option<oneshot::Receiver<Result<Outcome, Error>>>,
     upkeep: Upkeep,
     /// The last command at the last tick.
@@ -129,13 +131,13 @@ struct Driver {
     now: Duration,
 }
 
-/// The times of the work that is repeated.
+/// When each kind of periodic work is due.
 struct Upkeep {
     /// When the clocks of the others may be read again.
     clocks_at: Duration,
-    /// When they are read for the store's time.
+    /// When the other members' clocks are next read to set the store's time.
     time_at: Duration,
-    /// `None` while a survey is in progress.
+    /// When the other nodes may be greeted again; `None` while such a survey is in progress.
     survey_at: Option<Duration>,
     pruned_at: Duration,
     /// When the journal catches up, unless another command comes first.
@@ -191,7 +193,8 @@ impl Driver {
                 }
                 self.handle(input)?;
             }
-            // After the inputs, and one at most: a stall of this thread must not count as silence of the leader.
+            // Tick after handling the inputs, and at most once: a stall of this thread must not count as silence of the
+            // leader.
             if self.now >= tick_at {
                 self.tick();
                 tick_at = self.now + self.tick_interval();
@@ -320,7 +323,7 @@ impl Driver {
         self.publish();
     }
 
-    /// The leader, if this node is in touch with it. A learner alone would never notice that it is gone.
+    /// The leader, if this node heard from it recently. Raft alone would never tell a learner that the leader is gone.
     fn leader(&self) -> Option<MemberId> {
         self.view
             .1
@@ -370,7 +373,7 @@ impl Driver {
             .is_some_and(|address| self.links.is_down(address))
     }
 
-    /// Ends the wait of all writers. Their writes may still be applied, so their shards must be opened anew.
+    /// Fails all waiting writes and drops the lease. The writes may still be applied, so their shards must be reopened.
     fn give_up(&mut self) {
         let (lease, unavailable) = (&self.shared.lease, self.shared.unavailable());
         let lost = lease.owner().map_or_else(
@@ -400,7 +403,7 @@ impl Driver {
             let has_heir = self.hand_over();
             !has_heir
         } else {
-            // The heir may need the vote of this node.
+            // Stay until there is a new leader, since the successor may need this node's vote.
             self.view.1.is_some()
         }
     }

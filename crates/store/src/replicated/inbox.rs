@@ -1,6 +1,7 @@
-//! The queue in front of the driver, which takes everything at once.
+//! The input queue of the driver thread, which takes all queued inputs at once.
 //!
-//! Writes, reads and requests are bounded by their callers, since each waits for its outcome; messages by their bytes.
+//! Writes, reads and requests are bounded by their callers, since each caller waits for its outcome. Raft messages are
+//! bounded by their total bytes.
 
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
@@ -32,9 +33,9 @@ pub(super) enum Input {
     Note(Arc<Hello>, Note),
     /// A connection was opened, in either direction.
     Met(Arc<Hello>),
-    /// The seeds have been asked.
+    /// A round of greeting the other nodes (a *survey*) has ended.
     Surveyed(Survey),
-    /// The copy with this number has ended.
+    /// The copy of another member's files with this number has ended.
     Copied(u64, Result<StoreCopy, Error>),
     /// Finish what is in progress, pass on the leadership, and stop.
     Close,

@@ -1,4 +1,6 @@
-//! The connections between members. A message that cannot be sent soon is dropped: its sender repeats it.
+//! The connections between the members of a replicated store. A *link* is an outgoing connection with a queue of
+//! frames. Each connection begins with an exchange of greetings (*hellos*), and a *survey* greets many nodes at once. A
+//! message that cannot be sent soon is dropped, and its sender repeats it.
 
 use std::collections::HashMap;
 use std::io;
@@ -28,7 +30,7 @@ const BUFFER_BYTES: usize = 64 << 10;
 /// A connection after the hellos.
 pub(super) type Greeted = BufStream<Connection>;
 
-/// What the seeds have responded.
+/// The responses to one round of greetings.
 #[derive(Debug, Default)]
 pub(super) struct Survey {
     pub(super) hellos: Vec<Arc<Hello>>,
@@ -182,8 +184,8 @@ async fn accept_all(shared: Arc<Shared>) {
 }
 
 async fn serve(shared: &Shared, connection: Connection) -> io::Result<()> {
-    // Read before the greeting, which may make this node join. The caller must then connect again: the driver starts
-    // only now, and needs a hello to find the leader.
+    // Read the cluster id before the greeting, which may make this node join. The other node must then reconnect,
+    // because the driver starts only now and needs a hello to find the leader.
     let cluster = lock(&shared.hello).cluster;
     let (mut connection, hello) = timeout(GREETING, greet(shared, connection)).await??;
     if cluster.is_none() || hello.cluster != cluster {

@@ -1,7 +1,8 @@
-//! The state machine of the log: one function applies a command, on the leader, on followers and at a start.
+//! The Raft state machine. One function applies a command to the local store: on the leader, on followers, and at
+//! startup.
 //!
-//! Its state is in the embedded store, which survives a restart. So a snapshot in the log is only the index of the
-//! last command, and a member whose store lacks that command copies the files of another one.
+//! The machine's state is in the embedded store, which survives a restart. So a Raft snapshot holds only the index of
+//! the last command, and a member whose store lacks that command copies the files of another member.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -27,14 +28,14 @@ use crane_system::boot_time;
 /// The key of the row with the [`Ownership`].
 const OWNERSHIP: &str = "ownership";
 
-/// The state that every command changes.
+/// The machine's position in the log and related bookkeeping, which is saved with every command.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Mark {
     /// The last command that was not skipped.
     index: u64,
-    /// Runs that ended before this time are gone.
+    /// The retention cutoff: runs that ended before this time are deleted.
     horizon: Option<i64>,
-    /// By member.
+    /// The last applied command of each member, by member id.
     sessions: BTreeMap<u64, Progress>,
 }
 
@@ -43,16 +44,16 @@ struct Mark {
 struct Progress {
     session: u64,
     number: u64,
-    /// The file with the fragments of its next writes, and their bytes.
+    /// The file in which the fragments of the member's next large write are collected, and their size so far.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     staged: Option<(String, u64)>,
 }
 
-/// The replicated state, and the session that waits for its changes.
+/// The replicated state, and this node's session of proposed commands that wait to be applied.
 pub(super) struct Machine {
     pub(super) local: Arc<EmbeddedStore>,
     pub(super) session: Session,
-    /// Other threads read it.
+    /// The leases and the owners of shards, which other threads read.
     pub(super) ownership: Arc<RwLock<Ownership>>,
     mark: Mark,
     is_fenced: bool,
@@ -104,8 +105,8 @@ impl Machine {
         command::encode(Kind::Change, Origin::default(), &change.encode())
     }
 
-    /// Makes the store that of a new log, also if it has followed another one. A founder has the state of entry 1. A
-    /// node that joins has none, so that it asks for a copy.
+    /// Resets the store for a new log, even if it followed another log before. A founder's store is at entry 1. A
+    /// joining node's store is at no entry, so that it asks for a copy.
     pub(super) fn start_over(&mut self, is_founder: bool) -> Result<(), Error> {
         self.local.dedicate()?;
         self.try_apply(u64::from(is_founder), 0, &self.reset())?;
@@ -254,7 +255,8 @@ impl Mark {
         }
     }
 
-    /// Notes a command, and stages it if it is a fragment. Returns all fragments together if it is their end.
+    /// Records a command's position, and stages its body if it is a fragment. After the last fragment, returns all of
+    /// them joined.
     fn advance(
         &mut self,
         applier: &mut Applier<'_>,

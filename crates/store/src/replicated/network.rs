@@ -1,4 +1,5 @@
-//! The port to the other nodes: byte streams between nodes that trust each other.
+//! The trait through which a replicated store reaches the other nodes: byte streams between nodes that trust each
+//! other.
 
 use std::{fmt, io};
 

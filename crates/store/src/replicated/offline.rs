@@ -1,4 +1,5 @@
-//! What an operator does with the directory of a stopped member. All of it blocks.
+//! Maintenance of a stopped member's data directory: inspecting and verifying its log, recovering from a lost majority,
+//! backing up, and scrubbing erased data. All functions block.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -143,7 +144,8 @@ pub fn scrub(local: embedded::Options) -> Result<Scrubbed, Error> {
         let problem = "the recovery of this node was interrupted; run crane store recover again";
         return Err(Error::Unsuitable(problem.into()));
     }
-    // After a copy, the store may have other commands than the log has at the same places.
+    // After a copy from another member, the store may have applied other commands than this log has at the same
+    // indexes.
     let committed = if file.is_caught_up {
         machine.index()
     } else {
@@ -181,7 +183,7 @@ fn read_log(local: &embedded::Options) -> Result<LogInfo, Error> {
     Ok(try_read_log(&local.dir)??)
 }
 
-/// The outer error is that of the directory.
+/// The outer error concerns the directory, and the inner one the log.
 fn try_read_log(root: &Path) -> Result<Result<LogInfo, LogError>, Error> {
     let _lock = Layout::inspect(root)?;
     let options = directory::log_options(LOG_BYTES)?;

@@ -1,4 +1,6 @@
-//! The lives of nodes and the owners of shards, as the log has decided them. Pure, and stored as JSON.
+//! The replicated record of which nodes hold leases and which node owns each shard. A *life* is one lease of a node,
+//! from joining until it leaves or is declared dead, and is identified by its *generation* number. This state is pure,
+//! and is stored as JSON.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +34,7 @@ pub(crate) struct Life {
     is_dead: bool,
 }
 
-/// All lives that last or still own shards, and all shards.
+/// All lives that are alive or still own shards, and the owner and epoch of each shard.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ownership {
     last_generation: u64,
@@ -105,7 +107,7 @@ impl Ownership {
     pub(crate) fn join(&mut self, node: &str, member: u64, ttl_ms: u64) -> Generation {
         let owners: BTreeSet<u64> = self.shards.iter().filter_map(|(owner, _)| *owner).collect();
         self.lives.retain(|generation, life| {
-            // One process at a time has the directory of a member.
+            // Only one process at a time holds a member's directory, so the member's earlier lives are over.
             life.is_dead |= life.member == member;
             !life.is_dead || owners.contains(generation)
         });

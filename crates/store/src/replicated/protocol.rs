@@ -1,4 +1,5 @@
-//! What members send each other.
+//! The wire protocol between the members of a replicated store. A *hello* is a greeting, a *note* is a request to the
+//! leader or its response, and a *copy* transfers a member's files.
 //!
 //! ```text
 //!   frame:   length u32 | kind u8 | body
@@ -57,7 +58,7 @@ pub(super) struct Hello {
     pub(super) erases_runs: bool,
     /// Whether its version has the large table.
     pub(super) keeps_large_tables: bool,
-    /// Whether its version follows the additions to the released events.
+    /// Whether its version understands the events that were added after the released ones (*additions*).
     pub(super) keeps_additions: bool,
 }
 
@@ -92,7 +93,8 @@ pub(super) enum Response {
     Refused(String),
 }
 
-/// What a leader has in memory. It counts only once a read has confirmed that `term` has not ended.
+/// The leader's in-memory view of leases and members. It is valid only once a read has confirmed that `term` has not
+/// ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Report {
     pub(super) term: u64,
@@ -103,7 +105,8 @@ pub(super) struct Report {
 }
 
 impl Report {
-    /// The milliseconds that a lease has left; `None` if the leader has not applied its beginning, or has its end.
+    /// The milliseconds that a lease has left; `None` if the leader has not yet applied its start, or has already
+    /// applied its end.
     pub(super) fn left(&self, generation: u64) -> Option<u64> {
         self.leases
             .iter()

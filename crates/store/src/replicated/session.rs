@@ -1,8 +1,9 @@
-//! The writes of this node on their way through the log.
+//! Batches this node's writes into commands, and proposes them to the Raft log until they are applied.
 //!
-//! A proposal may be lost or enter the log twice. So the commands of a session are numbered, members apply only the
-//! next number, and this node proposes a command again until it has applied it. Everything that queues up
-//! meanwhile shares the next command, as in the journal of a single node.
+//! A proposal may be lost or enter the log twice. So the commands of a *session* are numbered, members apply only the
+//! next number, and this node proposes a command again until it has applied it. A new session begins at each start, and
+//! whenever the node gives up on its commands. Writes that queue up behind a command share the next one (group commit),
+//! as in the journal of a single node.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -19,7 +20,7 @@ use crate::metrics::Metrics;
 use crate::waiter::Waiter;
 use crate::{Error, RunStore as _, Write, rows};
 
-/// Fragments in progress.
+/// The most fragments of a large command that are proposed at once.
 const FRAGMENT_WINDOW: usize = 8;
 /// Most writes of a command, so that it fits into a frame of the journal behind a full one.
 const COMMAND_WRITES: usize = 4_096;
@@ -39,7 +40,7 @@ pub(super) enum Job {
 /// The callers that wait for one command.
 #[derive(Default)]
 pub(super) struct Callers {
-    /// One for each write, and whether that has a fence.
+    /// The waiter of each write, and whether that write has a fence.
     pub(super) writes: Vec<(Waiter, bool)>,
     pub(super) change: Option<Responder>,
 }
@@ -53,10 +54,10 @@ struct Proposal {
 /// The commands that this node has not applied yet. All times are those of [`crane_system::boot_time`].
 #[derive(Default)]
 pub(super) struct Session {
-    /// Of the last command that was made.
+    /// The session and number of the last command that was made.
     last: Origin,
     queued: VecDeque<Job>,
-    /// Oldest first, up to `last`.
+    /// The commands that are not applied yet, oldest first, up to `last`.
     proposals: VecDeque<Proposal>,
     /// How many of them the replica has been given.
     proposed: usize,
@@ -244,7 +245,8 @@ pub(super) fn respond(responder: Option<Responder>, outcome: Result<Outcome, Err
 fn admit(write: &Write, local: &EmbeddedStore) -> Result<bool, Error> {
     match write {
         Write::Append(append) if append.expected == Seq(0) => {
-            // It would be refused later, but the log would have its data again.
+            // An erased run would be refused when the command is applied, but by then its data would be in the log
+            // again.
             local.check_unmarked(append.run)?;
             local.refusing().map_or(Ok(()), Err)?;
         }

@@ -1,4 +1,5 @@
-//! What the threads of a replicated store share.
+//! The state that the threads of a replicated store share: the driver thread, the connections' runtime, and the callers
+//! of the store.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -24,23 +25,25 @@ pub(super) struct Shared {
     /// The runtime with the connections.
     pub(super) engine: Handle,
     pub(super) inbox: Inbox,
-    /// This node's copy; `None` while another one is installed, and after the end.
+    /// This node's local store; `None` while a copy from another member is being installed, and after the store has
+    /// stopped.
     local: RwLock<Option<Arc<EmbeddedStore>>>,
     pub(super) ownership: Arc<RwLock<Ownership>>,
     pub(super) lease: Lease,
-    /// Held while a lease is taken out, since a second one would end the first.
+    /// Held while a lease is being acquired, since a second lease would end the first.
     pub(super) joining: tokio::sync::Mutex<()>,
     pub(super) hello: Mutex<Hello>,
     pub(super) status: Mutex<Replication>,
     /// The members that are known to keep files.
     pub(super) with_files: Mutex<BTreeSet<NodeName>>,
-    /// Whether all members were found to have the large table, and no other one was met since.
+    /// Whether all members were found to support the large table, and no node without it was met since.
     pub(super) is_upgraded: AtomicBool,
-    /// Whether all members were found to keep the additions to the released events, and no other member was met since.
+    /// Whether all members were found to support the events added after the released ones, and no node without them was
+    /// met since.
     pub(super) keeps_additions: AtomicBool,
-    /// The second since the boot in which the gate of chunks was last tried; 0 before the first attempt.
+    /// When enabling chunked values was last tried, in seconds since boot; 0 before the first attempt.
     pub(super) gate_tried_at: AtomicU64,
-    /// The voters that a founder waits for before it serves.
+    /// The number of voters that a cluster's founder waits for before it serves.
     pub(super) founders: AtomicUsize,
     /// Whether the node has had no leader for longer than an election takes.
     pub(super) is_cut_off: AtomicBool,
@@ -91,7 +94,7 @@ impl Shared {
         }
     }
 
-    /// The time of this node's machine. Only that is a vote on the store's time.
+    /// The time of this node's own machine. Only this clock counts as its vote on the store's time.
     pub(super) fn machine_now(&self) -> Timestamp {
         let clock = self.store_clock.as_ref();
         clock.map_or_else(|| (self.options.local.now)(), |clock| clock.machine())
@@ -117,7 +120,7 @@ impl Shared {
         self.is_upgraded.load(Ordering::Relaxed) || self.has_large_table()
     }
 
-    /// Why a node must get neither a place among the members nor a copy, if that is so.
+    /// The reason why a node's version is too old to become a member or to get a copy, if it is.
     pub(super) fn too_old(&self, node: &Hello) -> Option<String> {
         if !node.keeps_additions && locks_out_older(&self.options.local.dir) {
             return Some(format!(

@@ -1,4 +1,5 @@
-//! The store of a stopped member that is the only one of its cluster, and therefore has all of its writes.
+//! Opens the store of a stopped member that is the only one in its cluster, and therefore has all of the cluster's
+//! writes. Moving a store into PostgreSQL needs this.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! `ReplicatedStore`: opening, the members, and the ways to its driver.
+//! `ReplicatedStore`, the handle through which a node uses a replicated store. This file opens the store, adds and
+//! removes members, and passes reads and changes to the driver thread, which owns the Raft replica.
 
 mod erasure;
 mod files;
@@ -59,7 +60,8 @@ impl ReplicatedStore {
         Self::open_with_clock(options, None)
     }
 
-    /// Opens a store that tells `clock` the time of most voters. A node derives the clock of [`Options::local`] from it.
+    /// Opens a store that keeps `clock` set to the time on which most voters agree. A node derives the clock of
+    /// [`Options::local`] from it.
     ///
     /// # Errors
     /// As [`ReplicatedStore::open`].
@@ -253,7 +255,8 @@ impl ReplicatedStore {
         }
     }
 
-    /// Waits until the driver has moved the horizon to `wanted`. False if it does not, since the clocks disagree.
+    /// Waits until the driver has moved the retention cutoff (the *horizon*) to `wanted`. Returns false if it does not,
+    /// because the clocks disagree.
     async fn reaches_horizon(&self, wanted: Timestamp) -> Result<bool, Error> {
         let deadline = Instant::now() + self.shared.options.patience();
         while Instant::now() < deadline {

@@ -1,7 +1,7 @@
-//! Copying the files of a member to one that is new, or too late for the log.
+//! Copies a member's files to another member that is new, or too far behind to catch up from the log.
 //!
-//! A round that took long is followed by another with only the files that have changed. So the copy ends close enough
-//! to the present for the kept log to bridge the rest.
+//! The copy is made in *rounds*. A round that took long is followed by another with only the files that changed. So the
+//! copy ends close enough to the present for the retained log to cover the rest.
 
 use std::io;
 use std::time::Duration;
@@ -34,7 +34,7 @@ pub(super) async fn send(shared: &Shared, mut connection: Greeted, node: &Hello)
             let copy = async { shared.local()?.copy().await }
                 .await
                 .map_err(io::Error::other)?;
-            // It would install the copy without the large table.
+            // An older node would install the copy without the large table.
             if let Some(reason) = shared.too_old(node) {
                 return Err(io::Error::other(reason));
             }

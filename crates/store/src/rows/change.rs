@@ -1,5 +1,5 @@
-//! Changing rows that others may change at the same time: read, write with what is expected, and begin again if they
-//! have changed, at most [`limits::ROW_TRIES`] times.
+//! Optimistic updates of rows that other nodes may change at the same time. An update reads the rows, writes on the
+//! condition that they are unchanged, and starts over on a conflict, at most [`limits::ROW_TRIES`] times.
 
 use crane_core::{Json, limits};
 
@@ -57,7 +57,8 @@ where
     }
 }
 
-/// A row of a shared table, which is `new` if it did not exist. All nodes get the value of the first.
+/// Returns a row of a shared table, and creates it as `new` if it is missing. If nodes race, all get the first writer's
+/// value.
 ///
 /// # Errors
 /// The errors of [`update`].

@@ -1,4 +1,5 @@
-//! Rows in memory, and the receipts of writes.
+//! The in-memory contents of the key-value tables, for every store except PostgreSQL: their rows, and their *receipts*,
+//! which are the saved results of writes with an idempotency key.
 //!
 //! ```text
 //!   check ──> (journal) ──> apply ──> rows, receipts ──> take_dirty ──> (sled) ──> load
@@ -35,7 +36,7 @@ pub struct RowData {
     scores: ScoreIndex,
     /// The sizes of the receipts that are digests.
     digests: Sizes,
-    /// Number of the next receipt.
+    /// The sequence number of the next receipt.
     pub(super) order: u64,
     /// What has changed since the last [`RowData::take_dirty`].
     pub(super) dirty: BTreeSet<Item>,
@@ -54,7 +55,7 @@ pub(super) struct TableData {
     loose: BTreeMap<u64, Arc<str>>,
 }
 
-/// A receipt as it is kept, stored as it stands here.
+/// A receipt in memory. This is also its stored form.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Remembered {
     run: Option<RunId>,
@@ -84,12 +85,12 @@ impl RowData {
             && let Some(oldest) = self.digests.surplus(new.result.size())
             && *new.key < **oldest
         {
-            // It would be dropped at once.
+            // The digests are at their limit, and this one would be evicted at once.
             return Ok(false);
         }
         let stored = |key: &str| table.and_then(|table| table.rows.get(key));
         if write.table.is_large() {
-            // Only the store in memory has it here.
+            // Only the in-memory store keeps the large table here.
             check_size(write)?;
         }
         let is_new = check_expected(write, |key, value| Ok(stored(key) == value))??;
@@ -97,7 +98,7 @@ impl RowData {
             return Ok(is_new);
         }
         check_size(write)?;
-        // What shrinks is always accepted, also when the rows are over the limits of today.
+        // A write that only deletes is always accepted, even if the table exceeds the current limits.
         if write.rows.values().all(Option::is_none) {
             return Ok(true);
         }
@@ -278,7 +279,7 @@ impl RowData {
         }
     }
 
-    /// Forgets the digests of runs that do not exist. The write of one may have crossed retention.
+    /// Removes the digests of runs that no longer exist. The write of a digest may have raced with retention.
     pub(crate) fn retain_digests(&mut self, exists: impl Fn(RunId) -> bool) {
         let marks = Table::shared(ERASED);
         let run = |key: &str| self.tables.get(&marks)?.receipts.get(key)?.run;
@@ -335,7 +336,7 @@ impl RowData {
         }
     }
 
-    /// The table with the name that is in memory already, if it is.
+    /// Returns the `Table` key that is already in memory, if there is one, so that its name is shared.
     pub(super) fn name(&self, table: &Table) -> Table {
         let known = self.tables.get_key_value(table);
         known.map_or(table, |(name, _)| name).clone()
@@ -354,8 +355,8 @@ impl TableData {
     }
 }
 
-/// Whether the expected rows let a write change anything, or [`Error::RowChanged`]. `holds` says whether a row has a
-/// value; its error is the outer one.
+/// Checks a write's expected rows. Returns true if they match, false if the write is a repeat, and otherwise
+/// [`Error::RowChanged`]. `holds` says whether a row has a given value; its error is the outer one.
 pub(crate) fn check_expected(
     write: &RowWrite,
     holds: impl Fn(&str, Option<&Json>) -> Result<bool, Error>,

@@ -1,7 +1,8 @@
-//! [Digests](Digest) as receipts of their runs, in every store but PostgreSQL.
+//! Stores [Digests](Digest), the cached summaries of long ended runs, as receipts of their runs. Every store except
+//! PostgreSQL does this. A *receipt* is the saved result of an idempotent write, and is deleted with its run.
 //!
-//! They belong to the table of marks, so that a write can expect its run not to be erased. Receipts are in memory, so
-//! only the digests of the runs that ended last are kept.
+//! Digests live in the table of the tombstones of erased runs, so that a write can require its run not to be erased.
+//! Receipts are held in memory, so only the digests of the most recently ended runs are kept.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -73,7 +74,7 @@ impl Sizes {
         self.by_key.keys()
     }
 
-    /// The digest that has to go first if there is no room for so many further bytes.
+    /// The key of the oldest digest, which must be evicted if `more` bytes do not fit.
     pub(super) fn surplus(&self, more: usize) -> Option<&Arc<str>> {
         let is_full = self.bytes + more > limits::DIGESTS_BYTES;
         self.keys().next().filter(|_| is_full)

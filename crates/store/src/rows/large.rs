@@ -1,4 +1,6 @@
-//! What the [large table](crate::tables::THREADS) means to every store.
+//! The rules of the [large table](crate::tables::THREADS) that all stores share. That table holds the rows of threads,
+//! and is read from disk on demand. Some of its rows protect (*spare*) a run from retention, or keep a file from being
+//! deleted.
 
 use crane_core::file::FileId;
 use crane_core::{Json, RunId, limits};
@@ -21,12 +23,12 @@ impl RowQuery {
         self.shards.is_none() && *self.table == *THREADS
     }
 
-    /// The rows that keep runs from retention.
+    /// A query for the rows that protect runs from retention.
     pub(crate) fn sparing() -> Self {
         Self::page(THREADS, SPARE_PREFIX, None, usize::MAX)
     }
 
-    /// One of the rows that keep a file.
+    /// A query for one of the rows that keep a file from being deleted.
     pub(crate) fn keeping(file: FileId) -> Self {
         Self::page(THREADS, &format!("{FILE_PREFIX}{file}/"), None, 1)
     }

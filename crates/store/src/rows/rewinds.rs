@@ -1,4 +1,6 @@
-//! The marks of a store that has lost what it had acknowledged. They are one shared row, in every kind of store.
+//! Reads and changes a store's rewind *marks*. A mark records that the store lost acknowledged writes, for example in a
+//! restore, so that runs do not blindly repeat at-most-once calls. All marks are in one shared row, in every kind of
+//! store.
 
 use crane_core::run::{Extent, Rewinds};
 use crane_core::{Json, Timestamp};
@@ -18,7 +20,7 @@ pub async fn read(store: &dyn RunStore) -> Result<Rewinds, Error> {
     parse(row.as_ref())
 }
 
-/// Adds a mark, and returns all. It is later than the acceptance of every run, also if `now` is not.
+/// Adds a mark, and returns all marks. The new mark's time is after the acceptance of every run, even if `now` is not.
 ///
 /// # Errors
 /// The errors of [`rows::update`].

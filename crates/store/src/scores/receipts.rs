@@ -1,9 +1,11 @@
-//! Scores as receipts, and their index in memory.
+//! Stores the scores of runs as *receipts*, the saved results of idempotent writes, and indexes their latest values in
+//! memory. Every store except PostgreSQL does this.
 //!
-//! A receipt goes with its run, also on a member of an older version, and no limit of tables applies to it. It never
-//! changes, so each change of a run's scores is a further one with the next number.
+//! A receipt is deleted with its run, even on a member of an older version, and no table limit applies to it. A receipt
+//! never changes, so each change of a run's scores is a new receipt with the next number.
 //!
-//! They belong to the table of the marks of erased runs, for the reason given at [`ERASED`](crate::tables::ERASED).
+//! The receipts live in the table of the tombstones of erased runs, for the reason given at
+//! [`ERASED`](crate::tables::ERASED).
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -17,7 +19,7 @@ use crate::erasure::MARKS;
 use crate::rows::RowData;
 use crate::{Error, Receipt, RowWrite, RunStore, Table, Write, commit};
 
-/// The result of a receipt.
+/// One change of a score, as it is stored in a receipt.
 #[derive(Serialize, Deserialize)]
 struct Change {
     number: u32,
@@ -92,7 +94,7 @@ pub(crate) struct Latest {
 pub(crate) struct ScoreIndex(HashMap<RunId, Vec<Latest>>);
 
 impl ScoreIndex {
-    /// Takes in a receipt of a run, if it is a score. They may come in any order.
+    /// Indexes a run's receipt if it is a score. Receipts may arrive in any order.
     pub(crate) fn note(&mut self, table: &Table, run: RunId, result: &Json) {
         let Some(change) = (*table == *MARKS).then(|| parse(result)).flatten() else {
             return;

@@ -1,13 +1,14 @@
-//! Wakes another thread after a series of handovers, instead of at the first one.
+//! Defers waking another thread until a whole series of items was handed to it.
 //!
-//! A thread that is woken at the first write syncs that one alone, and the others have to wait for a second sync.
+//! A store's thread that is woken at the first write syncs that write alone, and the others must wait for a second
+//! sync.
 
 use std::cell::RefCell;
 
 type Wakes = Vec<Box<dyn FnOnce()>>;
 
 thread_local! {
-    /// Set inside of [`wake_together`].
+    /// The deferred wake-ups. It is set inside of [`wake_together`].
     static PUT_OFF: RefCell<Option<Wakes>> = const { RefCell::new(None) };
 }
 
@@ -27,7 +28,8 @@ pub fn wake_together<T>(series: impl FnOnce() -> T) -> T {
     series()
 }
 
-/// The wakes of the series around this one.
+/// Holds the deferred wake-ups of the enclosing series. When dropped, it restores them and runs those of the inner
+/// series.
 struct Outer(Option<Wakes>);
 
 impl Drop for Outer {

@@ -1,4 +1,5 @@
-//! Reading a body: its transfer, its content codings (gzip, deflate), and the limit of both.
+//! Receives the body of an HTTP response and decompresses it (gzip, deflate), within a size limit. Before a large body
+//! is buffered, it waits for a reservation in the node's memory budget.
 
 use std::io::{self, Read};
 use std::time::Duration;
@@ -12,7 +13,7 @@ use reqwest::header::{CONTENT_ENCODING, HeaderMap};
 
 use super::request::Request;
 
-/// What a compressed body may have more than its content: headers, and blocks that did not shrink.
+/// How much larger than its content a compressed body may be, for headers and blocks that did not shrink.
 const OVERHEAD_BYTES: usize = 64 << 10;
 
 /// More codings than this, one inside the other, are not undone.
@@ -37,7 +38,7 @@ pub(super) struct Body {
     pub(super) is_decoded: bool,
 }
 
-/// The memory of a response: what the hold of its call has beyond the input.
+/// The memory reserved for a response: the part of the call's reservation (`Hold`) beyond its input.
 #[derive(Debug)]
 pub(super) struct Room {
     hold: Hold,
@@ -54,7 +55,7 @@ impl Room {
         self.hold.waited()
     }
 
-    /// Waits for room for a large body of this length, and lets the buffer grow to it.
+    /// For a large body, waits until memory for `length` bytes is reserved, and grows the buffer.
     async fn make(&self, buffer: &mut Vec<u8>, length: usize) {
         if is_large(length) {
             self.hold.cover(self.input_bytes + COPIES * length).await;
@@ -175,7 +176,8 @@ fn is_zlib(input: &[u8]) -> bool {
     }
 }
 
-/// A body that ends too early may be whole the next time; another one stays as it is.
+/// The error for a body that cannot be decompressed. It is transient only if the body ended too early, since a retry
+/// may get all of it.
 fn damaged(request: &Request, coding: Coding, error: &io::Error) -> ToolError {
     let kind = match error.kind() {
         io::ErrorKind::UnexpectedEof => ErrorKind::Transient,

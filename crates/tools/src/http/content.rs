@@ -1,7 +1,8 @@
-//! The meaning of a body: JSON, a string in its charset, or bytes as base64.
+//! Converts the body of an HTTP response into the tool's output: JSON, a string decoded from its charset, or bytes as
+//! base64.
 //!
-//! A body is never changed to make it a string: where its bytes are not valid in their charset, the
-//! output has all of them as base64, and not replacement characters for some.
+//! Decoding is never lossy. If some bytes are invalid in their charset, the whole body is returned as base64 instead of
+//! with replacement characters.
 
 use std::borrow::Cow;
 
@@ -90,7 +91,7 @@ pub(super) fn add_to(output: &mut Map<String, Value>, kind: &MediaType, bytes: &
     }
 }
 
-/// A body in JSON between two texts, without building its value; `None` for any other body.
+/// Writes a JSON body between the texts `start` and `end`, without building its value; `None` for any other body.
 pub(super) fn json_between(
     start: &str,
     kind: &MediaType,

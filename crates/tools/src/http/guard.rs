@@ -1,4 +1,5 @@
-//! Which URLs and addresses may be called.
+//! Decides which URLs and addresses the `http` tool may call. Private and other special-purpose addresses are refused
+//! unless the operator allows them.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -38,7 +39,7 @@ impl AllowedError {
     }
 }
 
-/// The length of the address, which is the prefix of a network that has no other one.
+/// The length of the address in bits, which is the prefix of a network that contains only this address.
 fn bits(address: IpAddr) -> u8 {
     if address.is_ipv4() { 32 } else { 128 }
 }

@@ -62,7 +62,8 @@ impl Route {
         Self { proxy, direct }
     }
 
-    /// The proxy for this URL. A proxy cannot reach this machine by the names that it has for itself.
+    /// The proxy for this URL, if any. Loopback hosts are called directly, since a proxy cannot reach this machine by
+    /// those names.
     pub(super) fn proxy(&self, url: &Url) -> Option<&Url> {
         let is_direct = is_this_machine(url) || self.direct.iter().any(|entry| entry.matches(url));
         self.proxy

@@ -1,4 +1,5 @@
-//! Redirects: followed here and not by the client, so that each one passes the guard.
+//! Follows HTTP redirects for the `http` tool. The HTTP client does not follow them itself, so that each new URL is
+//! checked against the allowed addresses.
 //!
 //! Rules: RFC 9110 section 15.4, and the Fetch standard for methods and credentials.
 

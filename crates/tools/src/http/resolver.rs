@@ -1,4 +1,4 @@
-//! Resolves names, and returns only the addresses that may be called.
+//! The DNS resolver of the `http` tool, which returns only the addresses that the tool is allowed to call.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

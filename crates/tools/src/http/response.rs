@@ -65,7 +65,7 @@ pub(super) async fn read(
     };
     let kind = media_type(response.headers());
     let headers = headers(response.headers(), body.is_decoded);
-    // What people look for comes first.
+    // Put the fields that people look for first.
     let mut output = Map::new();
     output.insert("status".to_owned(), status.as_u16().into());
     if is_large(body.bytes.len()) {
@@ -89,7 +89,8 @@ pub(super) fn shows_effect(request: &Request, status: StatusCode) -> bool {
         && (status.is_success() || matches!(status, StatusCode::FOUND | StatusCode::SEE_OTHER))
 }
 
-/// The error of a call that fails after its effect, with a kind that does not deny the effect.
+/// Adjusts the error of a call that failed after its request took effect, so that the error's kind does not imply that
+/// nothing happened.
 pub(super) fn after_effect(error: ToolError) -> ToolError {
     match error.kind {
         ErrorKind::Limit | ErrorKind::Timeout => error,
@@ -131,7 +132,7 @@ fn unexpected(
     if !may_pass(status) {
         return ToolError::permanent(message);
     }
-    // A server that names a time is healthy: it sets the pace.
+    // A server that sends Retry-After is healthy, and only limits the rate.
     let kind = match retry_after {
         Some(_) if status == StatusCode::TOO_MANY_REQUESTS => ErrorKind::RateLimited,
         // The service behind the gateway may have carried the request out.

@@ -1,5 +1,5 @@
-//! Where secrets may go: `hosts` of a secret in the configuration, checked for each request, also
-//! after a redirect.
+//! Keeps the `http` tool from sending a secret to a host that the secret's `hosts` setting does not list. Each request
+//! is checked, also after a redirect.
 
 use std::collections::BTreeMap;
 use std::fmt;

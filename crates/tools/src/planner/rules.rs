@@ -63,7 +63,7 @@ impl Planner for RulesPlanner {
         true
     }
 
-    /// "Solve my ticket" begins like a calculation.
+    /// Whether a prompt was mistaken for a calculation, as "Solve my ticket" would be.
     fn is_misread(&self, plan: &Value) -> bool {
         use calculator::CalculatorError::{Syntax, UnknownName};
         let steps = plan["steps"].as_array().into_iter().flatten();

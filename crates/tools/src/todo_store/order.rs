@@ -1,8 +1,8 @@
 //! Keeps todos in order of creation, even if the clock steps back or two share a microsecond.
 //!
-//! A place is the time in microseconds, or the last place plus one if that is greater (a hybrid
-//! logical clock: Kulkarni et al., "Logical Physical Clocks", 2014). So places only grow on one
-//! node, also over restarts, and can be compared between nodes.
+//! Each todo gets a sort key, its *place*: the time in microseconds, or the last place plus one if that is greater (a
+//! hybrid logical clock: Kulkarni et al., "Logical Physical Clocks", 2014). So places only grow on one node, even
+//! across restarts, and can be compared between nodes.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,5 @@
-//! Warnings about approvals that guard nothing, and about plans of agents that lack one.
+//! Warns about approvals that no step depends on, and about plans that an agent may call as tools and that make
+//! at-most-once calls without an approval.
 
 use std::collections::HashSet;
 
@@ -35,7 +36,7 @@ impl<'p> Review<'p> {
             {
                 let call = plan.body(call);
                 let path = format!("{path}.input.tools[{position}]");
-                // A plan never counts as destructive, so that value asks nobody.
+                // A plan never counts as destructive, so `approve: destructive` asks nobody.
                 if (entry["approve"].is_null() || entry["approve"] == "destructive")
                     && let Some(tool) = self.unapproved_tool(call)
                 {
@@ -84,7 +85,7 @@ impl<'p> Review<'p> {
         found
     }
 
-    /// Whether a step asks for an approval, be it in a loop.
+    /// Whether a step asks for an approval, possibly inside a loop.
     fn is_approval(&self, step: &Step) -> bool {
         match (&step.action, step.body().map(|body| self.plan.body(body))) {
             (Action::Wait(wait), _) => matches!(wait.on, WaitFor::Approval(_)),

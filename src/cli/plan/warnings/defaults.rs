@@ -1,4 +1,4 @@
-//! Finds expressions in the defaults of inputs, which are plain values.
+//! Warns about `${...}` expressions in the default values of a plan's inputs, where they are not evaluated.
 
 use crane_core::plan::Finding;
 use serde_json::Value;

@@ -1,4 +1,5 @@
-//! Finds the run and the step that a message is for, and refuses it if the sender may have meant another question.
+//! Finds the run and the step that an approval, an answer or a signal is for. It refuses the message if the user may
+//! have meant a different question than the one that is open now.
 
 use crane_api_types::ErrorType;
 use crane_client::{Client, OpenWait};
@@ -13,7 +14,7 @@ use crate::cli::runs::{last, waiting};
 use crate::live::names;
 use crate::output::one_line;
 
-/// Steps that are named when several wait.
+/// The most steps that an error lists when several are waiting.
 const NAMED: usize = 20;
 
 /// What a step has asked, as one short line.
@@ -28,7 +29,8 @@ fn held_refusal(run: &Run, problem: &str, option: &str) -> Failure {
     Failure::failed(format!("{problem}\n{commands}"))
 }
 
-/// Refuses a question that a deployment has asked in place of another, which is the one that the caller may have read.
+/// Refuses to answer a question that new code asked in place of an earlier one, since the user may have read only the
+/// earlier one.
 fn refuse_replacement(run: &Run, to: &str) -> Result<(), Failure> {
     let step = run.find(to);
     let call = step.and_then(|step| run.recorded_call(step));
@@ -49,9 +51,9 @@ fn refuse_replacement(run: &Run, to: &str) -> Result<(), Failure> {
 pub(super) struct Receiver {
     /// The step or signal.
     pub(super) step: String,
-    /// When it has asked.
+    /// When the step asked its question.
     pub(super) since: Option<Timestamp>,
-    /// What it has asked, if the run had to be read.
+    /// The step's question, if the run had to be read.
     pub(super) question: Option<String>,
 }
 
@@ -167,7 +169,8 @@ impl Message {
             return Ok(None);
         };
         let (since, is_approved) = (state.attempted_at, run.is_call_approved(step));
-        // The approval of the call, typed a second time, must not raise a budget.
+        // If the user repeats the command that approved the call, it must not also approve a request to raise the
+        // budget.
         if is_approved
             && matches!(run.hold(step), Some(Hold::Raise(..)))
             && matches!(self, Self::Approval(..))

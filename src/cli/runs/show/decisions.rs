@@ -1,4 +1,5 @@
-//! Who has decided what in a run: its approvals and rejections, and the ends of its doubts.
+//! Lists who decided what in a run, for `crane runs show`: its approvals and rejections, and how its calls in doubt
+//! were settled.
 
 use crane_core::event::AddedEvent;
 use crane_core::plan::WaitFor;
@@ -44,7 +45,7 @@ fn line(run: &Run, record: &Record) -> Option<String> {
             (address?, calls::settled(how), comment)
         }
         (Event::SignalReceived { name, data, .. }, _) if record.by.is_some() => {
-            // One that comes before its question has no step.
+            // An answer that arrived before its question has no step, so find the step by name.
             let name = name.split('@').next()?;
             let step = step
                 .or_else(|| run.find(name))

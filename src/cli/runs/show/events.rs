@@ -14,7 +14,7 @@ const WIDTHS: [usize; 5] = [4, 27, 20, 16, 7];
 
 /// The cells of an event.
 fn cells(event: &Event) -> [String; 6] {
-    // It comes first, since a narrow terminal cuts the data.
+    // The author comes first, since a narrow terminal cuts the data.
     let by = event.by.iter().map(|by| format!("by {by}"));
     let data = Some(event.data.to_value().to_string()).filter(|data| data != "{}");
     [

@@ -1,4 +1,5 @@
-//! Which steps of a run its table lists, and in which order.
+//! Chooses which steps the table of `crane runs show` lists, and in which order. Large loops, agents and workflows are
+//! abridged.
 
 use std::collections::BTreeSet;
 
@@ -92,7 +93,8 @@ fn lineage(run: &Run, step: StepIndex) -> Vec<StepIndex> {
     lineage
 }
 
-/// Of many steps of a workflow, the first that are in progress, the first that have failed, and the newest.
+/// Chooses among a workflow's steps. If there are many, it keeps the first ones in progress, the first ones that
+/// failed, and the newest.
 fn calls(run: &Run, inside: Vec<StepIndex>) -> Vec<StepIndex> {
     if inside.len() <= CALLS {
         return inside;

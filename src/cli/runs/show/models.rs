@@ -1,4 +1,4 @@
-//! What the steps of a run have spent on models, and of their own budgets.
+//! The tables of `crane runs show` that say what each step spent on models, and how much of its own budget it used.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! One step of a run: its output, which is JSON, or all that is known of the step.
+//! Prints one step of a run, for `crane runs show --step`: its output, or with `-o json` everything that is known about
+//! it.
 
 use crane_api_types::{StepAttempt, StepDetail};
 use crane_core::plan::Delivery;
@@ -14,7 +15,7 @@ use crate::cli::watch;
 use crate::live::names;
 use crate::output::{self, Paint};
 
-/// Steps that are named when the user has named an unknown one.
+/// The most steps that the error for an unknown step lists.
 const NAMED: usize = 20;
 
 /// Prints the output of the step with this address; as JSON all that is known of the step. `detail` has its attempts.
@@ -93,7 +94,7 @@ fn unknown(run: &Run, id: &str) -> Failure {
     ))
 }
 
-/// The code versions of the attempts of a function, each with the first attempt that it has had.
+/// The code versions on which a workflow's function ran, each with the first attempt that used it.
 fn code_versions(detail: &StepDetail) -> Option<String> {
     let attempts = detail.more.history.iter();
     let mut taken =

@@ -1,4 +1,4 @@
-//! Where the attempts of a step have failed: their tracebacks, and the last lines of their logs.
+//! Prints the tracebacks and the last log lines of a step's failed attempts.
 
 use crane_api_types::{StepAttempt, StepDetail};
 use crane_client::Client;
@@ -16,7 +16,8 @@ pub(super) fn has_trace(attempt: &StepAttempt) -> bool {
     attempt.traceback.is_some() || !attempt.log.is_empty()
 }
 
-/// The step with this address and its attempts, if the request succeeds. Those of a workflow are its function's.
+/// Fetches the step with this address and its attempts; `None` if the request fails. For a workflow, it fetches the
+/// step of its function.
 pub(in crate::cli::runs) async fn attempts(
     run: &Run,
     client: &Client,
@@ -34,7 +35,7 @@ pub(super) fn texts(run: &Run, step: &StepDetail) -> Vec<String> {
     traced.dedup_by_key(|attempt| (attempt.traceback.clone(), attempt.error.clone()));
     let last = traced.into_iter().take(SHOWN).rev();
     let mut texts = Vec::from_iter(last.map(of_attempt));
-    // That of a workflow's exception is part of its error.
+    // The traceback of a workflow's exception is part of its error.
     let data = run
         .find(&step.step.id)
         .and_then(|step| run.error_detail(step)?.data.as_ref());

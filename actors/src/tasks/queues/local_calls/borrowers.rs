@@ -1,4 +1,6 @@
-//! The local calls that wait, and may [borrow the place](crate::admission::caps::Place) of a step or a function around them.
+//! Queues of a workflow's local calls that wait under a cluster-wide concurrency limit. Such a call may [borrow the
+//! place](crate::admission::caps::Place), that is the slot, of an enclosing step or function (its *lender*), which
+//! would otherwise wait for it forever.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -7,10 +9,11 @@ use crane_core::ToolName;
 
 use crate::admission::caps::Lender;
 
-/// The ids of the calls in one line. Those that do not wait any more are dropped at their turn.
+/// A FIFO queue of call ids. Calls that no longer wait are dropped when they reach the front.
 type Line = VecDeque<Arc<str>>;
 
-/// The borrowers of one function, by their lenders and their name. Only the first of each line is ever tried.
+/// One function's waiting calls, queued by their lenders and their step name. Only the front of each queue is ever
+/// tried.
 #[derive(Debug, Default)]
 pub(super) struct Borrowers(BTreeMap<(Vec<Lender>, ToolName), Line>);
 
@@ -20,7 +23,8 @@ impl Borrowers {
         line.push_back(call.clone());
     }
 
-    /// Offers the lenders of each line to its first calls. `lend` returns whether a call has left its line.
+    /// Calls `lend` for the front of each queue until it returns `false`. `true` means that the call got a slot or no
+    /// longer waits, and removes it.
     pub(super) fn offer(&mut self, mut lend: impl FnMut(&ToolName, &[Lender], &Arc<str>) -> bool) {
         self.0.retain(|(lenders, name), line| {
             while line.front().is_some_and(|call| lend(name, lenders, call)) {

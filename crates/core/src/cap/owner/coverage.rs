@@ -1,5 +1,6 @@
-//! Which node counts the tasks of each shard. Workers keep their tasks when a node ends, so the places in use are
-//! unknown while a shard has no such node.
+//! Tracks which node reports the running worker tasks of each shard to the owner of the caps (cluster-wide limits).
+//! Workers keep running their tasks when a node stops. So while no node reports for some shard (a *gap*), the owner
+//! cannot know how many concurrency slots (*places*) are in use.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +18,7 @@ pub(super) struct Gap {
 /// The shards whose tasks are counted.
 #[derive(Debug, Default)]
 pub(super) struct Coverage {
-    /// The latest epoch in which each was named, and the session that has named it.
+    /// For each shard, the latest epoch that a report named, and the session (node process) that sent the report.
     counted: BTreeMap<ShardId, (u64, u64)>,
     pub(super) gap: Option<Gap>,
 }
@@ -35,7 +36,7 @@ impl Coverage {
         }
     }
 
-    /// Replaces the shards that a session counts. One that it leaves to nobody opens a gap.
+    /// Replaces the shards that a session counts. A gap opens if it drops a shard that no other session counts.
     pub(super) fn set(&mut self, session: u64, shards: &[(ShardId, u64)], now: Timestamp) {
         let own = self.counted.iter().filter(|(_, (_, by))| *by == session);
         let before: Vec<ShardId> = own.map(|(shard, _)| *shard).collect();

@@ -1,9 +1,13 @@
-//! Whose turn it is. A claim waits in the fair queue of one account at a time, so one at its own cap costs the others
-//! nothing.
+//! Decides which waiting claim gets the next grant (a permit for one call). A *claim* stands for one tenant's calls of
+//! one resource on one node, and an *account* holds the usage and the fair queue of one cap.
 //!
-//! A claim whose caps are each kept full by other calls could move between their queues for ever. After a few misses it
-//! therefore keeps room in the accounts before the one at which it waits. All claims have their accounts in the same
-//! order, so none waits for another in a circle, and a tenant's own cap never makes it hold a shared one.
+//! A claim waits in the queue of one account at a time, so a claim that is blocked by its own cap does not delay the
+//! others.
+//!
+//! If other calls keep each of a claim's caps full, the claim could move between their queues forever. After a few such
+//! *misses*, it therefore reserves room in the accounts that precede the one at which it waits. All claims order their
+//! accounts in the same way, so they cannot deadlock, and a claim that waits for its tenant's own cap never reserves a
+//! shared one.
 
 use super::Owner;
 use crate::cap::Shortage;
@@ -24,13 +28,13 @@ impl Owner {
                 self.end_reservation(key);
             }
         }
-        // In the order of the accounts, so all who can compete for a later one are in its queue by then.
+        // Serve the accounts in order, so that every claim that can compete for a later one is in its queue by then.
         while let Some(account) = self.to_serve.pop_first() {
             self.serve(&account, now);
         }
     }
 
-    /// Gives one turn to the first in the queue of an account, if that has room.
+    /// Tries to grant the first claim in an account's queue, if the account has room.
     fn serve(&mut self, at: &AccountKey, now: Timestamp) {
         let Some((key, want)) = self.first_in(at) else {
             self.note_lack(at, None);
@@ -89,7 +93,7 @@ impl Owner {
             account.queue.set_scarce(&(), scarce);
             self.due.extend(until.map(|until| (until, at.clone())));
         }
-        // Other reasons alternate all the time, and are not worth a message to everybody in the queue.
+        // Tell the waiting claims only when the owner has finished counting. Other reasons alternate too often.
         let is_census = |lack: Option<Lack>| matches!(lack, Some((Shortage::Owner, _)));
         if is_census(old) && !is_census(lack) {
             let waiting: Vec<ClaimKey> = account.queue.entries(&()).map(|(.., key)| *key).collect();
@@ -123,7 +127,8 @@ impl Owner {
         self.enqueue(key);
     }
 
-    /// Moves a claim that has had its turn to the account that is in its way.
+    /// Moves a claim to the queue of the account that blocked it. After repeated misses, reserves room in the earlier
+    /// accounts.
     fn miss(&mut self, key: ClaimKey, index: usize, now: Timestamp) {
         self.enqueue_at(key, index);
         self.note_moved(key);

@@ -1,4 +1,8 @@
-//! The owner's dealings with each node: its reports, and what happens when they stay away.
+//! How the owner of the caps (cluster-wide limits) processes the reports of each node, and what it does when a node
+//! stops reporting.
+//!
+//! A *session* is one process of a node. A *claim* stands for one tenant's calls of one resource there, a *want* is its
+//! request for *grants* (permits for calls), and a *place* is a concurrency slot. A *nudge* asks a node for a report.
 
 use std::collections::BTreeSet;
 use std::collections::btree_map::Entry;
@@ -17,16 +21,16 @@ pub(super) struct Session {
     node: Option<NodeName>,
     seq: u64,
     heard_at: Timestamp,
-    /// Whether wants or claims of it may have been dropped while it was silent.
+    /// Whether the owner may have dropped some of the session's wants or claims while it was silent.
     has_stalled: bool,
-    /// Whether it tells whose tasks it counts, which earlier releases do not.
+    /// Whether its reports name the shards whose tasks they count. Earlier releases do not.
     names_shards: bool,
     /// Its claims with grants that it has not fetched, and since when there are any.
     ready: BTreeSet<ClaimId>,
     ready_since: Option<Timestamp>,
     /// Its claims with grants that it has not accounted for.
     sent: BTreeSet<ClaimId>,
-    /// Its claims that wait for something else than it was told.
+    /// The claims whose reason for waiting has to be sent in the next reply.
     moved: BTreeSet<ClaimId>,
 }
 
@@ -117,7 +121,7 @@ impl Owner {
         let Some(claim) = self.claims.get(&key) else {
             return;
         };
-        // The grants that are ready answer it.
+        // Nothing changes if the request is the same, or if grants that are ready will answer it.
         if want == claim.want && claim.ready.0 == 0 || want.is_some() && claim.ready.0 > 0 {
             return;
         }
@@ -214,19 +218,19 @@ impl Owner {
         std::mem::take(&mut self.nudges)
     }
 
-    /// A node is of a version without caps, so it holds no places.
+    /// Records that a node runs a release without caps, and so holds no places.
     pub fn exempt(&mut self, node: NodeName) {
         self.exempt.insert(node);
     }
 
     pub(super) fn note_loss(&mut self, at: Option<Timestamp>) {
-        // The places of a node that fails later are known.
+        // Once all nodes have reported, the owner knows the places of any node that fails.
         if !self.is_counted {
             self.lost_at = self.lost_at.max(at);
         }
     }
 
-    /// Checks that all places of a cap that are in use are known.
+    /// Checks that the owner knows how many of a cap's places are in use in the whole cluster.
     pub(super) fn check_census(&self, cap: &str, now: Timestamp) -> Result<(), Lack> {
         let rule = self.rules.get(cap);
         let Some(rule) = rule.filter(|rule| rule.cap.settings.parallel.is_some()) else {
@@ -274,7 +278,7 @@ impl Owner {
         })
     }
 
-    /// Whether nobody has to be asked or given up on, now or later.
+    /// Whether no other node has a session or is expected to report, so that no periodic check is needed.
     fn is_alone(&self) -> bool {
         let is_local = |session: &Session| session.node.is_none();
         self.sessions.values().all(is_local) && self.uncounted().next().is_none()
@@ -323,7 +327,7 @@ impl Owner {
         }
     }
 
-    /// Asks the living nodes that should have reported, and frees the places of those that are gone.
+    /// Asks living nodes for overdue reports, and frees the places of nodes that are gone.
     fn patrol(&mut self, now: Timestamp) {
         let Some(around) = self.surroundings.clone() else {
             return;

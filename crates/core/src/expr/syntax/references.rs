@@ -1,4 +1,5 @@
-//! The part of the reader that turns names with their members, such as `steps.a.output`, into references.
+//! The part of the expression reader (`Reader`) that turns a variable and its members, such as `steps.a.output`, into a
+//! static reference to the run's data.
 
 use minijinja::machinery::ast::{self, Expr};
 use minijinja::value::Value;

@@ -11,8 +11,8 @@ use crate::plan::{Finding, Plan};
 use crate::tool::ToolCatalog;
 
 impl Plan {
-    /// What its `llm` and `agent` steps probably do not mean: media that no model is shown, arguments that look fixed
-    /// and are not, and too many tools for the models of which `has_tool_limit` holds.
+    /// Warns about likely mistakes in `llm` and `agent` steps: media that the model will not see, arguments that look
+    /// fixed but are not, and too many tools for a model for which `has_tool_limit` returns true.
     pub fn model_warnings(
         &self,
         catalog: &dyn ToolCatalog,
@@ -70,7 +70,7 @@ impl Grantable<'_> {
             && self.one(entry).is_ok_and(|own| own.iter().all(never_asks))
     }
 
-    /// The arguments of a tool that its author seems to take for fixed, while the model can set them.
+    /// Warns about arguments that the author seems to consider fixed, although the model can set them.
     fn doubts(&self, grant: &Grant) -> Vec<String> {
         let Some(name) = &grant.plan else {
             let spec = self.catalog.spec(&grant.name);

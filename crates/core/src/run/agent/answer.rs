@@ -1,4 +1,6 @@
-//! The end of a call of a model: its cost, whether its answer can be used, and which model is next.
+//! Handles the end of a model call: records its cost, checks whether its answer can be used, and after a failure
+//! chooses between a retry and a fallback model. To *settle* a request is to replace the budget that was reserved for
+//! it with its real cost. The table shows when the model that failed is called again.
 //!
 //! | failure | the same model again |
 //! |---|---|
@@ -44,7 +46,8 @@ struct EndedCall<'a> {
 }
 
 impl Run {
-    /// Settles the request of a model step. Returns the outcome that is left to decide as for any other call.
+    /// Records the cost and the result of a model step's request. Returns the outcome if it still has to be decided
+    /// like that of any other call, or `None` if the failure is already handled.
     pub(in crate::run) fn settle_model(
         &self,
         cx: &mut Context<'_>,
@@ -116,8 +119,8 @@ impl Run {
         outcome
     }
 
-    /// The error of a call that its node has ended before the request. That is not a failure of the model, so the step
-    /// does not move on to another one.
+    /// The error of a call that the node ended before it sent the request. That is not a failure of the model, so the
+    /// step does not move on to another one.
     fn stopped_before_request(&self, step: StepIndex, outcome: &Outcome) -> Option<ToolError> {
         match outcome {
             Outcome::Withdrawn(error) => Some(error.clone()),
@@ -137,7 +140,7 @@ fn rejection(text: &str, problem: &str) -> Json {
 }
 
 impl EndedCall<'_> {
-    /// The output of the step for this answer.
+    /// Records the answer's cost in `end`, and returns the step's output or the reason why the answer cannot be used.
     fn answered(&self, completion: &Completion, end: &mut Settlement) -> Result<Json, ToolError> {
         let (request, text) = (&self.state.request, &completion.reply.text);
         let catalog = self.run.live.catalog.get();
@@ -185,7 +188,7 @@ impl EndedCall<'_> {
         if (purpose != Purpose::Answer || !is_of_agent) && !reply.calls.is_empty() {
             (reply.calls, reply.opaque) = (Vec::new(), None);
         }
-        // The output could not be read again.
+        // Drop provider data that nests too deeply, or the stored output could not be parsed again.
         reply
             .opaque
             .take_if(|opaque| depth(&opaque.parts.to_string()) > limits::JSON_DEPTH);
@@ -238,7 +241,8 @@ impl EndedCall<'_> {
         end.not_before = pause.map(|pause| self.now.after(pause));
         let is_past_repair = self.state.rejected.len() >= limits::ANSWER_REPAIRS;
         let is_final = match error.kind {
-            // The provider has kept the answer back, which that of another model may not do.
+            // The provider withheld the answer as invalid. Another model's provider may not, so a fallback is still
+            // tried.
             ErrorKind::InvalidAnswer if is_past_repair && end.stop.is_none() => {
                 end.not_before = None;
                 false
@@ -273,7 +277,7 @@ impl EndedCall<'_> {
         pause.filter(|_| error.kind.is_outage())
     }
 
-    /// The limit of the answer, if Crane has chosen it rather than the step or a budget.
+    /// The limit on the answer's tokens, if Crane chose it rather than the step or a budget.
     fn own_limit(&self) -> Option<u64> {
         let request = Some(&self.state.request).filter(|it| !it.is_shortened)?;
         let spec = self.run.live.catalog.get()?.models().spec(&request.model);
@@ -319,7 +323,8 @@ impl EndedCall<'_> {
             .then_some(Duration::ZERO),
             ErrorKind::RateLimited => (alike <= limits::MODEL_PAUSES)
                 .then(|| asked.unwrap_or_else(|| retry.delay(alike, seed))),
-            // With a fallback the call has not waited; without one it has, for as long as it may.
+            // A call with a fallback did not wait for the model. One without a fallback already waited as long as it
+            // may.
             ErrorKind::Unavailable => (self.has_others() && alike <= limits::MODEL_PAUSES)
                 .then(|| asked.unwrap_or(limits::REFUSED_PAUSE)),
             kind => {

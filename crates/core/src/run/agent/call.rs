@@ -1,4 +1,6 @@
-//! How a tool call of an agent starts: its arguments, their check, and the question for its approval.
+//! Starts a tool call that an agent's model asked for: builds its arguments, checks them against the tool's schema, and
+//! asks for approval if needed. *Fixed* arguments are set by the agent's definition, and neither the model nor a person
+//! can change them. A *grant* is the agent's permission to use one tool, with such terms.
 
 use serde_json::Value;
 
@@ -16,8 +18,7 @@ use crate::run::{Run, StepState, StepStatus};
 use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
-    /// The arguments of a call that its agent has fixed; none for any other step. Only for a copy of the run that takes
-    /// no turns.
+    /// The fixed arguments of an agent's tool call; empty for any other step. Only for a read-only copy of the run.
     ///
     /// # Errors
     /// The references whose payloads it needs first: see [`Run::lend`].
@@ -31,7 +32,7 @@ impl Run {
             .unwrap_or_default()
     }
 
-    /// Reads the terms on which an agent may use the tool of a call; `None` if it may not.
+    /// Applies `read` to the agent's grant for the tool of this call; `None` if the agent may not use that tool.
     pub(in crate::run) fn granted<T>(
         &self,
         call: StepIndex,
@@ -83,7 +84,7 @@ impl Run {
         });
         let warning = warning.or_else(|| self.repetition(agent, step, &input));
         terms.warning = warning.map(Into::into);
-        // The plan's credentials are not for those who approve.
+        // Approvers must not see credentials in the fixed arguments.
         if let (Some(shown), Value::Object(fixed)) = (
             input.as_object_mut(),
             hide::input(&grant.input.to_value()).into_owned(),
@@ -121,7 +122,7 @@ impl Run {
             Some(used) if edited.is_some() && !fixed.is_empty() => {
                 fixed.apply(self.payload(used)?.to_value())
             }
-            // One decision may load only so many bytes of payloads.
+            // Compare the sizes first, since one decision may load only a limited number of payload bytes.
             Some(used) if used.size() != Json::from_value(input).size() => return Some(false),
             Some(used) => self.payload(used)?.to_value(),
             None => fixed.apply(arguments(&self.asked_call(agent, step)?.arguments).ok()?),

@@ -1,4 +1,7 @@
-//! What a step contributes to a chat over several runs, also if it has never begun.
+//! Reads the conversation of an `llm` or `agent` step, so that users can see it and a later run can continue it.
+//!
+//! An agent's `continue` names an earlier step, its *predecessor*, so a chat over several runs is a chain of steps. A
+//! step that never began still passes on its predecessor, or reports that the history is lost.
 
 use serde::Deserialize;
 
@@ -14,11 +17,11 @@ use crate::model::{Conversation, EarlierStep, FileContent, Message};
 use crate::plan::Step;
 use crate::run::{Run, RunStatus, StepStatus};
 
-/// What an agent that has not begun was to continue.
+/// The earlier step whose conversation an agent would have continued, had it begun.
 enum Predecessor {
     None,
     Step(EarlierStep),
-    /// Only steps that have not run could tell.
+    /// The predecessor cannot be determined, for example because it depends on steps that have not run.
     Unknown,
 }
 
@@ -44,7 +47,7 @@ impl Predecessor {
         })
     }
 
-    /// The conversation of the agent: it has no messages, and passes on those that it was to continue.
+    /// The conversation of an agent that has not begun: it has no messages, and only points to this predecessor.
     fn passed_on(self, has_ended: bool) -> Conversation {
         Conversation {
             has_ended,
@@ -64,7 +67,7 @@ impl Run {
         self.facts.models.without_history.contains(&step)
     }
 
-    /// As [`Run::conversation`], for an address. That may also be of an agent which the run has not come to.
+    /// Like [`Run::conversation`], but by address. The address may also name an agent that the run has not reached.
     ///
     /// # Errors
     /// As [`Run::conversation`].
@@ -77,7 +80,8 @@ impl Run {
             return self.conversation(step, is_whole);
         }
         let has_stopped = matches!(self.status(), RunStatus::Failed | RunStatus::Cancelled);
-        // Its planner or its function would have named the step. Users who ask to see it are told that there is none.
+        // The run may have stopped before its planner or its function added this step. Users who ask to see the whole
+        // conversation are told that there is none.
         let could_have_it = || {
             has_stopped && !is_whole && self.plan.as_ref().is_none_or(|plan| plan.uses().workflows)
         };
@@ -92,8 +96,8 @@ impl Run {
         self.unless_missing(conversation)
     }
 
-    /// The conversation of an `llm` or `agent` step, or of the agent of a model step; `None` for any other. It
-    /// begins at the last summary unless it `is_whole`. Only for a copy of the run that takes no turns.
+    /// The conversation of an `llm` or `agent` step, or of the agent that a model step belongs to; `None` for any other
+    /// step. It begins at the last summary unless `is_whole` is set. Only for a read-only copy of the run.
     ///
     /// # Errors
     /// The references whose payloads it needs first: see [`Run::lend`].
@@ -113,7 +117,7 @@ impl Run {
                 has_ended,
                 ..self.own_conversation(step, &task, is_whole)
             },
-            // It has begun with an input that only an earlier version could read.
+            // The step began with an input that only an earlier version could read.
             Err(_) if self.step(step).is_some_and(|state| state.input.is_some()) => {
                 Predecessor::Unknown.passed_on(has_ended)
             }
@@ -156,8 +160,9 @@ impl Run {
         }
     }
 
-    /// The conversation of a step that has not begun. If its own input has failed it, its message is passed on. If
-    /// something else has failed, that may be a check which keeps the message from the model, so it counts as lost.
+    /// The conversation of a step that has not begun. If the step failed because of its own input, its message is
+    /// passed on. Any other failure may come from a check that is meant to keep the message from the model, so the
+    /// history counts as lost.
     fn conversation_before_start(&self, step: StepIndex, has_ended: bool) -> Conversation {
         let mut conversation = self.predecessor(step).passed_on(has_ended);
         let failed = self
@@ -184,11 +189,11 @@ impl Run {
             None => self.resolve_input(step, definition),
         };
         let messages = ModelTask::opening_of_failed(&input.ok()?)?;
-        // Its size may be what has failed the step, and would then fail every later turn.
+        // The size of the message may be why the step failed, and would then fail every later turn.
         (bytes(&messages) <= limits::RESULT_BYTES).then_some(messages)
     }
 
-    /// What a step that has not begun was to continue.
+    /// The predecessor of a step that has not begun.
     fn predecessor(&self, step: StepIndex) -> Predecessor {
         if let Some(input) = self.recorded_input(step) {
             return self
@@ -211,8 +216,8 @@ impl Run {
         }
     }
 
-    /// What an agent was to continue, if it is inside of a group or a plan that has not begun. Returns `None` if the
-    /// plan has no agent at `address`.
+    /// The predecessor of an agent inside a group or a plan that has not begun. Returns `None` if the plan has no agent
+    /// at `address`.
     fn planned_predecessor(&self, address: &str) -> Option<Predecessor> {
         let (plan, step) = (self.plan.as_deref()?, self.planned_step(address)?);
         plan.agent(step)?;

@@ -1,11 +1,11 @@
-//! The request of a model step, made to fit into the context of its model.
+//! Builds the request of a model step, and shortens the conversation so that it fits into the model's context window.
 //!
 //! ```text
 //!   the conversation ── too long ──> old results become stubs ── still too long ──> this step asks for a summary
 //! ```
 //!
-//! Too long is what passes the configured `context`, and what the provider has refused as too long. Stubs stay stubs,
-//! so that the following requests begin with the same bytes again.
+//! A request is too long if it exceeds the configured `context`, or if the provider refused it as too long. A *stub* is
+//! a short placeholder for a tool's result. Stubs stay stubs, so that later requests begin with the same bytes again.
 
 use super::state::ModelState;
 use super::transcript::Extent;
@@ -148,7 +148,7 @@ impl Prompter<'_> {
         self.tokens(draft, SMALL_TOKEN_BYTES)
     }
 
-    /// Most tokens of the answer.
+    /// The maximum number of tokens in the answer.
     pub(super) fn output_tokens(&self, draft: &Draft) -> u64 {
         let room = self.spec.room_for_output(self.input_tokens(draft));
         self.wanted_output().min(room)
@@ -170,7 +170,8 @@ impl Prompter<'_> {
             .is_some_and(|context| self.tokens(draft, TYPICAL_TOKEN_BYTES) > room(context))
     }
 
-    /// The tokens that were reported last, and an estimate of what has been added since.
+    /// Estimates the input tokens: the count that the provider last reported, plus an estimate for the bytes added
+    /// since.
     fn tokens(&self, draft: &Draft, token_bytes: u64) -> u64 {
         let is_alike = |state: &&ModelState| {
             *state.request.model == *self.model && state.request.purpose != Purpose::Summary
@@ -202,7 +203,7 @@ impl Prompter<'_> {
     }
 
     fn messages(&self, stubs_before: u32) -> Vec<Message> {
-        // As many bytes as the context has tokens: about a quarter of it.
+        // One result may have as many bytes as the context has tokens, which is about a quarter of the context.
         let result_bytes = self
             .spec
             .context

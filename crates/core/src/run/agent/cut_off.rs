@@ -1,11 +1,16 @@
-//! What the agents of a thread had in a turn that was stopped or has failed, and how a later turn continues from there.
+//! Carries the work of agents over from a thread's turn (one run of the thread) that was stopped or failed, so that the
+//! model of a later turn knows what was said and which tools were called.
 //!
 //! ```text
 //!   the ended run ── settling ──> `agents` of an item of `interrupted` ──> requests of a later turn ──> the state
 //! ```
 //!
+//! The saved messages may themselves be why the turn failed. So each later agent that gets no answer from its model can
+//! add *strikes* against them. With enough strikes the messages that no model accepted are dropped, and in the end only
+//! a note is left. A *mark* is a label such as "done" or "undone" that tells the model what became of a call.
+//!
 //! Architecture Invariant: what is handed on cannot fail a thread for good. Only a completed turn clears `interrupted`,
-//! so each later agent that gets no answer counts against what it was given, which shrinks to a note in the end.
+//! so the strikes add up until a turn completes.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -22,20 +27,20 @@ use crate::run::{Run, RunStatus, StepStatus};
 use crate::tool::ErrorKind;
 use crate::workflow::ValueId;
 
-/// What one agent had. It is stored as it stands here.
+/// The saved work of one interrupted agent. This struct is also the stored format.
 #[derive(Serialize, Deserialize)]
 struct CutOff {
-    /// In the form of a state.
+    /// The agent's messages, in the format of a thread's state.
     messages: Value,
-    /// How many of them a model has accepted or written.
+    /// How many of the messages a model accepted or wrote.
     accepted: usize,
-    /// The tool of each call, and the words for what has become of that call.
+    /// The tool and the mark of each call.
     calls: Vec<(String, String)>,
-    /// How much its end counts against the messages before its own.
+    /// The strikes that this agent adds against the messages of earlier interrupted agents.
     strikes: u32,
 }
 
-/// An item of `interrupted`.
+/// One interrupted turn in the thread's list `interrupted`.
 #[derive(Deserialize)]
 struct Interrupted {
     #[serde(default)]
@@ -43,7 +48,7 @@ struct Interrupted {
 }
 
 impl CutOff {
-    /// Its part of a conversation, after so many strikes against it.
+    /// The messages that a later model gets from this agent. The more `strikes`, the more is left out.
     fn told(&self, strikes: u32) -> Vec<Message> {
         let mut messages = state::read(&self.messages).unwrap_or_default();
         if strikes >= NOTE_ONLY_STRIKES {
@@ -74,7 +79,7 @@ impl CutOff {
     }
 }
 
-/// Removes the content behind the first `accepted` messages. Each call keeps a result.
+/// Removes the content after the first `accepted` messages. Each tool call keeps a placeholder as its result.
 fn withhold(messages: &mut Vec<Message>, accepted: usize) {
     for message in messages.split_off(accepted.min(messages.len())) {
         if let Message::Tool(mut result) = message {
@@ -84,7 +89,8 @@ fn withhold(messages: &mut Vec<Message>, accepted: usize) {
     }
 }
 
-/// The messages as a state that fits into `room`, from which its size is taken: whole, shortened, or else empty.
+/// Serializes the messages so that they fit into `room` bytes: whole, shortened, or else as `null`. Subtracts their
+/// size from `room`.
 fn fitted(mut messages: Vec<Message>, room: &mut usize) -> Value {
     let mut written = state::written(&messages);
     if written.size() > *room {
@@ -108,20 +114,20 @@ fn fitted(mut messages: Vec<Message>, room: &mut usize) -> Value {
 }
 
 impl Run {
-    /// Whether its function has called an agent that continues the thread.
+    /// Whether the run's function has called an agent that continues the thread.
     pub fn has_thread_agents(&self) -> bool {
         !self.thread_agents().is_empty()
     }
 
-    /// What those agents had, for the member `agents` of its item in `interrupted`. Only for a copy of a run that has
-    /// ended without completing.
+    /// The saved work of the agents that continued the thread, for the member `agents` of this run's item in
+    /// `interrupted`. Only for a copy of a run that ended without completing.
     ///
     /// # Errors
     /// The references whose payloads it needs first: see [`Run::lend`].
     pub fn cut_off_agents(&mut self) -> Result<Option<Json>, Vec<Json>> {
         let mut room = limits::INTERRUPTED_WORK_BYTES;
         let mut agents = self.thread_agents();
-        // A retry leaves behind what was undone.
+        // Skip agents that were undone and that a retry left behind.
         agents.retain(|(_, _, agent)| self.find(&self.name_of(*agent)) == Some(*agent));
         agents.sort_unstable_by_key(|(_, added, _)| *added);
         let agents = agents.into_iter();
@@ -129,7 +135,7 @@ impl Run {
         self.unless_missing((!all.is_empty()).then(|| Json::from_value(&json!(all))))
     }
 
-    /// Whether the turn adds what interrupted ones had to the conversation.
+    /// Whether this turn adds the messages of interrupted turns to the conversation.
     pub(super) fn continues_cut_off(&self) -> bool {
         let record = self.facts.workflows.all.get(&StepIndex(0));
         // An SDK that records no such value cannot tell whether the function has read those turns itself.
@@ -139,7 +145,7 @@ impl Run {
             .is_some_and(|value| value.as_str() == "true")
     }
 
-    /// The messages of the interrupted turns as they were before this event, with at least so many `strikes`.
+    /// The messages of the interrupted turns as of the event `before`, with at least `strikes` strikes against them.
     pub(super) fn cut_off_messages(&self, before: Seq, mut strikes: u32) -> Vec<Message> {
         let list = self.handover().and_then(|it| it.interrupted.as_ref());
         let list = list.filter(|_| self.continues_cut_off());
@@ -162,7 +168,8 @@ impl Run {
         pieces.into_iter().rev().flatten().collect()
     }
 
-    /// `None` for an agent that has not begun. A final answer is left out, since the function may have rejected it.
+    /// Collects the work of one agent; `None` if it has not begun. A final answer is left out, since the function may
+    /// have rejected it.
     fn cut_off(&self, agent: StepIndex, room: &mut usize) -> Option<CutOff> {
         let mut messages = self.task(agent).ok()?.opening.clone();
         let (mut accepted, mut calls) = (0, Vec::new());
@@ -225,7 +232,8 @@ impl Run {
         failures.any(|call| matches!(call.kind, ErrorKind::Permanent | ErrorKind::ContextFull))
     }
 
-    /// How much the end of an agent counts against its first request.
+    /// The strikes that an ended agent adds against the messages in its first request. There are none if its model
+    /// answered.
     fn strikes(&self, agent: StepIndex) -> u32 {
         let is_answer = |step: StepIndex| self.output(step).is_some() && !self.is_summary(step);
         if self.model_steps(agent).into_iter().any(is_answer) {
@@ -245,7 +253,7 @@ impl Run {
 struct Marks<'a> {
     run: &'a Run,
     undone: Vec<StepIndex>,
-    /// The steps whose outcome is unknown, or that of their undo.
+    /// The steps whose own outcome, or whose undo's outcome, is unknown.
     unknown: Vec<StepIndex>,
 }
 
@@ -260,7 +268,7 @@ impl<'a> Marks<'a> {
         }
     }
 
-    /// `None` for a call that has not begun.
+    /// The mark of a call; `None` if the call has not begun.
     fn of_call(&self, call: StepIndex) -> Option<&'static str> {
         let run = self.run;
         let state = run.step(call)?;

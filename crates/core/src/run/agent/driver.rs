@@ -1,5 +1,8 @@
-//! The agent as the driver of a dynamic step. Its own step is the call of its model, named by the turn; the calls that
-//! the model asks for are named by the turn and their position.
+//! Implements `Drive` for agents. Through this trait the run machine asks a dynamic step, one that adds steps while it
+//! runs, what to add next and with which input.
+//!
+//! An agent adds one step for each model call, named by the turn (`solve.2`), and one for each tool call that the model
+//! asks for, named by the turn and its position (`solve.2.1`).
 
 use serde_json::{Value, json};
 
@@ -23,7 +26,7 @@ impl Drive for AgentDriver {
         run.input_of_agent(step, resolved)
     }
 
-    /// The model needs the result of each call.
+    /// The agent continues only when no call is open, since the model needs the result of each.
     fn is_due(&self, open: u32) -> bool {
         open == 0
     }
@@ -82,7 +85,7 @@ impl Drive for AgentDriver {
             return Some(Json::null());
         }
         let call = run.asked_call(run.added_by(added)?, added)?;
-        // With the fixed arguments, or a fork for another customer would keep the results of this one.
+        // Include the fixed arguments, or a fork for another customer would reuse the results of this one.
         let written = arguments(&call.arguments).unwrap_or_default();
         Some(Json::from_value(&run.fixed(added).apply(written)))
     }
@@ -95,7 +98,7 @@ impl Drive for AgentDriver {
         run.granted(added, |grant| grant.delivery)
     }
 
-    /// The input, and the plans that the agent may call.
+    /// What must match for a fork to reuse the agent's result: the input, and the plans that the agent may call.
     fn fork_terms(&self, run: &Run, step: StepIndex, digest: &str) -> Option<Value> {
         let plan = run.plan.as_deref()?;
         let definition = run.definition(step)?;

@@ -1,4 +1,5 @@
-//! Records the reasoning and the sources of Crane's own model calls in a turn, which their outputs lack.
+//! Records the *grounds* of a model's answer: its reasoning and the sources that it cites. The step's output lacks
+//! them, so Crane's own model calls in a thread's turn store them in a separate event.
 
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use crate::run::machine::context::Context;
 use crate::run::{Outcome, Phase, Run};
 
 impl Run {
-    /// As [`Run::settle_model`], for an answer that may carry grounds. They count only if the answer does.
+    /// Like [`Run::settle_model`], but also records the answer's grounds if the answer is accepted.
     pub(in crate::run) fn settle_with_grounds(
         &self,
         cx: &mut Context<'_>,

@@ -1,4 +1,8 @@
-//! The start of a call of a model: which model, and how much is reserved.
+//! Starts a model call: chooses the best of the step's models, limits the length of the answer to what the budgets
+//! allow, and reserves the estimated cost.
+//!
+//! Under a budget whose `on_exhausted` is `finish`, an agent also keeps room for a *last answer*: one more request,
+//! without tool calls, that it makes when the budget runs out.
 
 use std::sync::Arc;
 
@@ -24,7 +28,7 @@ pub(super) struct Candidate {
     model: Arc<str>,
     pub(super) ready_at: Timestamp,
     failures: usize,
-    /// Whether its breaker or a pause has turned the step away last time.
+    /// Whether the model's circuit breaker or a pause refused the step's last call.
     was_unavailable: bool,
 }
 
@@ -32,7 +36,7 @@ pub(super) struct Candidate {
 struct Allowance {
     draft: Draft,
     max_output: u64,
-    /// The limit because of which it is the last one.
+    /// The budget limit that makes this request the agent's last answer, if any.
     last_for: Option<Shortfall>,
 }
 
@@ -65,7 +69,7 @@ impl Run {
         let candidate = |model: Arc<str>| {
             let own = || failures.iter().filter(|call| call.model == model);
             let last = own().next_back();
-            // After these the request changes, and the model is as good as before.
+            // These failures are not held against the model, since the next request will be different.
             let counts = |kind| {
                 !matches!(
                     kind,
@@ -97,12 +101,14 @@ impl Run {
         Ok(candidates)
     }
 
-    /// The input of an agent's model step. It is not the conversation, or the journal would grow with its square.
+    /// The recorded input of an agent's model step, which is only the number of the turn. With the whole conversation,
+    /// the journal would grow quadratically.
     pub(super) fn input_of_turn(&self, step: StepIndex) -> Json {
         Json::from_trusted(format!(r#"{{"turn":{}}}"#, self.turn_of(step)))
     }
 
-    /// The messages that come before those of a model step's agent; `None` if it has to ask for them first.
+    /// The earlier conversation that the agent of a model step continues. If it has to be loaded first, this requests
+    /// it and returns `None`.
     fn history(
         &self,
         cx: &mut Context<'_>,
@@ -182,7 +188,7 @@ impl Run {
             reasoning: task.reasoning,
             ..draft.request
         };
-        // A step that comes back to a model has found no better one, and waits for this one.
+        // A step that returns to an unavailable model found no better one, and so waits for this one.
         let has_fallback = matches!(&*candidates, [first, _, ..] if !first.was_unavailable);
         let call = Box::new(ModelCall {
             model: model.clone(),
@@ -253,7 +259,8 @@ impl Prompter<'_> {
         let (input, time) = (self.input_tokens(&draft), Amounts::of(BudgetKind::Time, 1));
         let call = |output| self.cost(input, output).plus(time);
         if self.keeps_room() {
-            // A tool call and the last answer, which reads this one, must fit as well.
+            // The budget must also have room for one tool call, and for the last answer, whose input includes this
+            // answer.
             let last = |output| self.cost(input.saturating_add(output), limits::LAST_ANSWER_TOKENS);
             let with_last = |output| {
                 call(output)
@@ -269,7 +276,7 @@ impl Prompter<'_> {
                     });
                 }
                 Err(short) if short.may_pass => return Err(short),
-                // After the end of the time, only agents that have begun get an answer.
+                // Once the time is used up, only agents that are past their first turn get a last answer.
                 Err(short)
                     if short.kind == BudgetKind::Time && self.run.turn_of(self.step) == 1 => {}
                 Err(short) if self.finishes(short.owner) => {
@@ -313,8 +320,9 @@ impl Prompter<'_> {
         )
     }
 
-    /// The most tokens of output whose `cost` fits. A call waits for others to settle before it accepts fewer than it
-    /// wants, and accepts no fewer once that has cut its answer off.
+    /// The largest number of output tokens whose `cost` fits into the budgets. Before a call accepts fewer tokens than
+    /// it wants, it waits for other calls to release their reservations. Once a lower limit has cut its answer off, it
+    /// accepts none again.
     fn longest_output(
         &self,
         draft: &Draft,

@@ -1,4 +1,5 @@
-//! The fold of calls of models: what was reserved and paid, and which models have failed.
+//! The state of a run's model calls, and the fold of their events: what was reserved and paid, and which models failed.
+//! A request *reserves* its estimated cost in the budgets, and *settles* when its end replaces that with the real cost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,7 +19,7 @@ use crate::time::Timestamp;
 use crate::tool::ErrorKind;
 use crate::usage::{Consumption, RunUsage};
 
-/// What a run knows of its calls of models beside their steps.
+/// What a run knows about its model calls, in addition to the state of their steps.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct ModelCalls {
     pub(super) calls: BTreeMap<StepIndex, ModelState>,
@@ -33,9 +34,9 @@ pub(in crate::run) struct ModelCalls {
 pub(super) struct ModelState {
     /// Its last request.
     pub(super) request: Reservation,
-    /// Whether that is in progress.
+    /// Whether the last request is in progress.
     is_open: bool,
-    /// The input tokens that were reported for it.
+    /// The input tokens that the provider reported for the last request.
     pub(super) input_tokens: Option<u64>,
     /// The failed attempts of this round.
     pub(super) failures: Vec<FailedCall>,
@@ -62,7 +63,7 @@ pub struct ModelUse {
     pub model: Arc<str>,
     /// What providers have reported for all attempts.
     pub usage: Option<TokenUsage>,
-    /// The price of that; `None` if it is unknown.
+    /// The price of `usage`; `None` if it is unknown.
     pub cost_usd: Option<Usd>,
     /// Why its last answer ends.
     pub stop: Option<StopReason>,
@@ -116,7 +117,8 @@ impl ModelCalls {
         }
     }
 
-    /// The step asks anew, in another round or as the next call of a poll.
+    /// Forgets the step's failures and rejected answers when it starts over, in another round or as the next call of a
+    /// poll.
     pub(in crate::run) fn start_over(&mut self, step: StepIndex) {
         if let Some(state) = self.calls.get_mut(&step) {
             state.failures.clear();
@@ -131,13 +133,13 @@ impl Run {
         self.facts.models.calls.get(&step).map(|state| &state.used)
     }
 
-    /// The name of its plan or workflow, by which lists and figures select it.
+    /// The name of the run's plan or workflow, by which lists and statistics select the run.
     pub fn plan_name(&self) -> Option<&Arc<str>> {
         let name = self.plan.as_ref()?.name.as_ref();
         name.filter(|name| name.len() <= limits::COUNTED_NAME_BYTES)
     }
 
-    /// Its plan and its use of models. The tokens and the cost add up to what it has [spent](Run::spent).
+    /// The run's plan name and its usage by model. The tokens and the cost add up to what it has [spent](Run::spent).
     pub fn usage(&self) -> RunUsage {
         let (own, spent) = (
             &self.facts.models.by_model,
@@ -157,7 +159,7 @@ impl Run {
         }
     }
 
-    /// The fold of a request.
+    /// The fold of `model_called`: reserves the request's estimated cost.
     pub(in crate::run) fn reserve(
         &mut self,
         step: StepIndex,
@@ -187,7 +189,7 @@ impl Run {
         });
     }
 
-    /// The fold of its end.
+    /// The fold of `model_settled`: replaces the reservation with the real cost, and notes any failure.
     pub(in crate::run) fn settle_call(&mut self, step: StepIndex, end: &Settlement, at: Timestamp) {
         let Some(state) = self
             .facts
@@ -232,7 +234,8 @@ impl Run {
         });
     }
 
-    /// An attempt ends. If its request has not settled and may have been sent, it costs its reservation.
+    /// Settles a request that is still open when its attempt ends. If it may have been sent, its whole reservation
+    /// counts as spent.
     pub(in crate::run) fn forfeit(&mut self, step: StepIndex, at: Timestamp) {
         if self.facts.models.is_used() {
             self.settle_call(

@@ -1,11 +1,13 @@
-//! An agent that a function calls in a turn of a thread: the messages that steer it, and its conversation in the state.
+//! Connects an agent to the thread in whose turn a workflow's function calls it. With `steer`, the agent takes new
+//! messages from the thread's inbox before each further request to its model. It can also continue the conversation
+//! that is kept in the thread's state.
 //!
 //! ```text
 //!   solve.1 ──> solve.1.1, solve.1.2 ──> solve.1.inbox ──> solve.2
 //! ```
 //!
-//! The conversation is stored once in a turn, when the workflow completes. Until then it follows from the state that the
-//! turn has got, and from the steps of its agents.
+//! The conversation is stored once in each turn of the thread, when the workflow completes. Until then it is computed
+//! from the state that the turn started with, and from the steps of its agents.
 
 use serde_json::Value;
 
@@ -22,7 +24,7 @@ use crate::run::machine::context::Context;
 use crate::run::threads::TurnFacts;
 use crate::tool::{ErrorKind, ToolError};
 
-/// The place of the inbox call in a turn of an agent: behind all calls of its model.
+/// The position of the inbox call within an agent's turn: after all the calls that its model asked for.
 pub(super) const STEERING: u32 = u32::MAX;
 
 /// A message of the thread for the model: its `text` and `files`, or else all of its input.
@@ -40,7 +42,8 @@ fn steering_message(input: &Value) -> Message {
 }
 
 impl Run {
-    /// The input of an agent without what only a function may ask for, in a run that has a thread.
+    /// The input of an agent without the options `steer` and `continue` of a thread. Only a workflow's function may use
+    /// them, and only in a run that has a thread.
     pub(super) fn without_thread(
         &self,
         step: StepIndex,
@@ -78,8 +81,8 @@ impl Run {
         taken.map(|it| steering_message(&it["input"])).collect()
     }
 
-    /// The agents that continue the conversation of the thread, in the order of their ends. Each comes behind the
-    /// events that have ended and added it.
+    /// The agents that continue the thread's conversation, in the order in which they ended. Each tuple has the event
+    /// that ended the agent, the event that added it, and its step.
     pub(super) fn thread_agents(&self) -> Vec<(Seq, Seq, StepIndex)> {
         let continues = |step| {
             let form = self.definition(step).filter(|_| self.is_agent(step));
@@ -92,7 +95,8 @@ impl Run {
         agents
     }
 
-    /// The conversation of the thread as it was before this event. The `strikes` count against interrupted turns.
+    /// The thread's conversation as of the event `before`. `strikes` shortens the messages of interrupted turns, as
+    /// `cut_off.rs` describes.
     fn thread_conversation(&self, before: Seq, strikes: u32) -> Result<Vec<Message>, ToolError> {
         let given = self.turn_facts().and_then(TurnFacts::initial_state);
         let given = given.and_then(|state| self.payload(state));
@@ -115,7 +119,8 @@ impl Run {
         self.thread_conversation(self.call_state(agent).map_or(Seq(0), |call| call.added), 0)
     }
 
-    /// The messages of an agent that has completed. Of one that a fork has kept, only its question and answer are left.
+    /// The messages that a completed agent adds to the conversation. If a fork reused the agent's result, only its
+    /// question and answer are left.
     fn contribution(&self, agent: StepIndex) -> Vec<Message> {
         if !self.facts.graph.inside(agent).is_empty()
             && let Ok(task) = self.task(agent)

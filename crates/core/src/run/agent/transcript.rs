@@ -16,11 +16,11 @@ use crate::tool::{ErrorKind, OUTCOME_UNKNOWN};
 /// How much of a conversation is wanted.
 #[derive(Clone, Copy)]
 pub(super) struct Extent {
-    /// Also what a summary has replaced.
+    /// Whether to include the messages that a summary replaced.
     pub(super) is_whole: bool,
-    /// The results of turns before this one are stubs.
+    /// The results of turns before this one are replaced by short placeholders (stubs).
     pub(super) stubs_before: u32,
-    /// Most bytes of one result.
+    /// The maximum size of one result.
     pub(super) result_bytes: usize,
 }
 
@@ -29,7 +29,7 @@ impl Run {
         self.step(step).is_some_and(|state| state.status.is_ended())
     }
 
-    /// The turn of an agent that has replaced all before it.
+    /// The agent's latest turn that produced a summary, which replaces all the turns before it.
     pub(super) fn last_summary(&self, agent: StepIndex) -> Option<u32> {
         let mut parts = self.facts.graph.parts_inside(agent);
         Some(

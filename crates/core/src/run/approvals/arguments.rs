@@ -1,4 +1,5 @@
-//! The input of a call as the named arguments that a question shows.
+//! Converts the input of a call to the named arguments that an approval question shows, with credentials hidden and
+//! long values cut.
 
 use std::sync::Arc;
 

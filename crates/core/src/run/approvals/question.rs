@@ -1,4 +1,5 @@
-//! The question that a call asks people, and the decision that it gets.
+//! Builds and records the question with which a call asks people for approval, and reads back their decision. The
+//! *terms* of an approval say who may approve, what they are shown, and how long the call waits.
 
 use std::sync::Arc;
 
@@ -45,7 +46,8 @@ impl Run {
             && !self.facts.approvals.was_released(step)
     }
 
-    /// Holds or fails a call that may not start with this input yet. Returns false if it may start.
+    /// Makes a call wait if this input still needs an approval, or fails it if the question cannot be asked. Returns
+    /// false if the call may start.
     pub(in crate::run) fn hold_for_approval(
         &self,
         cx: &mut Context<'_>,
@@ -70,7 +72,8 @@ impl Run {
         true
     }
 
-    /// Lets a call ask on these terms. If they have no text, the question quotes the input as it is `shown`.
+    /// Records the approval question of a call. If the terms have no text, the question quotes `shown`, the displayed
+    /// form of the input.
     pub(in crate::run) fn ask_approval(
         &self,
         cx: &mut Context<'_>,

@@ -1,4 +1,7 @@
-//! What each call has asked people, what they have granted, and the transitions between those states.
+//! The approval state of each call, and its transitions: what the call asked, and what people granted.
+//!
+//! The *terms* of an approval say who may approve and what they are shown. Both the caller (an agent or a workflow's
+//! function) and the tool's declaration can demand terms, so a call may have to ask twice.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,6 @@
-//! Which terms a call has yet to meet: its caller's, its tool's, or both in one question.
+//! Works out which approval a call still needs before it may start. Its caller and its tool's declaration can each
+//! demand one, with *terms* that say who may approve and what they are shown. The two become one question if the tool's
+//! approvers also satisfy the caller. Otherwise the caller's question comes first.
 
 use super::arguments::recorded_arguments;
 use super::state::Granted;
@@ -134,7 +136,8 @@ impl Run {
             (Some(caller), Some(declared)) if declared.covers(&caller) => {
                 (declared.with(&caller), true)
             }
-            // The caller asks first. Its terms are recorded if the call has another question to tell them from.
+            // The caller asks first. Even its short form is recorded if the call has another question, so that the two
+            // can be told apart.
             (Some(mut caller), declared) => {
                 caller.is_short &= declared.is_none() && self.approval_terms(step).is_none();
                 (caller, false)

@@ -35,7 +35,7 @@ impl Run {
         declared: Option<&ApprovalRule>,
     ) -> Vec<Vec<String>> {
         let reads = self.paths_read(step, declared);
-        // No decision is in progress, so none has to wait for a payload that was missing.
+        // This read is outside of any decision, so forget the missing payloads: no decision has to wait for them.
         self.live.payloads.forget_reads();
         reads
     }

@@ -1,4 +1,4 @@
-//! The model calls that make the plan of a prompt. They have no step, and the budget of the run pays for them.
+//! Charges the planner's model calls, which turn a prompt into a plan, to the run's budget. These calls have no step.
 
 use crate::budget::{Amounts, BudgetKind};
 use crate::event::{Event, Reservation, Settlement};
@@ -54,7 +54,7 @@ impl Run {
             })
     }
 
-    /// The fold of a request: it costs its reservation until it has settled.
+    /// The fold of the planner's request. Its reservation counts as spent until the real cost is known.
     pub(in crate::run) fn reserve_planning(&mut self, request: &Reservation) {
         self.facts.ledger.planning = request.amounts();
         let account = self.facts.ledger.account_mut(None);
@@ -62,7 +62,7 @@ impl Run {
         account.is_unpriced |= request.reserved_usd.is_none();
     }
 
-    /// The fold of its end.
+    /// The fold of the end of that request: replaces the reservation with the real cost.
     pub(in crate::run) fn settle_planning(&mut self, end: &Settlement) {
         let reserved: Amounts = std::mem::take(&mut self.facts.ledger.planning);
         let account = self.facts.ledger.account_mut(None);

@@ -1,4 +1,7 @@
-//! Calls that wait until other calls have settled, and may fit into their budgets then.
+//! Restarts calls that are *held* (kept from starting) because their budgets had no room. Calls in progress reserve
+//! their estimated cost, so room can appear when one of them ends and costs less.
+//!
+//! A child run's calls that wait for the parent's confirmation (see `machine/announce.rs`) are restarted here too.
 
 use std::collections::BTreeSet;
 

@@ -1,8 +1,9 @@
-//! After a crash: what is owed to a run that was loaded from the store, and how the attempts that were
-//! running are counted.
+//! Recovers a run that was loaded from the store after a crash: records the attempts that were running as lost, and
+//! repeats the effects that the run still needs (that are *owed* to it), such as its timer.
 //!
-//! A step that crashes its process again and again poisons its run. Steps that only ran beside it are not
-//! to blame. So a lost attempt counts only if its run was the one possible cause; [`crate::quarantine`] arranges that.
+//! A step that crashes its process again and again *poisons* its run, which then fails. Steps that only ran beside it
+//! are not to blame. So a lost attempt counts only if its run was the one possible cause (`alone`);
+//! [`crate::quarantine`] arranges that.
 //!
 //! ```text
 //!   Recovered ──> events:  attempts that were running are lost, at-most-once ones for good
@@ -18,10 +19,9 @@ use crate::run::machine::context::Context;
 use crate::run::machine::report::{CRASHED, cancelled, is_poison, unanswered, unknown};
 use crate::run::{Effect, Phase, Run, StepState};
 
-/// The effects that are owed for a run that was loaded from the store: the plan it waits for, its
-/// timer, or the end of its actor. [`Input::Recovered`](crate::run::Input::Recovered) brings them into a
-/// turn, which leaves out what its other inputs make superfluous; attempts that were running at the time
-/// are the business of that input alone.
+/// The effects that a run needs after it was loaded from the store: the request for its plan, its timer, or the end of
+/// its actor. [`Input::Recovered`](crate::run::Input::Recovered) adds them to a turn, which drops any that its other
+/// inputs make unnecessary. Only that input handles the attempts that were running.
 pub fn resume(run: &Run) -> Vec<Effect> {
     let owed = match run.phase {
         Phase::Empty => None,
@@ -39,8 +39,8 @@ pub fn resume(run: &Run) -> Vec<Effect> {
 }
 
 impl Run {
-    /// Why a run that was just loaded must wait for its turn before it continues; `None` if it need not. Ask before
-    /// [`Input::Recovered`](crate::run::Input::Recovered), with the same `alone`.
+    /// Why a run that was just loaded is suspected of causing crashes, and must wait in quarantine; `None` if it may
+    /// continue. Call this before [`Input::Recovered`](crate::run::Input::Recovered), with the same `alone`.
     pub fn suspect(&self, alone: bool, limits: &Limits) -> Option<Suspect> {
         let last_chance = limits.lost_attempts.saturating_sub(1).max(1);
         let suspects = self.interrupted_calls().map(|(_, state)| {
@@ -120,8 +120,8 @@ impl Run {
         }
     }
 
-    /// Every attempt that was running ended with the run's actor or process, but for those that
-    /// continue elsewhere. Calls that had not begun are not lost.
+    /// Records the running attempts as lost, since they ended with the run's actor or process. Attempts that continue
+    /// outside the node, and calls that had not begun, are not lost.
     fn lose_running(&self, cx: &mut Context<'_>, alone: bool) {
         let lost: Vec<(StepIndex, &Step, &StepState)> = self
             .calls_running_here()
@@ -142,7 +142,7 @@ impl Run {
         };
         let poison = lost.iter().find(is_poisonous).filter(|_| !failing);
         if poison.is_none() {
-            // Before a loss can stop their part.
+            // Requeue first, before a lost attempt can stop the part that the queued calls are in.
             self.requeue(cx);
         }
         for (step, _, state) in &lost {

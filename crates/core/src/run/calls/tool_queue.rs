@@ -1,4 +1,5 @@
-//! Calls of this node's own tools and models that wait in their queue, as far as the journal knows of them.
+//! Records in the journal that a call of one of the node's own tools or models waits for a permit, and that it got one.
+//! Permits come from the tool's *gate*, which enforces its limits and its circuit breaker.
 //!
 //! ```text
 //!   step_started ──┬──────────────────────────────────────────┬──> the call     a short wait has no event
@@ -31,8 +32,8 @@ impl Run {
         self.facts.calls.running += 1;
     }
 
-    /// Whether a call that has waited may begin only when its `step_taken` is durable. After a crash that was counted, this
-    /// includes pure calls, so that the next one is counted against the right step.
+    /// Whether a call that has waited may begin only when its `step_taken` is durable. Once a crash was blamed on the
+    /// run, this includes pure calls, so that the next crash is blamed on the right step.
     pub fn needs_durable_permit(&self, step: StepIndex) -> bool {
         self.definition(step).is_some_and(|definition| {
             let is_harmless = definition.is_pure()
@@ -54,7 +55,8 @@ impl Run {
         }
     }
 
-    /// The calls of which the owner's gates know more than the journal, each with its wait: `Retry` or `Rate`.
+    /// The waiting calls for which the gates on the run's node have newer information than the journal, each with its
+    /// kind of wait: `Retry` or `Rate`.
     pub fn gated_calls(&self) -> impl Iterator<Item = (StepIndex, WaitKind)> {
         let waiting = self.steps_that_are(StepStatus::Waiting);
         waiting.filter_map(|(step, state)| {
@@ -68,7 +70,8 @@ impl Run {
         })
     }
 
-    /// When a step that readers see as waiting for its tool fails if the tool still refuses it; `None` without a limit.
+    /// The time at which a step that is shown as waiting for its tool fails, if the tool still refuses it; `None` if
+    /// there is no limit.
     pub fn gives_up_at(&self, step: StepIndex) -> Option<Timestamp> {
         let state = self.step(step).filter(|_| !self.is_paused())?;
         let is_cut_off = match (state.wait_reason()?, state.wait_kind()?) {

@@ -11,8 +11,8 @@ use crate::run::machine::context::Context;
 use crate::run::{Phase, Run, StepStatus};
 
 impl Run {
-    /// Begins a decision with the record of each untaken task that it cancels. A run that is cancelling takes no such
-    /// record any more.
+    /// Inserts that wait at the start of a decision, for each untaken task that the decision cancels. It must come
+    /// first, since a run that is cancelling accepts no such event.
     pub(in crate::run) fn record_untaken(&self, cx: &mut Context<'_>) {
         let cancels = |fact: &Fact| {
             matches!(
@@ -42,7 +42,7 @@ impl Run {
         let delivery_since = catalog.delivery_since(tool.as_str())?;
         let is_once = match self.planned_delivery(step) {
             Some(delivery) => delivery == Delivery::AtMostOnce,
-            // Under an earlier declaration the task may have left without a record.
+            // Under an earlier declaration of the tool, the task may have gone to a worker without a `step_taken`.
             None => {
                 delivery_since <= state.attempted_at && !catalog.spec(tool.as_str())?.idempotent
             }

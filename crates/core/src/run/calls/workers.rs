@@ -1,4 +1,5 @@
-//! Attempts that workers carry out, as far as the journal knows of them.
+//! Records in the journal where an attempt that a worker carries out is: waiting in a task queue (`step_waiting`), or
+//! taken by a worker (`step_taken`).
 //!
 //! ```text
 //!   step_started ──┬──────────────────────────────────┬──> the outcome      a quick task has no other event
@@ -20,7 +21,8 @@ use crate::run::{Command, Phase, Rejected, Rest, Run, StartStep, StepState, Wait
 use crate::time::Timestamp;
 
 impl Run {
-    /// An attempt waits for a worker or in the queue of its tool, has got its permit, or continues outside the node.
+    /// Decides a command that says where an attempt is now: it waits for a worker or in the queue of its tool, got its
+    /// permit, or continues outside the node.
     pub(in crate::run) fn moved(
         &self,
         cx: &mut Context<'_>,
@@ -37,13 +39,14 @@ impl Run {
         match (self.phase, event) {
             // Its actor is being killed, and that cancels the step.
             (Phase::Cancelling, _) if has_actor => return Err(Rejected::Stale { step, attempt }),
-            // It was to be aborted, and its report would come to nothing.
+            // The attempt was to be aborted, and its report would be ignored.
             (Phase::Cancelling, _) => cx.note(cancelled(step, attempt)),
             (_, None) => {}
             (_, Some(event)) => {
                 let is_later = !has_actor && matches!(event, Event::StepTaken { lease: None, .. });
                 if is_later && self.is_in_tool_queue(step) {
-                    // The end of its actor has overtaken `CallAdmitted`. The first such event only ends the wait.
+                    // The end of the step's actor overtook `CallAdmitted`. Record `step_taken` twice, since the first
+                    // one only ends the wait in the tool's queue.
                     cx.note(event.clone().of(step, attempt));
                 }
                 cx.note(event.of(step, attempt));
@@ -52,8 +55,9 @@ impl Run {
         Ok(())
     }
 
-    /// The attempt that an input moves, and its event. What is known already has no event, and neither has a new reason
-    /// to wait for a worker: that would wake every run that waits. Readers get the current one from the queues.
+    /// The attempt that a command is about, and the event to record for it. There is no event for what the journal
+    /// already says, nor for a new reason to wait for a worker, which would wake every waiting run. Readers get the
+    /// current reason from the queues.
     fn event_of_move(&self, command: Command) -> Option<(StepIndex, Attempt, Option<Event>)> {
         let queued = |step: StepIndex| self.step(step).and_then(StepState::queued);
         let waiting =
@@ -86,7 +90,7 @@ impl Run {
                 lease,
                 code_version,
             } => {
-                // The time of a task moves while its input or output waits for memory.
+                // A task's deadline is extended while its input or output waits for memory.
                 let is_same =
                     |state: &StepState| state.lease == lease && state.until >= Some(until);
                 let is_known = lease.is_some() && self.step(step).is_some_and(is_same);
@@ -143,7 +147,7 @@ impl Run {
         });
     }
 
-    /// The running attempt of a step as it was started. Only for a copy of the run that takes no turns.
+    /// Rebuilds the order that started the running attempt of a step. Only for a read-only copy of the run.
     ///
     /// # Errors
     /// The references whose payloads it needs first: see [`Run::lend`].
@@ -171,11 +175,12 @@ impl Run {
             && self.facts.agenda.unsettled.is_empty()
     }
 
-    /// When a node that finds the run in its store has to load it. That is at once if steps wait for workers or tools
-    /// or are with workers, since their queues are in memory; if it has children to ask or functions to watch; and if calls
-    /// ran during its pause.
+    /// The time at which a node that finds the run in its store has to load it. That is at once if steps wait for
+    /// workers or tools or are with workers, since their queues are in memory; if the run has open children or running
+    /// functions; and if calls ran during its pause.
     ///
-    /// A time before its creation marks a paused run whose calls go on outside the node, which its status does not show.
+    /// A time before the run's creation marks a paused run whose calls go on outside the node, which its status does
+    /// not show.
     pub fn restore_at(&self) -> Option<Timestamp> {
         if self.is_paused() && self.facts.calls.outside > 0 {
             return Some(Timestamp(self.created_at.0.saturating_sub(1)));

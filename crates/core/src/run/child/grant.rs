@@ -1,4 +1,5 @@
-//! The budget of a child run: a fixed share of what is left, reserved until the child ends and returns the rest.
+//! Computes the budget that a parent gives a child run, its *grant*. The grant is a fixed share of what the parent has
+//! left. The parent reserves it until the child ends, and then gets back what the child did not spend.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +18,7 @@ fn without_time(mut amounts: Amounts) -> Amounts {
 }
 
 impl Run {
-    /// The budget for the child of a step, which has `spent` this in earlier rounds.
+    /// The budget for the child of a step. `spent` is what that child spent in earlier rounds.
     pub(super) fn grant(
         &self,
         step: StepIndex,
@@ -31,7 +32,7 @@ impl Run {
             return Ok(Budget::default());
         };
         let on_exhausted = innermost.on_exhausted();
-        // With nothing at all a child could not ask for more, so the parent asks first.
+        // A child with a budget of zero could not ask for more, so the parent asks first.
         let least = u64::from(on_exhausted == OnExhausted::Ask);
         let share = |kind| self.share(step, kind, now).map(|share| share.max(least));
         let need =
@@ -45,7 +46,7 @@ impl Run {
         }
     }
 
-    /// An equal share for everything that is in progress, unless the step has a limit of its own.
+    /// The child's share of one limit. All steps in progress get equal shares, unless the step has a limit of its own.
     fn share(&self, step: StepIndex, kind: BudgetKind, now: Timestamp) -> Option<u64> {
         let limit = |owner| self.budget(owner)?.limit(kind);
         let is_whole = kind == BudgetKind::Time || limit(Some(step)).is_some();
@@ -156,7 +157,8 @@ impl Run {
         grant.spent = grant.spent.plus(more);
     }
 
-    /// The record that a child has failed for its grant: it names the limit of which the child has `spent` most.
+    /// The `budget_exhausted` event for a child that failed because its grant ran out. It names the limit of which the
+    /// child `spent` the largest share.
     pub(super) fn grant_exhausted(
         &self,
         step: StepIndex,

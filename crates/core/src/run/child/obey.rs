@@ -1,4 +1,6 @@
-//! What a child does with an order of its parent, and what it reports.
+//! The child's side of the protocol between runs. An *order* is the parent's idempotent message that tells the child to
+//! run, pause, stop, cancel, retry or undo. The child applies it if it is new, and responds with a *report* of its
+//! state or result.
 
 use std::collections::BTreeSet;
 
@@ -68,7 +70,8 @@ impl Run {
         )
     }
 
-    /// Follows an order. One that retries and cancels does both, so that an earlier one cannot retry the run later.
+    /// Applies an order. An order that both retries and cancels does both, so that a delayed earlier order cannot retry
+    /// the run afterwards.
     pub(in crate::run) fn ordered(
         &self,
         cx: &mut Context<'_>,
@@ -92,7 +95,7 @@ impl Run {
                 })
             });
         if restart.is_none() {
-            // A restart that is still owed follows the end of the run.
+            // Keep the old count, so that a restart that is still due happens after the run has ended.
             order.restarts = restarts;
         }
         if has_ended {
@@ -119,7 +122,7 @@ impl Run {
             cx.note(self.budget_set(None, order.budget, cx.limits));
         }
         let command = order.command;
-        // An order that only brings the confirmation must not end or begin a pause against a person's will.
+        // An order that only confirms a call with `reconcile` must not end or begin a pause against a person's will.
         let last = self.last_order();
         let only_confirms = !is_retry
             && order.confirms_reconcile
@@ -160,7 +163,7 @@ impl Run {
         self.phase == Phase::Failing && self.first_failure().is_none()
     }
 
-    /// The response to an order that does not change the run, or has changed it.
+    /// The response to an order, once the order has been applied or has turned out to change nothing.
     pub(crate) fn report_to_parent(&self, order: &Order) -> Report {
         if !self.status().is_ended() || self.is_affected_by(order) {
             return Report::Unfinished {

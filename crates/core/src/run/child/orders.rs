@@ -1,4 +1,6 @@
-//! When a parent sends an order to a child, and what the order says.
+//! Builds and schedules a parent's *orders*: the idempotent messages that create a child run, tell it what to do, and
+//! ask for its state. An order goes out when the wanted state changes, when the child seems to have ended, and on a
+//! timer.
 
 use crate::concurrency::Claim;
 use crate::event::{CallKind, Command};
@@ -22,7 +24,7 @@ impl Run {
         }
     }
 
-    /// Plans the next order to a child that the last one has not reached.
+    /// Schedules another order if the last one did not reach the child.
     pub(in crate::run) fn order_again(&mut self, step: StepIndex, report: &Report, now: Timestamp) {
         if matches!(report, Report::Missing) {
             self.live.due_children.insert(step, true);
@@ -119,7 +121,7 @@ impl Run {
         })
     }
 
-    /// The function that has called a workflow as this child.
+    /// The calling function, if this child is a workflow that a function called.
     fn calling_function(&self, step: StepIndex) -> Option<&Caller> {
         let is_meant = self.recorded_call(step)?.kind == CallKind::Workflow && !self.is_replay();
         self.maker_of(step).filter(|_| is_meant)

@@ -1,4 +1,5 @@
-//! A loop whose items are divided among child runs: what each child gets, and how their results are joined.
+//! Runs a loop in child runs, each of which gets a *slice* of the items. This file builds each child's plan and input,
+//! which includes the values of the parent that the items read, and joins the children's results.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,12 +22,12 @@ pub(crate) struct SliceInput {
     items: Vec<Json>,
     /// What the items read of the parent's input.
     pub(crate) input: Json,
-    /// What they read of its steps, by id.
+    /// What the items read of the parent's steps, by step id.
     steps: BTreeMap<String, OuterStep>,
-    /// The turn of a loop around them.
+    /// The value of `turn`, if the items are inside a repeating loop.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) turn: Option<Json>,
-    /// What the turn before gave.
+    /// The value of `last`, the result of that loop's previous turn.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) last: Option<Json>,
     /// The `run.scheduled_at` of the parent, if the items may read that.
@@ -51,7 +52,8 @@ impl OuterStep {
 
 /// The parent's side.
 impl Run {
-    /// As many children as possible run at once, and they share the loop's `max_parallel`.
+    /// The plan of the child for a slice. As many children as possible run at once, and they share the loop's
+    /// `max_parallel`.
     pub(super) fn plan_of_slice(&self, step: StepIndex) -> Option<Value> {
         let (around, slices, first) = self.slice_of(step)?;
         let Repeat::Each { max_parallel, .. } = self.definition(around)?.repeat.as_deref()? else {
@@ -66,7 +68,7 @@ impl Run {
         Some(slices.plan(first, places.max(1), tolerated))
     }
 
-    /// `None` while a payload is not in memory.
+    /// The input of the child for a slice; `None` while a payload is not in memory.
     pub(in crate::run) fn input_of_slice(&self, step: StepIndex) -> Option<Json> {
         let (around, slices, first) = self.slice_of(step)?;
         let (scope, reads) = (Inside::step(self, around), &slices.reads);
@@ -106,7 +108,7 @@ impl Run {
                 .map_while(|index| all.get(list, index))
                 .map(Json::from_trusted)
                 .collect(),
-            // As a whole it keeps the order of its members.
+            // Passing the input on unchanged keeps the order of its members.
             input: if is_whole {
                 scope.input().clone()
             } else {

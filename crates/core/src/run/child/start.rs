@@ -1,4 +1,5 @@
-//! What a parent decides: the start of a step with a child run, and its end.
+//! The parent's decisions about a step that has a child run: requesting the child, and ending the step when the child's
+//! *report*, its response to the parent's order, says that it has ended.
 
 use crate::budget::Budget;
 use crate::event::{
@@ -84,7 +85,7 @@ impl Run {
         Event::ReplayDiverged(miss.into())
     }
 
-    /// The response to an order has come. One for an earlier attempt, or a repeated one, changes nothing.
+    /// Decides a child's response to an order. A response for an earlier attempt, or a repeated one, changes nothing.
     pub(in crate::run) fn child_reported(
         &self,
         cx: &mut Context<'_>,
@@ -183,7 +184,7 @@ impl Run {
     ) -> Option<ErrorDetail> {
         match detail {
             EndDetail::Exception(exception) => return Some(exception),
-            // The doubt keeps the undos of this run back, also if the step has given its child up.
+            // The child's unsettled call blocks the undos of this run, even if the step has given its child up.
             EndDetail::InDoubt => cx.note(self.added(step, AddedEvent::ChildInDoubt {})),
             EndDetail::AskedPerson if self.awaits_child(step) => {
                 cx.decision.events.extend(self.noted_asking(step));

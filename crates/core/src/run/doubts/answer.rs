@@ -1,4 +1,8 @@
-//! Stage 3 of a doubt: a person says what became of the call, or its own output arrives after all.
+//! Stage 3 of a doubt, in which it is unknown whether a call had its effect: a person says what became of the call, or
+//! the call's own output arrives after all.
+//!
+//! Both are accepted at any time during the doubt, even before `outcome_asked`. The question is not one of the run's
+//! ordinary waits, so an answer link, a chat pass, a default or a timer cannot end it.
 //!
 //! Both are accepted at any time of the doubt, also before `outcome_asked`. The question is not among the waits of the
 //! run, so nothing that ends waits can reach it: no link, pass, default or timer.

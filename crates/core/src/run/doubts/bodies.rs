@@ -16,7 +16,7 @@ pub trait RunningBodies: fmt::Debug + Send + Sync {
 }
 
 impl Run {
-    /// Gives the next turns what `make` returns, if they may need it.
+    /// Gives later turns a way to ask which bodies are running. `make` is called only if the run may need that.
     pub fn watch_bodies(&mut self, make: impl FnOnce() -> Arc<dyn RunningBodies>) {
         // A rewind can put any call in doubt, also in the turn that records it.
         let knows_of_rewind = self.rewound().is_some() || self.live.rewinds.is_some();

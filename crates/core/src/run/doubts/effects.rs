@@ -1,5 +1,5 @@
-//! At-most-once calls that have had their effect, or *may have had* it: they have failed with an error that does not rule
-//! one out. With `reconcile`, such a call would be in doubt instead.
+//! Finds the at-most-once calls that had their effect, or *may have had* it because they failed with an error that does
+//! not rule one out. With `reconcile`, such a call would be in doubt instead.
 
 use std::collections::BTreeSet;
 
@@ -17,9 +17,9 @@ impl Run {
             && self.delivery(step) == Delivery::AtMostOnce
     }
 
-    /// Whether the step is a completed call that must not be repeated, and no undo.
+    /// Whether the step is a completed call that must not be repeated, and is not part of an undo.
     pub(in crate::run) fn has_completed_once(&self, step: StepIndex) -> bool {
-        // Only its guard tells a transaction from other local calls.
+        // Only the `Guard` in the workflow's record distinguishes a transaction from other local calls.
         let has_guard = self.is_kept(step) || self.executor(step).is_inline();
         let is_once = || {
             if has_guard && self.recorded_call(step).is_some() {

@@ -51,8 +51,8 @@ impl Run {
     }
 }
 
-/// Changes the error of each function's call that a decision fails with a timeout, if a call with `reconcile` has begun
-/// inside of it. The function would take a timeout for a plain failure, and might try again.
+/// Turns the timeout of a function's call into an unknown outcome, if a call with `reconcile` has begun inside of it.
+/// Otherwise the function would take the timeout for a plain failure, and might try again.
 pub(super) fn mark_timeouts_as_unknown(run: &Run, cx: &mut Context<'_>) {
     for fact in &mut cx.decision.events {
         if let Some((step, _)) = fact.step

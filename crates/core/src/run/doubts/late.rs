@@ -63,7 +63,8 @@ impl Run {
             .collect()
     }
 
-    /// Whether the last attempt of a call, which a retry would follow with another, is contradicted in that way.
+    /// Whether the last attempt of a call was settled as having had no effect, and then reported a success. A retry
+    /// would repeat that call.
     pub(in crate::run) fn is_contradicted(&self, step: StepIndex) -> bool {
         let last = (step, self.last_attempt(step));
         self.was_settled_without_effect(step) && late_successes(self).any(|it| it == last)

@@ -1,7 +1,9 @@
-//! Stage 2 of a doubt: a worker runs the call's `reconcile` function, which asks the outside service what happened.
+//! Stage 2 of a doubt, in which it is unknown whether a call had its effect: a worker runs the call's `reconcile`
+//! function, which asks the outside service what happened. One such try is a *look-up*.
 //!
-//! A look-up is a task of the call's own step, in a queue of its own, so no worker can take it for the call. The step's
-//! deadline drives it: between two look-ups that is the start of the next one, and during one it is the time to give up.
+//! A look-up is a task of the call's own step, but in a separate queue, so that no worker mistakes it for the call. The
+//! step's deadline drives it: between two look-ups the deadline is the start of the next one, and during one it is the
+//! time to give up.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -126,7 +128,7 @@ pub(in crate::run) fn look_up_reported(
         return Err(Rejected::Stale { step, attempt });
     };
     if outcome == Outcome::Interrupted {
-        // It has ended with its node. A look-up only reads, so another one starts, and this one does not count.
+        // The look-up ended with its node. It only reads, so another one starts, and this one does not count.
         cx.decision.events.extend(run.look_up_request(step));
         return Ok(());
     }

@@ -24,11 +24,11 @@ use crate::run::{Run, StepStatus};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
-/// How many numbers of look-ups a call skips when a rewind puts it in doubt.
+/// How many look-up numbers a call skips when a rewind (the store's return to an earlier state) puts it in doubt.
 const LOOK_UP_GAP_AFTER_REWIND: u32 = 256;
 
 impl Run {
-    /// What the tool of a call declares for reconciling, unless the call has begun with terms of its own.
+    /// The `reconcile` that the tool of a call declares, unless one is already recorded for the call.
     pub fn declared_reconcile(&self, step: StepIndex) -> Option<Reconcile> {
         let catalog = self.live.catalog.get()?;
         let how = catalog.reconcile(self.tool(step)?.as_str())?;

@@ -1,4 +1,5 @@
-//! Stage 4 of a doubt: the verdict is recorded, and the attempt ends.
+//! Stage 4 of a doubt: once it is known what became of the call, the verdict is recorded and the attempt ends. A
+//! *look-up* is a run of the call's `reconcile` function.
 //!
 //! | settled as | by | the attempt |
 //! |---|---|---|

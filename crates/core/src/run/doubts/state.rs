@@ -1,4 +1,6 @@
-//! What a run remembers of its calls with `reconcile` and of their doubts, and what others may ask about them.
+//! The state of a run's calls with `reconcile`, and the queries on it. A *doubt* is an attempt that ended without
+//! showing whether it had its effect. It is *settled* by a look-up (a run of the `reconcile` function), by a person, or
+//! by a late result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,11 +25,11 @@ pub struct Doubt {
     pub since: Timestamp,
     /// How it ended.
     pub error: ToolError,
-    /// How many look-ups have not settled it.
+    /// How many look-ups ended without settling the doubt.
     pub looks: u32,
-    /// Why the last of them has not.
+    /// Why the last look-up did not settle it.
     pub problem: Option<Arc<str>>,
-    /// Since when a person is asked.
+    /// When a person was asked to decide.
     pub asked_at: Option<Timestamp>,
     /// Whether the attempt stands for those that a rewind of the store may have lost.
     pub is_of_rewind: bool,
@@ -40,7 +42,7 @@ pub struct Doubt {
 pub(super) struct ReconciledCall {
     /// Who settles it; `None` if it has no `reconcile`.
     pub(super) how: Option<Reconcile>,
-    /// The retry policy of a local call, whose form cannot have one.
+    /// The retry policy of a local call, whose step definition (its form) cannot carry one.
     pub(super) retry: Option<RetryPolicy>,
     /// The number that its next look-up gets.
     pub(super) next_look_up: LookUpNumber,

@@ -1,4 +1,5 @@
-//! Which event about doubts may follow in which stage of a step. The check of a journal refuses all others.
+//! The transition table of a call in doubt (one whose effect is unknown): which event may follow in which stage of the
+//! step. The check of a journal refuses all others.
 
 use crate::ids::StepIndex;
 use crate::run::{Run, StepStatus};

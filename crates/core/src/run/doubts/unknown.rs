@@ -156,7 +156,7 @@ fn unanswered_numbers(run: &Run, step: StepIndex) -> Range<u32> {
     let Some(state) = run.step(step).filter(|_| is_call) else {
         return 0..0;
     };
-    // A retry completes an assumed call in no time.
+    // A call that a retry assumed to be done completes with a duration of zero.
     let is_assumed = state.status == StepStatus::Completed && state.duration_us == 0;
     // A retry forgets which delivery the tool had, until a worker takes the call again.
     let may_be_once = (is_assumed || !state.status.is_ended())

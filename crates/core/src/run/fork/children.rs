@@ -1,4 +1,6 @@
-//! A child run that cannot be kept as a whole becomes a fork of the source's children for the same place and items.
+//! Forks child runs along with their parent. If a fork cannot reuse (*keep*) the whole result of a child run, its new
+//! child becomes a fork of the children that the source run had for the same step and loop items. The child can then
+//! still reuse single steps.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -38,7 +40,8 @@ impl Run {
         })
     }
 
-    /// In the fork: the event with the child that the child of this step is forked from; for a slice, the items.
+    /// In the fork: finds what the child of this step is forked from. Returns the event that remembers the source's
+    /// child, or for a slice the source's matching items.
     pub(in crate::run) fn find_source_children(
         &self,
         step: StepIndex,
@@ -63,7 +66,8 @@ impl Run {
         (whole, Box::default())
     }
 
-    /// The fold of that. Each child or item of the source stands for one child or item.
+    /// Marks the children or items that `find_source_children` chose as used, and returns them as the sources of the
+    /// new child. Each is used only once.
     pub(in crate::run) fn take_source_children(
         &mut self,
         whole: Option<Seq>,

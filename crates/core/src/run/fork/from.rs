@@ -1,4 +1,6 @@
-//! The steps that `from` makes a fork forget. Names are the same with child runs as without.
+//! Resolves a fork's option `from`, which names steps of the source run that must run again. The fork *forgets* their
+//! results, and those of all steps that follow from them. A step has the same name whether or not it runs in a child
+//! run.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +17,7 @@ pub struct Forgotten {
     pub(super) inside: Option<String>,
 }
 
-/// The words of `name` behind those of `prefix`.
+/// The rest of `name` after `prefix` and a dot.
 fn behind_prefix<'a>(name: &'a str, prefix: &str) -> Option<&'a str> {
     name.strip_prefix(prefix)?.strip_prefix('.')
 }
@@ -35,12 +37,12 @@ fn planned_inside<'a>(plan: &'a Plan, step: &'a Step, words: &str) -> Option<&'a
 }
 
 impl Run {
-    /// The steps that `from` of a fork with this plan names: an address, an item or turn, or an address without its
-    /// numbers. `None` if the name is unknown.
+    /// The steps that one name in `from` selects, for a fork with this plan. The name can be an address, an item or
+    /// turn, or an address without its numbers. Returns `None` if the name is unknown.
     pub fn steps_named(&self, name: &str, plan: Option<&Plan>) -> Option<Vec<Forgotten>> {
         let steps = (0..self.steps.len()).map(StepIndex::from_position);
         let mut named = Vec::from_iter(steps.filter_map(|step| self.named_at(step, name)));
-        // The new plan may have other steps behind it.
+        // In the new plan, other steps may depend on the named one.
         let Some((root, first)) =
             plan.and_then(|plan| Some((&plan.root, *plan.root.index.get(name)?)))
         else {
@@ -101,7 +103,8 @@ impl Run {
             .then(|| format!("{id}.{}{inside}", first + offset))
     }
 
-    /// The steps that are forgotten as a whole, with all behind them; and the same with the steps around them.
+    /// Returns two sets: the steps that are forgotten as a whole, including all that follow from them; and those same
+    /// steps together with the steps around them.
     pub(super) fn behind(&self, from: &[Forgotten]) -> (BTreeSet<StepIndex>, BTreeSet<StepIndex>) {
         let whole = from.iter().filter(|named| named.inside.is_none());
         let (mut forgotten, mut changed) = (

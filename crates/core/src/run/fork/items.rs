@@ -1,4 +1,5 @@
-//! Finds the items of a slice among the slices of the source, wherever they were in its list.
+//! Matches the loop items of a fork with those of its source run, when the loop is divided into *slices* that each run
+//! in a child run. Items are matched by their hash, so their results are reused even if they moved in the list.
 //!
 //! ```text
 //!   source   [a b] [c d]           the second child of the fork gets the steps of b from the first child of the
@@ -55,7 +56,8 @@ impl ItemPool {
         }
     }
 
-    /// An equal item for each of these, as far as there is one: that with the same index, else the first.
+    /// Finds an equal unused item of the source for each item of `slice`, where there is one. It prefers the item with
+    /// the same index, and otherwise takes the first.
     fn equal_to(&self, slice: &RememberedItems) -> BTreeSet<SourceItem> {
         let (mut found, mut moved) = (BTreeSet::new(), Vec::new());
         let between = |digest, first, last| {
@@ -98,7 +100,7 @@ impl Run {
         Some(Arc::new(RememberedItems { first, digests }))
     }
 
-    /// `None` while the list is not in memory.
+    /// The hashes of a loop's items at these indexes; `None` while the list is not in memory.
     fn item_digests(&self, around: StepIndex, indexes: Range<u32>) -> Option<Vec<u64>> {
         let list = self.payload(self.step(around)?.input.as_ref()?)?;
         let all = self.items_of(around)?;

@@ -1,4 +1,6 @@
-//! Decides whether a step of a fork is kept. In any doubt it is not, and runs or fails as in any other run.
+//! Decides whether a fork *keeps* a step, that is, takes the step's result from the source run instead of running it.
+//! The fork looks the step up by its key in its *memory*, the copy of the source's finished steps. If the match is not
+//! certain, the step runs or fails as in any other run.
 
 use std::collections::BTreeSet;
 
@@ -23,12 +25,12 @@ impl Run {
         true
     }
 
-    /// The input of a step, and the event with what the source has made of it.
+    /// The input of a step, and the event that holds the source's result for it.
     fn find_done(&self, step: StepIndex) -> Option<(Json, Seq)> {
         let is_new = self.step(step)?.status == StepStatus::Pending
             && !self.is_fresh(step)
             && !self.is_kept(step);
-        // A workflow takes its calls over with its record.
+        // The calls of a workflow are copied with its record instead.
         if !is_new || !self.is_keepable(step) || self.recorded_input(step).is_some() {
             return None;
         }
@@ -53,7 +55,8 @@ impl Run {
                 .ok()
                 .filter(|is_done| *is_done)?;
         }
-        // The links that the source has sent lead to the source.
+        // Answer links that the source sent out lead to the source, so the step is kept only if their answers are kept
+        // too.
         let links = self.links(step, &input);
         let is_answered = links
             .iter()
@@ -84,7 +87,8 @@ impl Run {
         self.find_unused(step, self.memory_key(step, input)?)
     }
 
-    /// Of several with the same key the one with the same address, else the first.
+    /// An unused step of the source with this key. If there are several, it prefers the one with the same address, and
+    /// otherwise takes the first.
     pub(super) fn find_unused(&self, step: StepIndex, key: u128) -> Option<Seq> {
         let memory = self.facts.memory.as_ref()?;
         let same = memory.by_address.get(self.address(step)?.as_str());
@@ -98,8 +102,8 @@ impl Run {
         Some(*event)
     }
 
-    /// A signal or a pause has no input: it belongs to the steps before it. An answer that the fork has received
-    /// comes before that of the source.
+    /// The source's result for a wait. A signal or a pause has no input, so it is kept only if no step before it ran
+    /// anew. An answer that the fork received takes precedence over the source's.
     fn find_wait(&self, step: StepIndex) -> Option<Seq> {
         let wait = self.wait(step).filter(|wait| wait.approvers.is_none())?;
         let is_question = matches!(wait.kind(), WaitKind::Approval | WaitKind::Ask);
@@ -149,8 +153,9 @@ impl Run {
         unused.any(|address| link.overlaps(address) && places.contains(&place(address)))
     }
 
-    /// A dynamic step with the same input follows that of the source for as long as its turns are the same. From then on
-    /// its calls are recognized by their inputs.
+    /// The source's result for a step that a dynamic step, such as an agent, added. With the same input, the dynamic
+    /// step follows the source turn by turn for as long as the turns are the same. After that, its calls are matched by
+    /// their inputs.
     fn find_added(&self, around: StepIndex, step: StepIndex) -> Option<(Json, Seq)> {
         let (graph, driver) = (&self.facts.graph, self.driver(around)?);
         let (part, input) = (
@@ -164,7 +169,7 @@ impl Run {
             return Some((input, event));
         }
         let Some(turn) = self.kept(graph.added_at(around, part.number, 0)?) else {
-            // The step may have lost this tool.
+            // The dynamic step may no longer be allowed to use this tool.
             let event = driver
                 .allows(self, step)
                 .then(|| self.find_by_key(step, &input))??;

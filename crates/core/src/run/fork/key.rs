@@ -1,4 +1,6 @@
-//! The hash by which a fork recognizes a step of its source. It is stored, so what goes into it must not change.
+//! Computes the *key* by which a fork recognizes a step of its source run, and so can reuse its result. The key is a
+//! hash of the step's *place* (its address without numbers) and its *terms* (what the result depends on, such as the
+//! tool and the input). Keys are stored, so what goes into them must not change.
 
 use serde_json::{Value, json};
 
@@ -67,7 +69,8 @@ impl Run {
             .collect()
     }
 
-    /// The items that a step belongs to, and the calls of functions: these tell it from others at its place.
+    /// The hashes of the loop items, and the ids of the functions' calls, that enclose a step. They distinguish it from
+    /// other steps at the same place.
     pub(super) fn items_around(&self, step: StepIndex) -> Vec<String> {
         let item = |step| {
             self.digest(&Json::from_trusted(
@@ -131,7 +134,8 @@ impl Run {
         }
     }
 
-    /// With the items around it, or a new item could take the approval of another one that asks in the same words.
+    /// The terms of a wait. They include the enclosing items, or a new item could take the approval of another one that
+    /// asks in the same words.
     pub(super) fn terms_of_wait(&self, step: StepIndex, wait: &Wait) -> Option<Value> {
         let asked = self.step(step)?.question.as_deref();
         let text = match (&wait.on, asked) {
@@ -166,7 +170,7 @@ impl Run {
         Some(self.hash(value)?.to_string())
     }
 
-    /// The hash of a value. A large one is not read for that.
+    /// The hash of a value. A large payload is not loaded for this, since its reference has a hash.
     pub(super) fn hash(&self, value: &Json) -> Option<PayloadHash> {
         Some(if value.size() <= SORTED_INPUT_BYTES {
             let mut sorted = self.payload(value)?.to_value();

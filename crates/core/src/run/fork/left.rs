@@ -1,7 +1,11 @@
-//! The inner workflows that a fork does not keep as a whole. Their records are found by the ids of their calls, so one
-//! that is called with another input would start with nothing, and have its effects again. The guard holds such a call.
+//! Protects a fork from repeating the effects of an inner workflow whose result it does not reuse as a whole. Such
+//! calls of the source run are *left*.
 //!
-//! Each is stored as a value with the kind of its call, under a key that no workflow takes a record from.
+//! The recorded calls of an inner workflow are found by the id of the call that started it. If the fork calls it with
+//! another input, it would start with an empty record and have its effects again. So the fork remembers the left calls,
+//! and the workflow's guard against repeated effects holds such a call for a person.
+//!
+//! Each left call is stored as a value with the kind of its call, under a key that no workflow takes a record from.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,17 +17,17 @@ use crate::json::Json;
 use crate::run::Run;
 use crate::run::machine::context::Context;
 
-/// Such a call of the source.
+/// A call of an inner workflow or child run in the source, which the fork makes again.
 #[derive(Clone, Debug)]
 pub(super) struct Left {
     key: u128,
-    /// Its guard says whether an at-most-once call has completed in it.
+    /// The call. Its `guard` says whether an at-most-once call completed inside it.
     call: RecordedCall,
-    /// The child runs in it, unless that is known without them.
+    /// The child runs inside the call, which may have had effects too. Empty if an effect is already known.
     children: Vec<RunId>,
 }
 
-/// The events that bring these into a new fork, for each function that has one with an effect.
+/// Adds the events that copy the left calls into a new fork, but only for functions in which one of them had an effect.
 pub(super) fn note_left(cx: &mut Context<'_>, all: Vec<Left>) {
     let guarded = all.iter().filter(|it| it.call.guard == Guard::AtMostOnce);
     let keys = BTreeSet::from_iter(guarded.map(|left| left.key));
@@ -45,7 +49,8 @@ impl Inheritance {
         Vec::from_iter(self.left.iter().flat_map(|left| &left.children).copied())
     }
 
-    /// Notes those of them that have [lasting effects](Run::has_lasting_effects), at any depth.
+    /// Guards each left call that contains one of `children`, the child runs with [lasting
+    /// effects](Run::has_lasting_effects) at any depth.
     pub fn guard_children(&mut self, children: &BTreeSet<RunId>) {
         for left in &mut self.left {
             if left.children.iter().any(|child| children.contains(child)) {
@@ -114,7 +119,8 @@ impl Run {
         all.into_values().chain(self.still_left()).collect()
     }
 
-    /// In a source that is a fork itself: those of its own source, unless it has called their target since.
+    /// In a source that is itself a fork: the left calls of its own source, except for those whose target it has called
+    /// since.
     fn still_left(&self) -> Vec<Left> {
         let mut all = Vec::new();
         for (workflow, record) in &self.facts.workflows.all {
@@ -145,7 +151,7 @@ impl Run {
         self.record_key(workflow).map(|key| !key)
     }
 
-    /// In the fork: those calls, for one function.
+    /// In the fork: the source's left calls for one workflow.
     pub(in crate::run) fn left_by_source(&self, workflow: StepIndex) -> Option<&[RecordedCall]> {
         let memory = self
             .facts

@@ -1,4 +1,5 @@
-//! What a fork would do: its real turns, on a run that is never stored and whose calls never end.
+//! A dry run of a fork, which shows the steps that it would reuse from its source and those that it would call anew. It
+//! drives the real run machine on a run that is never stored and whose calls never end.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -37,7 +38,7 @@ impl Preview {
     ) -> Self {
         let limits = Limits {
             parallel_steps: usize::MAX,
-            // No value is set apart, so none has to be loaded.
+            // No value is stored as a separate payload, so none has to be loaded.
             inline_bytes: usize::MAX,
             run_bytes: limits.run_bytes.saturating_add(limits.run_payload_bytes),
             ..limits.clone()
@@ -70,8 +71,9 @@ impl Preview {
         }
     }
 
-    /// A test of whether the fork may make the source's call at an address again: its outermost step calls anything. A
-    /// closer match would miss some: items move, and later calls of a loop, an agent or a workflow are not known yet.
+    /// Returns a test of whether the fork may repeat the source's call at an address, which is so if the outermost step
+    /// of that address calls anything. A closer match would miss some calls: items move, and later calls of a loop, an
+    /// agent or a workflow are not known yet.
     pub fn may_call(&self) -> impl Fn(&str) -> bool + use<> {
         let outermost = self
             .called

@@ -1,5 +1,7 @@
-//! A workflow of a fork takes the record of its source over before its function runs. The function then replays it like
-//! any other record: it gets the ends in their order, and the guard holds a changed call that must not be repeated.
+//! Copies the *record* of a workflow (the calls that its function made, their outcomes, and its recorded values) from a
+//! source run into its fork, before the function runs. The function then replays it like any other record: it gets the
+//! outcomes in their original order, and a changed call that must not be repeated is held for a person. A *form* is the
+//! step definition that a call refers to.
 //!
 //! ```text
 //!   first batch           form_added ..., then call_remembered, run_remembered and any changes_remembered for each call
@@ -26,7 +28,7 @@ use crate::run::{Run, StepStatus};
 #[derive(Clone, Debug)]
 pub(super) struct Inherited {
     call: RememberedCall,
-    /// Of a call: the text of its form, and its outcome.
+    /// The text of the call's form, and its outcome; `None` for a value.
     outcome: Option<(Json, Done)>,
 }
 
@@ -37,7 +39,8 @@ impl Inherited {
     }
 }
 
-/// The events that bring these into a new fork. It numbers the forms anew, since they may be of several sources.
+/// Adds the events that copy these calls and values into a new fork. The forms get new numbers, since they may come
+/// from several sources.
 pub(super) fn note_records(cx: &mut Context<'_>, records: Vec<Inherited>) {
     let mut forms = HashMap::new();
     for Inherited { mut call, outcome } in records {
@@ -56,8 +59,8 @@ pub(super) fn note_records(cx: &mut Context<'_>, records: Vec<Inherited>) {
 }
 
 impl Run {
-    /// In the source: forgets what functions have done behind the end of a call that has `changed`. Returns that end for
-    /// each workflow.
+    /// In the source: forgets the calls that a function made after the end of a call in `changed`. Returns the event of
+    /// that end for each workflow.
     pub(super) fn forget_later_calls(
         &self,
         changed: &BTreeSet<StepIndex>,
@@ -83,7 +86,8 @@ impl Run {
         cuts
     }
 
-    /// In the source: a local call is forgotten with all calls in it, and runs again if one of these does.
+    /// In the source: a forgotten local call takes all calls inside it along, and a local call runs again if any call
+    /// inside it does.
     pub(super) fn spread_over_callers(
         &self,
         changed: &mut BTreeSet<StepIndex>,
@@ -152,7 +156,8 @@ impl Run {
         Done { step, changes }
     }
 
-    /// Whether the step is a question that holds no call here, and would in a fork that knew only its outcome.
+    /// Whether the step is a question that no longer holds any call back here, but would in a fork that knew only its
+    /// outcome.
     fn is_settled_question(&self, step: StepIndex, kept: &BTreeSet<StepIndex>) -> bool {
         let question = self
             .call_state(step)
@@ -209,7 +214,8 @@ impl Run {
         })
     }
 
-    /// The input and the terms of a proxied call. It takes along what it shares with calls that are not `kept`.
+    /// The input and the terms of a proxied model call. Requests share parts with earlier ones, so this copies in the
+    /// parts that belong to calls that are not `kept`.
     fn inherited_request(
         &self,
         step: StepIndex,
@@ -334,7 +340,8 @@ impl Run {
             if let Some(key) = call.key.filter(|_| is_left) {
                 memory.left.entry(key).or_default().push(call.call.clone());
             }
-            // It counts when it is added, so that a fork has as much room as its source had.
+            // The input counts against the run's size only when the call is added, so that a fork has as much room as
+            // its source had.
             self.facts.bytes -= call.call.input.as_str().len();
         }
     }

@@ -1,4 +1,5 @@
-//! How a [replay](crate::run::replays) reads its source, and takes the results of its calls from it.
+//! How a [replay](crate::run::replays) takes the results of its calls from the run that it replays, its *source*. A
+//! call that is answered from the source is *kept*. A call that the source did not make is a *miss*.
 //!
 //! ```text
 //!   a call is ready ── has the source made it? ── yes ──> step_kept

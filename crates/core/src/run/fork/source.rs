@@ -1,4 +1,6 @@
-//! Reads what a fork takes over from a copy of its source.
+//! Collects what a new fork copies from the run that it is forked from, its *source*: the results of finished steps,
+//! and the recorded calls of workflows. Steps that the option `from` names are *forgotten*, so that they run again, and
+//! so are steps that were undone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,23 +12,24 @@ use crate::json::Json;
 use crate::plan::Repeat;
 use crate::run::{Run, StepStatus};
 
-/// What of a source is not taken over as it is.
+/// The steps of a source that a fork does not copy as they are.
 #[derive(Default)]
 pub(super) struct Selection {
-    /// Left out, with all inside of them.
+    /// Steps that are left out, with all the steps inside them.
     pub(super) forgotten: BTreeSet<StepIndex>,
-    /// Left out themselves.
+    /// Steps that are left out, although steps inside them may be copied.
     pub(super) changed: BTreeSet<StepIndex>,
-    /// Without an output to keep; only their child runs are remembered.
+    /// Steps whose output is not copied; only their child runs are remembered.
     pub(super) repeated: BTreeSet<StepIndex>,
     /// The steps that are forgotten in the child run of a step.
     in_children: BTreeMap<StepIndex, Vec<String>>,
-    /// The last event that counts of each workflow.
+    /// For each workflow, the last event of its record that is copied.
     cuts: BTreeMap<StepIndex, Seq>,
 }
 
 impl Run {
-    /// Whether a fork with these claims may cancel this run, which would then undo steps that the fork keeps.
+    /// Whether a fork with these claims on concurrency keys may cancel this run, which would then undo steps that the
+    /// fork keeps.
     pub fn is_undone_by_claims(&self, claims: &[crate::concurrency::Claim]) -> bool {
         let is_shared = |line| self.claims(self.round).any(|own| own.line() == line);
         !self.status().is_ended()
@@ -36,8 +39,8 @@ impl Run {
                 .any(|claim| claim.cancels && is_shared(claim.line()))
     }
 
-    /// What a fork takes over that forgets the steps `from` and all behind them; of a slice only these `items`. Only for
-    /// a copy of the run that takes no turns.
+    /// What a fork copies from this run, without the steps in `from` and all that follow from them. If this run is a
+    /// slice of a loop, `items` can limit that to some items. Only for a read-only copy of the run.
     ///
     /// # Errors
     /// The references whose payloads it needs first: see [`Run::lend`].
@@ -151,11 +154,12 @@ impl Run {
             .any(|part| part.parent == Some(StepIndex(0)) && items.contains(&part.number))
     }
 
-    /// `from` has the steps that are forgotten in its child run. One that `is_decided` by approvers has no output to keep.
+    /// What the fork remembers of one step. `from` has the steps that are forgotten in its child run. A step that
+    /// `is_decided` by approvers has no output to keep.
     fn remembered(&self, step: StepIndex, from: &[String], is_decided: bool) -> Option<Remembered> {
         let (state, null) = (self.step(step)?, Json::null());
         let whole = |value| self.payload(value).unwrap_or(&null).clone();
-        // Neither an undo, nor a step of a loop that a retry has begun anew.
+        // Skip undos, and the old steps of a loop that a retry began anew.
         let address = self.address(step).filter(|address| {
             self.facts.graph.undone_by(step).is_none() && self.find(address.as_str()) == Some(step)
         })?;

@@ -1,16 +1,17 @@
-//! The calls with `reconcile` that a fork would make again, although nobody knows yet whether they have their effect.
+//! Finds the calls with `reconcile` that a fork would make again, although they are *unsettled*: they are still
+//! running, or nobody knows whether they had their effect.
 
 use super::Inheritance;
 use crate::ids::{RunId, StepIndex};
 use crate::run::{Repetition, Run, StepStatus};
 
-/// What a run has of such calls, outside of the calls that its fork keeps.
+/// The unsettled calls of a run, except for those inside calls whose results the fork reuses.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Unsettled {
     /// The address of each, and whether a worker may still be running it.
     pub calls: Vec<(String, bool)>,
-    /// The child runs that may have more, each behind the address of its step.
+    /// The child runs that may have more such calls, each with the address of its step.
     pub children: Vec<(String, RunId)>,
 }
 

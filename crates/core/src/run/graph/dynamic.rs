@@ -1,4 +1,5 @@
-//! Dynamic steps: steps that grow at run time, as their *driver* decides.
+//! Dynamic steps: agents and workflows, which add steps while they run. The *driver* of such a step is the logic that
+//! decides what to add next, and the trait `Drive` is its interface to the run machine.
 //!
 //! ```text
 //!   solve ──> solve.1 ──> solve.1.1, solve.1.2 ──> solve.2 ──> solve is done
@@ -28,7 +29,7 @@ use crate::time::Timestamp;
 use crate::tool::ToolError;
 use crate::trace::Operation;
 
-/// The answer of a driver to the question what comes next. With an error in its place, the dynamic step fails.
+/// A driver's decision about what comes next. If the driver returns an error instead, the dynamic step fails.
 pub(in crate::run) enum Next {
     /// Add these calls to this turn; without any, begin this turn.
     Add { turn: u32, calls: Vec<AddedCall> },
@@ -38,9 +39,10 @@ pub(in crate::run) enum Next {
 
 /// A step that a driver adds to the graph.
 pub(in crate::run) struct NewStep {
-    /// Its address behind that of the dynamic step, of at most [`NAME_WORDS`] words. It is part of idempotency keys.
+    /// The rest of its address after that of the dynamic step, at most [`NAME_WORDS`] words. It is part of idempotency
+    /// keys.
     pub(in crate::run) name: Arc<str>,
-    /// The list whose one step has its action and options.
+    /// The body in the plan whose only step defines its action and options.
     pub(in crate::run) body: BodyIndex,
     /// Its place among the calls of its turn, from 1, and what it calls; `None` for the driver's own step.
     pub(in crate::run) call: Option<(u32, AddedCall)>,
@@ -127,7 +129,7 @@ impl Run {
             && self.recorded_call(step).is_none()
     }
 
-    /// Whether the step is dynamic, and does without all that it has added when it begins again after undos. A workflow
+    /// Whether the step is dynamic, and drops all the steps that it added when it begins again after undos. A workflow
     /// keeps its record instead.
     pub(in crate::run) fn begins_anew(&self, step: StepIndex) -> bool {
         self.is_dynamic(step) && !self.executor(step).keeps_a_record()

@@ -15,7 +15,7 @@ use crate::run::Run;
 pub enum Executor {
     /// The node, as the definition of the step says: by itself, with a step actor, or as a task for a worker.
     Node,
-    /// The function and the calls inside of it.
+    /// A workflow as a whole, which consists of its function and the calls that the function makes.
     Workflow,
     /// A worker, which runs the function of a workflow.
     Function,
@@ -49,7 +49,7 @@ macro_rules! properties {
 
 // The columns are Node, Workflow, Function, Local and Proxied.
 properties! {
-    /// As a call, it queues for one of the places that its run has for calls.
+    /// As a call, it queues for one of its run's limited slots for parallel calls.
     [x - - - -] pub(crate) waits_for_a_slot;
     /// The node never starts it: it starts when its function sends it.
     [- - - x x] pub(crate) starts_on_request;
@@ -61,7 +61,8 @@ properties! {
     [x x - x x] pub has_timeout;
     /// Budgets count its calls and its time, and can stop it.
     [x x - x x] pub(crate) is_charged;
-    /// Its attempts send entries, warnings and requests. They can be suspended, or held for a person.
+    /// Its attempts send entries (a function's new calls and results), warnings and requests to the node. They can be
+    /// suspended, or held for a person.
     [- - x - -] pub sends_entries;
     /// It gets its arguments as objects, so it can change them, and one of them may be the id of a model's call.
     [- - - x -] pub(crate) shares_arguments;

@@ -1,5 +1,5 @@
-//! The fold of what makes a run grow: steps that come into it, and how a part that has failed, or that
-//! somebody has given up, stops all that is inside of it.
+//! The fold that adds steps to a run, and tracks which of them can move on. Steps are added in *parts*: a group, or one
+//! item or turn of a loop. When a part fails or is given up, it is *stopped*, along with everything inside it.
 //!
 //! ```text
 //!   a step ends ──> its part has nothing left ──> the step around it has one part less ──> it follows up
@@ -16,7 +16,7 @@ use crate::run::{Phase, Run, StepState, StepStatus, WaitReason};
 use crate::time::Timestamp;
 
 impl Run {
-    /// The steps of a part that has just begun come into the run.
+    /// Creates the state of a new part and its steps, and releases the steps that depend on no others.
     pub(in crate::run) fn enter(&mut self, index: PartIndex) {
         // The plan is only borrowed: a clone would write to a counter that all threads share.
         let plan = self.plan.as_deref();
@@ -39,7 +39,7 @@ impl Run {
         }
     }
 
-    /// A step may start: a call when there is a place for it, all others at once.
+    /// Lets a step start: a call when the run has a free slot for it, and any other step at once.
     pub(in crate::run) fn release(&mut self, step: StepIndex) {
         let part = self.part_of(step);
         let is_call = self.definition(step).is_some_and(Step::is_call);
@@ -50,14 +50,14 @@ impl Run {
             if executor.waits_for_a_slot() {
                 self.facts.agenda.ready.push_back(step);
             } else if !executor.starts_on_request() {
-                // It needs no place, and the calls in the queue may be many.
+                // The call needs no slot, so it goes ahead of the queue, which may be long.
                 self.facts.agenda.ready.push_front(step);
             }
         }
     }
 
-    /// Takes the calls from the front of the queue that cannot start any more. Those behind one that can are left
-    /// for later: so what ends or is stopped costs no search, and the queue is empty when nothing can start.
+    /// Drops calls that can no longer start from the front of the ready queue. Those further back are left for later.
+    /// So ending or stopping a step needs no search, and the queue is empty when nothing can start.
     pub(in crate::run) fn trim_ready(&mut self) {
         while let Some(step) = self.facts.agenda.ready.front().copied()
             && !self.can_start(step)
@@ -117,7 +117,7 @@ impl Run {
         left.saturating_mul(each as usize)
     }
 
-    /// Notes when a group has taken too long. (The limit of a loop is one of each item or turn.)
+    /// Sets the deadline of a group. The timeout of a loop applies to each item or turn.
     pub(in crate::run) fn limit_group(&mut self, step: StepIndex) {
         let timeout = self.definition(step).and_then(|step| step.timeout);
         let until = (timeout.zip(self.step(step)))
@@ -181,7 +181,7 @@ impl Run {
         }
     }
 
-    /// Keeps the counts of the step's part, and notes what follows from its event.
+    /// Updates the counts of a step's part after an event about the step, and notes what can happen next.
     pub(in crate::run) fn account(&mut self, step: StepIndex, was_active: bool, at: Timestamp) {
         let Some(state) = self.step(step) else { return };
         let (is_active, status) = (state.is_active(), state.status);
@@ -201,7 +201,7 @@ impl Run {
         self.trim_ready();
     }
 
-    /// Notes whether something follows of this step without an input.
+    /// Updates whether the step is in `agenda.unsettled`, the set of steps that can move on without a command.
     pub(in crate::run) fn note(&mut self, step: StepIndex) {
         self.update_command(step);
         match self.follows(step) {
@@ -210,14 +210,14 @@ impl Run {
         }
     }
 
-    /// Whether something follows of this step without an input: it may begin, grow, or has to end.
+    /// Whether the step can move on without a command: it may begin or grow, or has to end.
     fn follows(&self, step: StepIndex) -> bool {
         let (Some(definition), Some(state)) = (self.definition(step), self.step(step)) else {
             return false;
         };
         let part = self.part_of(step);
         let is_stopped = part.is_stopped;
-        // What a retry has opened again begins with its part, and behind the steps that it waits for.
+        // A step that a retry reopened begins only with its part, and after the steps that it depends on.
         if !is_stopped && (part.is_held || state.blocked_by > 0) {
             return false;
         }
@@ -232,7 +232,7 @@ impl Run {
                 | StepStatus::Skipped
                 | StepStatus::Cancelled,
             ) => false,
-            // A failure elsewhere waits for it, as for a call that runs.
+            // A failure elsewhere waits for a call in doubt, as it does for a running call.
             _ if state.is_in_doubt() => self.phase == Phase::Cancelling,
             (Action::Call(_), StepStatus::Waiting) => is_stopped,
             (Action::Call(_), StepStatus::Pending) => is_stopped && state.is_lost(),
@@ -390,7 +390,7 @@ impl Run {
         }
     }
 
-    /// What can begin in a part that was opened again does so.
+    /// Releases the steps that can begin in a part that was reopened.
     pub(in crate::run) fn admit(&mut self, index: PartIndex, at: Timestamp) {
         let Some(plan) = self.plan.clone() else {
             return;

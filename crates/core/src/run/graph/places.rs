@@ -1,4 +1,5 @@
-//! The steps that can be answered under a name: in the run, and in the plan if they have not begun.
+//! Matches signals and answers with the steps that wait for them. They are sent to a name, or through an answer link to
+//! a *place*: a name within one loop item. Steps that have not been added to the run yet are looked up in the plan.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use crate::plan::{BodyKind, Plan, Step};
 use crate::run::waits::signals::{Given, PlannedWait};
 use crate::run::{LinkPlace, Run};
 
-/// No more steps than this are named where several have an id.
+/// The maximum number of addresses that a search for a name returns.
 pub(in crate::run) const NAMED: usize = 100;
 
 impl Run {
@@ -78,8 +79,8 @@ impl Run {
         })
     }
 
-    /// The name under which the run keeps what this step takes next: its own, or that of a link to it, whichever has
-    /// the oldest signal.
+    /// The name under which the next signal for this step is buffered: the step's own name, or that of a link to it,
+    /// whichever has the oldest signal. An empty name matches no buffered signal.
     pub(in crate::run) fn kept_for(&self, step: StepIndex) -> Option<Arc<str>> {
         let definition = self.definition(step)?;
         let name = definition.answers_to()?;
@@ -102,7 +103,7 @@ impl Run {
         let next = |name: &str| self.facts.signals.oldest(name, wait);
         let oldest =
             names.min_by_key(|name| next(name).map_or(Seq(u64::MAX), |given| given.seq))?;
-        // Nobody has checked whether the sender of a mere signal may answer a question, so it stays where it is.
+        // Nobody checked whether the sender of a plain signal may answer a question, so the signal stays buffered.
         let is_question = || {
             self.wait(step)
                 .is_some_and(|wait| wait.kind() != WaitKind::Signal)
@@ -128,7 +129,8 @@ impl Run {
 /// A search for the steps that can be answered under a name.
 struct Search<'a> {
     name: &'a str,
-    /// Lists without such a step: several steps may carry out the same plan.
+    /// The bodies that are known to have no such step. Several steps may carry out the same plan, which is then
+    /// searched only once.
     empty: BTreeSet<BodyIndex>,
     found: Vec<String>,
 }

@@ -1,4 +1,5 @@
-//! The items of a loop that is divided among child runs, as the run of the loop counts them.
+//! The parent's bookkeeping for a loop whose items are divided into *slices*, each of which runs in a child run: how
+//! many items each slice has, how many failed, and whether the loop tolerates that.
 
 use crate::event::ChildEnd;
 use crate::ids::{PartIndex, StepIndex};
@@ -18,7 +19,7 @@ impl Run {
         self.facts.groups.get(&step)?.items.as_ref()
     }
 
-    /// Of a step that stands for a slice: its loop, how that is divided, and the index of its first item.
+    /// For a step that runs a slice: its loop, how the loop is divided, and the index of the slice's first item.
     pub(in crate::run) fn slice_of(&self, step: StepIndex) -> Option<(StepIndex, &Slices, u32)> {
         let (slices, part) = (
             self.definition(step)?.slices()?,
@@ -119,7 +120,7 @@ impl Run {
         }
     }
 
-    /// Whether it has completed a slice of which items have failed. Its parent may retry these.
+    /// Whether this run is a slice that completed with failed items. Its parent may retry those.
     pub(in crate::run) fn has_failed_items(&self) -> bool {
         self.phase == Phase::Completed
             && self.plan.as_ref().is_some_and(|plan| plan.slice.is_some())

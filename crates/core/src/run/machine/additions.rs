@@ -1,4 +1,5 @@
-//! When each [addition](AddedEvent) may occur, and how it changes the run.
+//! Checks and folds each [addition](AddedEvent). Additions are event types that are newer than the released format, and
+//! are stored inside an older event type, so that earlier versions can still read the journal.
 
 use crate::event::{AddedEvent, Record};
 use crate::ids::StepIndex;
@@ -38,7 +39,7 @@ impl Run {
 
     /// Changes the run by the addition in a record.
     pub(super) fn absorb_addition(&mut self, addition: AddedEvent, record: &Record) {
-        // The check lets only those pass without a step that need none.
+        // The check lets an addition pass without a step only if it needs none, so the default is never used.
         let step = record.step.map_or(StepIndex(0), |(step, _)| step);
         let at = record.at;
         match addition {

@@ -1,5 +1,5 @@
-//! What follows of steps without an input and without a place to run: groups and loops begin, grow and
-//! end, waits begin and end, and what was stopped is given up.
+//! Advances the steps that need neither a command nor a slot for calls: groups and loops begin, grow and end, waits
+//! begin and end, and steps in a stopped part are given up.
 //!
 //! ```text
 //!   group    StepStarted ─> StepsAdded ──────────────────────────────────> StepCompleted
@@ -27,7 +27,7 @@ use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
-    /// Decides what follows of this step.
+    /// Decides what happens next to a step that can move on without a command.
     pub(super) fn advance(&self, cx: &mut Context<'_>, step: StepIndex) {
         let Some((definition, state)) = self.definition(step).zip(self.step(step)) else {
             return;
@@ -174,7 +174,8 @@ impl Run {
         })
     }
 
-    /// Whether the run may have these steps once more for each of `times`. What its loops will add is counted.
+    /// Checks that the run has room for `times` more copies of this body. Steps that its loops will still add are
+    /// counted.
     pub(super) fn check_growth(
         &self,
         times: usize,

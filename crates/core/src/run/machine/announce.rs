@@ -1,5 +1,10 @@
-//! The timeout of a step does not wait for its child. So a child makes no call with `reconcile` until every run above it
-//! has recorded that such a timeout leaves the outcome unknown.
+//! Makes a child run announce a call with `reconcile` to its parent, and wait for a confirmation before it makes the
+//! call.
+//!
+//! The timeout of the parent's step does not wait for the child. If the parent did not know of the call, it would take
+//! that timeout for a plain failure, although the call may have had its effect. So the call is *held* (kept from
+//! starting) until every run above has recorded that such a timeout leaves the outcome unknown. The confirmation comes
+//! in an *order*, the parent's message to its child.
 //!
 //! ```text
 //!   parent                                      child
@@ -19,7 +24,8 @@ impl Run {
         self.last_order().is_some_and(|it| it.confirms_reconcile)
     }
 
-    /// Whether calls with `reconcile` have to wait. Nobody would confirm in a round that a person has begun.
+    /// Whether calls with `reconcile` have to wait. After a manual retry of the child, no parent would confirm, so its
+    /// calls do not wait.
     pub(in crate::run) fn lacks_confirmation(&self) -> bool {
         self.last_order().is_some_and(|it| !it.confirms_reconcile)
             && self.facts.origin.ordered_in == Some(self.round)
@@ -40,7 +46,7 @@ impl Run {
         true
     }
 
-    /// The fold of a call that begins to be held.
+    /// Notes whether the confirmation was missing when a call with `reconcile` began to be held.
     pub(in crate::run) fn note_unconfirmed(&mut self, step: StepIndex) {
         if self.reconcile(step).is_some() {
             let is_unconfirmed = self.lacks_confirmation();
@@ -79,7 +85,7 @@ impl Run {
             && !self.lacks_confirmation()
     }
 
-    /// Makes a newer order due for the child of a step, if that would confirm.
+    /// Schedules a new order to the child of a step, if the run can now confirm its calls.
     pub(in crate::run) fn send_confirmation(&mut self, step: StepIndex) {
         if self.confirms(step)
             && self.facts.children.open.contains(&step)

@@ -1,4 +1,5 @@
-//! Whether and when a call is repeated: by its own `retry` and `delivery`, or those of a loop around it.
+//! Decides whether and when a call is repeated, by its own `retry` and `delivery` (at least once or at most once), or
+//! by those of a loop around it.
 
 use std::time::Duration;
 
@@ -121,12 +122,12 @@ impl Run {
         self.step(step).map_or(Attempt(0), |state| state.attempt)
     }
 
-    /// This event of the step's last attempt.
+    /// Makes a fact from an event about the step's last attempt.
     pub(in crate::run) fn about(&self, step: StepIndex, event: Event) -> Fact {
         event.of(step, self.last_attempt(step))
     }
 
-    /// This addition about the step's last attempt.
+    /// Makes a fact from an added event about the step's last attempt.
     pub(in crate::run) fn added(&self, step: StepIndex, addition: AddedEvent) -> Fact {
         self.about(step, addition.into())
     }
@@ -137,7 +138,8 @@ impl Run {
             .is_some_and(|state| state.status == StepStatus::Running && state.lease.is_some())
     }
 
-    /// A call has got further, so the functions and local calls that wait for it are not what kills their workers.
+    /// Resets the counts of lost attempts for the functions and local calls that wait for `call`. The call made
+    /// progress, so they are not what kills their workers.
     pub(in crate::run) fn forget_losses(&mut self, call: StepIndex) {
         let has_losses = |step: &StepIndex| self.step(*step).is_some_and(|state| state.losses > 0);
         let callers = Vec::from_iter(self.awaited_by(call).filter(has_losses));

@@ -1,4 +1,5 @@
-//! Which records may follow on a run as it is. The rest is refused before anything has changed.
+//! Checks whether a journal record is valid in the run's current state. An invalid record is refused before the fold
+//! changes anything.
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use super::messages::first_finding;
@@ -18,34 +19,34 @@ pub enum FoldError {
     OutOfSequence {
         /// The run's last event.
         last: Seq,
-        /// The record's place.
+        /// The record's sequence number.
         found: Seq,
     },
     /// The event cannot happen to a run or step in this state.
     #[error("event {seq} ({event}) is not possible: {detail}")]
     Illegal {
-        /// The record's place.
+        /// The record's sequence number.
         seq: Seq,
         /// The event's type.
         event: &'static str,
-        /// What stands against it.
+        /// The state that makes the event invalid.
         detail: String,
     },
     /// The plan in the event does not load.
     #[error("plan in event {seq} does not load: {}", first_finding(.findings))]
     Plan {
-        /// The record's place.
+        /// The record's sequence number.
         seq: Seq,
         /// What is wrong with the plan.
         findings: Vec<Finding>,
     },
 }
 
-/// How a step stands to an event about one of its attempts.
+/// The state of a step, compared with the attempt that an event names.
 #[derive(Clone, Copy)]
 struct Standing {
     index: StepIndex,
-    /// It waits for nothing but a place.
+    /// The step is ready, and waits only for a slot.
     released: bool,
     /// It is between two attempts.
     waiting: bool,
@@ -136,7 +137,7 @@ impl Run {
         }
     }
 
-    /// Whether a note may be put into the record of this step, which takes a running workflow.
+    /// Whether a note may be added to the record of this step, which must be a running workflow.
     fn may_note(&self, step: Standing) -> bool {
         let open = matches!(self.phase, Phase::Running | Phase::Failing);
         open && step.running && self.record(step.index).is_some()

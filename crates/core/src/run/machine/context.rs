@@ -1,4 +1,5 @@
-//! What every decision of a turn is given, and where it leaves its results.
+//! The `Context` that is passed to every decision of a turn. It provides the time and the limits, and collects the
+//! decided facts (events that are not numbered yet) and effects.
 
 use std::sync::Arc;
 

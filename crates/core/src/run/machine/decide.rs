@@ -240,7 +240,8 @@ impl Run {
         Ok(())
     }
 
-    /// Without a plan the turn remembers that the run has a slot, and the plan starts it.
+    /// Starts the run if it has a plan. Otherwise the run only remembers that it has a slot, and starts when the plan
+    /// arrives.
     pub(in crate::run) fn start(&self, cx: &mut Context<'_>, plan: Option<&Plan>) {
         if let Some(plan) = plan {
             cx.decision

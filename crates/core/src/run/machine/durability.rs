@@ -1,8 +1,8 @@
-//! When each event must be on disk.
+//! Classifies each event by when it must be on disk, so that a run need not wait for a sync after every event.
 //!
-//! What a crash may take back without harm is lazy: that an attempt failed which may be repeated, that a step was
-//! skipped, that a pure one started or completed, and that a run with a plan was accepted, as long as the caller has no
-//! response. A pure step may then run again, which nobody notices, since no event is published before it is durable.
+//! An event is *lazy* if a crash may lose it without harm: a failed attempt that may be repeated, a skipped step, the
+//! start or completion of a pure step, and the acceptance of a run with a plan, as long as the caller has no response.
+//! A pure step may then run again, which nobody notices, since no event is published before it is durable.
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use crate::event::{Event, Record};
@@ -33,13 +33,13 @@ impl Run {
                 accepted.plan.is_some() && accepted.claims.is_empty(),
                 BeforeEffects,
             ),
-            // Of a run that was accepted earlier it must be on disk, or a step that kills the process
-            // could do so for ever.
+            // If the run was accepted in an earlier write, its start must be on disk, or a step that kills the process
+            // could do so forever.
             Event::RunStarted => lazy_if(self.live.unsaved != Seq(0), Lazy),
             Event::StepStarted { .. } => {
                 lazy_if(step().is_some_and(|step| self.starts_lazily(step)), Lazy)
             }
-            // That of a group follows from its steps.
+            // The completion of a group can be derived again from its steps.
             Event::StepCompleted { .. } => {
                 let is_repeatable = |step: &Step| step.is_pure() || step.body().is_some();
                 lazy_if(step().is_some_and(is_repeatable), BeforeEffects)
@@ -120,9 +120,10 @@ impl Run {
         }
     }
 
-    /// A call with effects that went out must be known after a crash: its idempotency key depends on it. So must a pure
-    /// one where nothing else on disk shows that the run was at work, or that could crash its process for ever; and
-    /// each one once a crash was counted, so that the next is counted against the right step.
+    /// Whether a step may begin before its `step_started` is durable. A call with effects may not, since its
+    /// idempotency key depends on that event. Nor may a pure call if nothing else on disk shows that the run was at
+    /// work, since it could then crash its process forever. Once a crash was blamed on the run, no call may, so that
+    /// the next crash is blamed on the right step.
     fn starts_lazily(&self, step: &Step) -> bool {
         let is_alone = self.facts.calls.running == 0 && self.live.unsaved == Seq(0);
         !step.is_call() || step.is_pure() && !is_alone && !self.facts.calls.is_suspect

@@ -222,7 +222,7 @@ impl Run {
                 self.facts.ledger.max_time = *max_time_us;
                 self.set_budget(None, **budget);
             }
-            // That its time is over changes nothing yet.
+            // The run's time limit ran out. This event alone changes nothing.
             Event::BudgetExhausted { .. } => {}
             // The check refuses these without a step.
             Event::StepStarted { .. }
@@ -290,7 +290,7 @@ impl Run {
             return;
         };
         self.facts.graph = Graph::of(&plan);
-        // The caller may have it from another run.
+        // The caller's compiled plan may come from another run, and still have that run's forms.
         self.plan = Some(if plan.form_count() == 0 {
             plan
         } else {
@@ -299,7 +299,8 @@ impl Run {
         self.enter(PartIndex(0));
     }
 
-    /// The forms of a fork's source come without a compiled one, and have loaded there.
+    /// Adds a form (the step definition of a function's call) to the plan. Forms copied from a fork's source come
+    /// uncompiled, and are known to load, since they did there.
     fn adopt_form(&mut self, text: &Json) {
         let attached = self
             .live

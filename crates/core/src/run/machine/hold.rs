@@ -1,4 +1,4 @@
-//! Calls that wait before they start: for a person's approval, or for room in a budget.
+//! *Holds*: calls that wait before they start, for a person's approval or for room in a budget.
 //!
 //! ```text
 //!   step_waiting ──> signal_received ─┬─ yes ──> step_released ──> step_started
@@ -21,7 +21,7 @@ use crate::run::{Hold, Run, StepStatus, WaitReason};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
-/// What a held call waits for, to those who answer it.
+/// The wait that a held call presents to those who answer it: a plain approval.
 static APPROVAL: LazyLock<Wait> = LazyLock::new(|| Wait {
     on: WaitFor::Approval(Template::nothing()),
     schema: None,
@@ -83,7 +83,7 @@ impl Run {
         }
     }
 
-    /// The fold of the time at which a held call stops waiting, if it has one.
+    /// Sets the deadline of a held call, if it has one.
     pub(super) fn limit_hold(&mut self, step: StepIndex, until: Option<Timestamp>) {
         if let Some(until) = until {
             self.facts.agenda.deadlines.insert((until, step));
@@ -91,10 +91,10 @@ impl Run {
         }
     }
 
-    /// That time has come.
+    /// Fails a held call whose deadline has passed, unless it was answered.
     pub(super) fn expire_hold(&self, cx: &mut Context<'_>, step: StepIndex, hold: Hold) {
         if self.is_hold_answered(step) {
-            // The answer came in time, to a run without a slot.
+            // The answer came in time, but the run had no slot to act on it.
             return self.follow_hold(cx, step, hold);
         }
         let error = match self

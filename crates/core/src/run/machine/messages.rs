@@ -55,7 +55,7 @@ pub enum PlannerCall {
     Ends(Box<Settlement>),
 }
 
-/// What the user knows about steps that may have had their effect.
+/// The options of a retry, mainly what the user knows about steps that may have had their effect.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RetryOptions {
@@ -68,12 +68,12 @@ pub struct RetryOptions {
     pub budget: Option<Budget>,
 }
 
-/// Something that was sent to a run.
+/// A signal, or the answer to a question, that was sent to a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Signal {
     /// The receiver.
     pub to: SignalTo,
-    /// What (JSON text); to an approval `{"approved": true, "comment": "..."}`.
+    /// The data as JSON text. For an approval it is `{"approved": true, "comment": "..."}`.
     pub data: Json,
     /// Who has sent it, if the sender has a name.
     pub by: Option<Arc<str>>,
@@ -148,8 +148,8 @@ pub enum Outcome {
     Failed(ToolError),
     /// With this error, which a worker has described for the workflow that has called it.
     Raised(ToolError, Box<ErrorDetail>),
-    /// The tool was not called: it is cut off for a while. The step tries again after the error's
-    /// `retry_after`, and this attempt does not count.
+    /// The tool was not called, because it refuses calls for a while, as behind an open circuit breaker. The step tries
+    /// again after the error's `retry_after`, and this attempt does not count.
     Refused(ToolError),
     /// The tool was not called, for a reason of the node, such as a shutdown. The step tries again at once, and this
     /// attempt does not count.
@@ -164,7 +164,7 @@ pub enum Outcome {
     Released,
     /// A model has answered.
     Answered(Arc<Completion>),
-    /// A model has not.
+    /// A model call failed without an answer.
     Unanswered(ModelFailure),
     /// The provider has responded to a proxied call.
     Forwarded(Arc<Forwarded>),
@@ -212,7 +212,8 @@ pub enum Effect {
     Recall(StepIndex, EarlierStep),
     /// Send this to the child of a step once all events so far are durable, and bring [`Input::ChildReported`](crate::run::Input::ChildReported).
     OrderChild(StepIndex, Box<ChildOrder>),
-    /// Look for messages in the line of the run's thread, and bring [`Input::Gathered`](crate::run::Input::Gathered).
+    /// Look for messages in the queue of the run's thread, and respond with
+    /// [`Input::Gathered`](crate::run::Input::Gathered).
     Gather(Box<Gathering>),
     /// The run has ended: its actor may go.
     Close,
@@ -241,8 +242,8 @@ pub struct StartStep {
     pub links: Vec<LinkRef>,
     /// Longest time; `None` means what the tool declares.
     pub timeout: Option<Duration>,
-    /// How long it may wait until the tool is called; `None` means as long as it takes, but behind an
-    /// open breaker.
+    /// How long the attempt may wait until the tool is called. `None` means no limit, except while the tool's circuit
+    /// breaker is open.
     pub start_within: Option<Duration>,
     /// Since when it has been waiting for that, if its tool has refused it before.
     pub refused_since: Option<Timestamp>,
@@ -270,7 +271,7 @@ impl Decision {
     }
 }
 
-/// What a turn of a run came to: its events and what follows from them.
+/// The result of one turn of a run: its events and their effects.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Turn {
     /// The events, already applied.
@@ -282,7 +283,8 @@ pub struct Turn {
     /// Whether its events must be durable before anything follows from them. Those of a lazy turn
     /// may wait for the next eager one and be appended with it; until then they must not be published.
     pub eager: bool,
-    /// The answers to its entries, in their order. They may leave the node once all events so far are durable.
+    /// The answers to the entries that workflow functions sent, in order. They may leave the node once all events so
+    /// far are durable.
     pub answers: Vec<Answer>,
     /// The running attempts of functions whose records have changes that no answer has shown. They are told once all
     /// events so far are durable.

@@ -1,4 +1,5 @@
-//! The events that a new run records beside its request.
+//! Records the settings of a new run that are not part of its request (its `Opening`): an inherited rewind, the people
+//! who asked for it, its delay, and its thread.
 
 use super::messages::Decision;
 use crate::approvers::People;
@@ -6,7 +7,7 @@ use crate::concurrency::thread::Opening;
 use crate::event::{AddedEvent, Event};
 
 impl Decision {
-    /// Adds what a new run has beside its request.
+    /// Adds the events for a new run's `Opening`.
     pub(super) fn open(&mut self, opening: Opening) {
         if let Some(rewound) = opening.rewound {
             self.note(AddedEvent::RunRewound(rewound));

@@ -34,7 +34,7 @@ impl Run {
         let lasted = now.since(since);
         let left = longest.checked_sub(lasted).filter(|left| !left.is_zero())?;
         let pause = (lasted / 2).clamp(SHORTEST_OUTAGE_PAUSE, LONGEST_OUTAGE_PAUSE);
-        // Runs that met the outage together come back one after the other.
+        // Jitter keeps runs that hit the outage together from coming back at once.
         let seed = self.seed(step, self.definition(step)?, self.last_attempt(step));
         Some(retry::scale(pause, 1.0 - retry::fraction(seed) / 4.0).min(left))
     }

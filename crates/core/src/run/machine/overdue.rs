@@ -1,4 +1,5 @@
-//! What happens when the time of a step is over.
+//! Handles a step whose deadline has passed: a wait ends, a loop begins its next turn, a call in doubt is looked up, or
+//! a group or a call outside the node times out.
 
 use super::advance::failed;
 use super::messages::{Effect, Outcome};
@@ -10,11 +11,11 @@ use crate::run::machine::context::Context;
 use crate::run::{Phase, Run, StepState, StepStatus, doubts};
 use crate::tool::{ErrorKind, ToolError};
 
-/// How the error begins of a step with other steps whose time is over.
+/// The beginning of the error message for a timeout of a step that contains other steps.
 pub(in crate::run) const NOT_DONE: &str = "not done within its timeout";
 
 impl Run {
-    /// The time of a step is over for which no call runs here.
+    /// Decides what happens at the deadline of a step that has no call running on this node.
     pub(in crate::run) fn time_is_over(&self, cx: &mut Context<'_>, step: StepIndex) {
         let Some((definition, state)) = self.definition(step).zip(self.step(step)) else {
             return;
@@ -59,7 +60,7 @@ impl Run {
         }
     }
 
-    /// The steps inside of this one that have begun and not ended, each behind those inside of it.
+    /// The steps inside this one that have begun and not ended, innermost first.
     pub(in crate::run) fn active_inside(&self, step: StepIndex) -> Vec<StepIndex> {
         let mut active = Vec::new();
         let mut around = vec![step];

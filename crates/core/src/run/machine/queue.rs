@@ -1,6 +1,8 @@
-//! A run that is delayed, or queued for a place of a concurrency key: it is pending, and nothing of it starts.
+//! Keeps a run from starting while it is delayed, or queued for a concurrency key. Such a run is pending.
 //!
-//! The runtime decides which run gets a place. The run keeps it until its round ends.
+//! A key lets a limited number of runs execute at once. Each has one of its *places* (permits), and the others wait in
+//! its *line* (queue). A `Claim` is a run's need for one place. The runtime decides which run gets a place, and the run
+//! keeps it until its round ends. A *slot* is different: it counts against the node's limit on active runs.
 
 use crate::concurrency::Claim;
 use crate::event::Event;
@@ -10,7 +12,8 @@ use crate::run::{Phase, Run};
 use crate::time::Timestamp;
 
 impl Run {
-    /// The places that it needs in a round. A retry is not a tick, so `overlap` does not apply to it.
+    /// The places that the run needs in a round. A retry is not started by the schedule, so the schedule's `overlap`
+    /// does not apply to it.
     pub fn claims(&self, round: Round) -> impl Iterator<Item = &Claim> {
         let claims = self.accepted.iter().flat_map(|accepted| &accepted.claims);
         claims.filter(move |claim| round == Round(1) || !claim.of_schedule)
@@ -23,8 +26,8 @@ impl Run {
         accepted.claims.iter().nth_back(later)
     }
 
-    /// Its tick in the zone of its plan's schedule; its start, if it was started by hand. `None` without a schedule, and
-    /// before that start.
+    /// The time for which the run was scheduled, in the time zone of its plan's schedule, or its start if it was
+    /// started by hand. `None` without a schedule, and before that start.
     pub fn scheduled_at(&self) -> Option<String> {
         let schedule = self.plan.as_ref()?.schedule.as_ref()?;
         let tick = self.accepted.as_ref()?.scheduled_at;
@@ -37,7 +40,7 @@ impl Run {
         self.facts.queuing.needs_turn = self.thread().is_some();
     }
 
-    /// The fold of getting a place. A run that is retried has no `run_started`.
+    /// Sets the start time of a retried run when it gets a place, since such a run has no `run_started`.
     pub(in crate::run) fn note_place(&mut self, at: Timestamp) {
         if self.phase == Phase::Running {
             self.started_at = self.started_at.or(Some(at));
@@ -53,14 +56,14 @@ impl Run {
         }
     }
 
-    /// Nothing keeps the run back any more.
+    /// Starts a run that nothing keeps back any more, if it has a slot.
     pub(in crate::run) fn start_with_slot(&self, cx: &mut Context<'_>) {
         if self.phase == Phase::Pending && self.live.slot {
             self.start(cx, self.plan.as_deref());
         }
     }
 
-    /// The run has got a slot.
+    /// Starts a run that got a slot, unless it is still delayed or queued.
     pub(super) fn start_unless_queued(&self, cx: &mut Context<'_>) {
         if !self.is_kept_back() {
             self.start(cx, self.plan.as_deref());

@@ -73,7 +73,7 @@ impl Run {
         calls
     }
 
-    /// The child runs that would be repeated with this run, each with its step and with the way.
+    /// The child runs that would be repeated with this run, each with its step and with how it would be repeated.
     pub fn repeated_children(&self, how: Repetition) -> Vec<(StepIndex, RunId, Repetition)> {
         if !self.has_children() {
             return Vec::new();

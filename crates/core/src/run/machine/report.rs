@@ -1,4 +1,5 @@
-//! The end of an attempt: it reported an outcome, or ended without one.
+//! Decides what follows when an attempt ends, with a reported outcome or without one: the step completes, is retried,
+//! or fails.
 
 use std::sync::Arc;
 
@@ -73,7 +74,7 @@ impl Run {
             Outcome::Failed(error) => cx.note(failure(error).of(step, attempt)),
             Outcome::Raised(error, detail) => {
                 let event = failure(error);
-                // Only a function reads it, and only that of the last attempt.
+                // Only a workflow's function reads the exception, and only that of the last attempt.
                 if matches!(event, Event::StepFailed { .. }) && self.recorded_input(step).is_some()
                 {
                     cx.note(Event::ErrorRaised(detail).of(step, attempt));
@@ -109,7 +110,7 @@ impl Run {
             .then(|| self.about(step, Event::ErrorTraced(trace)))
     }
 
-    /// The end of an attempt that has failed, which is that of its step unless another follows.
+    /// The event for a failed attempt: it schedules another attempt, or else fails the step.
     fn attempt_failure(
         &self,
         step: StepIndex,
@@ -133,7 +134,7 @@ impl Run {
         }
     }
 
-    /// A call gave this output. With an error the step fails.
+    /// Decides a call that returned this output. If this returns an error, the step fails.
     fn completed(
         &self,
         cx: &mut Context<'_>,
@@ -166,7 +167,7 @@ impl Run {
             }
             Some(error) => {
                 let text = self.blame(step, &error.message);
-                // Its function must not take it for a call that has done nothing.
+                // The function must not mistake this for a call that had no effect.
                 let is_once =
                     self.call_state(step).is_some() && self.delivery(step) == Delivery::AtMostOnce;
                 let error = if is_once {
@@ -184,8 +185,7 @@ impl Run {
         Ok(())
     }
 
-    /// When a poll is called again that has given this output; `None` when it is done, and for all other
-    /// steps.
+    /// The time of a poll's next call after this output; `None` if the poll is done, and for all other steps.
     fn next_call(
         &self,
         step: StepIndex,
@@ -220,7 +220,7 @@ impl Run {
             cx.note(unknown(step, attempt, how));
         } else if !self.part_of(step).is_stopped && is_poison(state, cx.limits) {
             if how == SILENT {
-                // It cannot harm the node, so the plan decides what its failure means.
+                // A step that kills its workers cannot harm the node, so the plan decides what its failure means.
                 return cx.note(poisoned(step, state));
             }
             let error = self.poison(cx, step, state);
@@ -228,7 +228,8 @@ impl Run {
         }
     }
 
-    /// The tool was not called. Those that wait for the same tool come back one after the other.
+    /// Schedules another attempt of a call that its tool refused. Jitter keeps the calls that wait for the same tool
+    /// from coming back at once.
     fn refused(
         &self,
         step: StepIndex,
@@ -331,8 +332,8 @@ impl Run {
         }
     }
 
-    /// The error of what fails with this step: `STEP: message`. That of a step that has failed with one
-    /// inside of it names that one already.
+    /// Formats an error as `STEP: message`. If the step failed because of a step inside it, the message already names
+    /// that step and stays as it is.
     pub(in crate::run) fn blame(&self, step: StepIndex, message: &str) -> Arc<str> {
         let is_named = self
             .facts
@@ -398,7 +399,7 @@ pub(in crate::run) fn cancelled(step: StepIndex, attempt: Attempt) -> Fact {
     event.of(step, attempt)
 }
 
-/// The error of a tool as it counts. A tool that reports an interruption would be tried for ever.
+/// Turns a tool's own report of an interruption into a transient error. Otherwise the tool would be retried forever.
 fn of_tool(error: ToolError) -> ToolError {
     let kind = match error.kind {
         ErrorKind::Interrupted => ErrorKind::Transient,
@@ -407,8 +408,8 @@ fn of_tool(error: ToolError) -> ToolError {
     ToolError { kind, ..error }
 }
 
-/// The error as it is kept when no attempt follows. Of a call that must not be repeated, and that
-/// may have had its effect, that is what users must know first.
+/// The error that is recorded when no attempt follows. If an at-most-once call may have had its effect, the kind
+/// becomes `OutcomeUnknown`, since users must know that first.
 fn for_good(delivery: Delivery, error: ToolError) -> ToolError {
     let kind = match (delivery, error.kind) {
         (Delivery::AtMostOnce, ErrorKind::Timeout | ErrorKind::Panic | ErrorKind::Disconnected) => {

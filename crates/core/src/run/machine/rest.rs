@@ -1,4 +1,5 @@
-//! Whether a run has something to do, and what will wake it when it has not.
+//! Whether a run is busy or idle (at *rest*), and when an idle run must be woken. An idle run gives up its actor, and
+//! its slot among the node's active runs.
 
 use crate::ids::{PartIndex, StepIndex};
 use crate::run::{Phase, Run};

@@ -1,7 +1,9 @@
-//! Which steps a new round does again. A user's retry, a repeat of undos and a parent's order all open rounds.
+//! Works out which steps run again when an ended run is reopened for a new *round*: by a user's retry, a repeat of
+//! undos, or an order of its parent.
 //!
 //! Failed and cancelled steps *start over*. An undone step runs again and may give another output, so every step around
-//! it or behind it is *stale*: it keeps its earlier output only if its input is still the same.
+//! it or after it is *stale*: it keeps its earlier output only if its input is still the same. To *release* a completed
+//! at-most-once call is to allow it to be made again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +18,7 @@ use crate::run::{Run, StepState, StepStatus};
 use crate::time::Timestamp;
 
 impl Run {
-    /// Takes the end of the run back. Returns the last round in which its steps have run.
+    /// Clears the end of the run, and begins a new round. Returns the last round in which its steps ran.
     pub(in crate::run) fn open_round(&mut self, round: Round, at: Timestamp) -> Round {
         let ended = self.facts.undos.work_round.take().unwrap_or(self.round);
         self.round = round;
@@ -29,8 +31,8 @@ impl Run {
         ended
     }
 
-    /// The steps that did not come to a good end and start over with a retry. What has failed inside of a
-    /// step that is done counts no more.
+    /// The failed and cancelled steps that start over with a retry. Failures inside a step that is done no longer
+    /// count.
     pub(in crate::run) fn starting_over(&self) -> Vec<StepIndex> {
         let plan = self.plan.as_deref();
         let mut parts = vec![PartIndex(0)];
@@ -194,8 +196,8 @@ impl Run {
         ))
     }
 
-    /// The steps that a retry can release: such calls, and steps whose child runs may have some. `over` are the steps
-    /// that start over.
+    /// The steps that a retry can release: completed at-most-once calls, and steps whose child runs may have some.
+    /// `over` has the steps that start over.
     pub(in crate::run) fn releasable(
         &self,
         restart: Option<&Restart>,
@@ -250,7 +252,7 @@ impl Run {
         }
     }
 
-    /// A stale step has not begun in the new round.
+    /// Makes the features forget a stale step's earlier work, so that it has not begun in the new round.
     pub(in crate::run) fn forget_stale(&mut self, step: StepIndex, is_undone: bool) {
         self.release_kept(step, is_undone);
         if is_undone && !self.executor(step).always_runs_again() {

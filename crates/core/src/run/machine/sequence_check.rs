@@ -1,14 +1,15 @@
-//! Whether events come in an order that a run can have had, for checks of a store or of a stream: no gap, accepted first, one terminal event a round, nothing between the end of a round and
-//! the opening of the next.
+//! Checks that a run's events come in a valid order, for checks of a store or of a stream: there is no gap, the
+//! acceptance comes first, each round has one terminal event, and nothing lies between the end of a round and the
+//! opening of the next.
 //!
-//! It looks at places and types alone, so that a checker needs neither plan nor payloads, and keeps
-//! a few bytes a run however long that is.
+//! It looks only at sequence numbers and event types. So a checker needs neither plan nor payloads, and keeps a few
+//! bytes for each run, however long that run is.
 
 use crate::event::Event;
 use crate::ids::{Round, Seq};
 use crate::run::RunStatus;
 
-/// What matters of an event here.
+/// The class of an event, as far as it matters for the order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mark {
     /// The run exists.

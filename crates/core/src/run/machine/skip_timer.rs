@@ -39,7 +39,8 @@ impl Run {
             cx.note(request);
             return Ok(());
         }
-        // It makes an attempt due. Of a wait it only records the order, since the end of one looks as it would on time.
+        // This event makes an attempt due. For a wait it only records the request, since a skipped wait ends with the
+        // same events as one that ends on time.
         cx.note(self.about(step, Event::StepRetryRequested));
         if Some(&next) == wait {
             self.time_is_over(cx, step);

@@ -11,14 +11,15 @@ use crate::run::state::ledger::BudgetOwner;
 use crate::time::Timestamp;
 use crate::warning::{Warning, WarningKind};
 
-/// A limit that a call would pass.
+/// A budget limit that a call would exceed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::run) struct Shortfall {
     pub(in crate::run) owner: BudgetOwner,
     pub(in crate::run) kind: BudgetKind,
     /// What the call needs of it.
     pub(in crate::run) need: u64,
-    /// Whether calls in progress hold reservations of it, which may cost less in the end.
+    /// Whether the shortfall may go away: calls in progress have reserved a part of the limit, and may cost less in the
+    /// end.
     pub(in crate::run) may_pass: bool,
 }
 

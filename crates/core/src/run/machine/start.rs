@@ -1,4 +1,5 @@
-//! What may start next, and what follows from a run's state without any input.
+//! Starts the calls that are ready, and advances a run as far as it can go without another command. A run has
+//! `parallel_steps` slots for running calls, which the code calls *places*.
 //!
 //! ```text
 //!   due timers ──┐
@@ -82,7 +83,7 @@ impl Run {
         }
         let (definition, executor) = (self.definition(step), self.executor(step));
         if executor.starts_on_request() {
-            // It has waited for its next attempt or for a budget. Its function is told that it may send it.
+            // The call waited for its next attempt or for a budget. Its function is now told that it may send the call.
             match executor.stores_a_request() {
                 true => self.release_proxied(cx, step),
                 false => self.let_local(cx, step, Event::StepReleased { input: None }),
@@ -223,7 +224,8 @@ impl Run {
         Ok(())
     }
 
-    /// Starts the next attempt. Its `terms` are recorded behind its start, and `adjust` puts them into the call.
+    /// Starts the next attempt. The event `terms` is recorded after `step_started`, and `adjust` applies the same terms
+    /// to the call.
     pub(in crate::run) fn start_call(
         &self,
         cx: &mut Context<'_>,
@@ -298,7 +300,7 @@ impl Run {
             .transpose()
     }
 
-    /// Carries out what follows from the run's state without an input, as far as the turn has room for it.
+    /// Ends the run or advances its steps until nothing more follows without a command, or the turn must stop.
     pub(in crate::run) fn settle(&mut self, cx: &mut Context<'_>) {
         loop {
             self.ending(cx);

@@ -148,11 +148,11 @@ impl Run {
         Ok(())
     }
 
-    /// Takes out of the effects what the turn as a whole makes superfluous: a question that is asked
-    /// twice or answered, a timer that is not the next one any more. The next one is set when it was
-    /// not before, or when an input found the one that was set gone.
+    /// Removes the effects that the turn as a whole made unnecessary: a request for a plan that is repeated or already
+    /// answered, and timers that are no longer the next one. Sets the next timer if it changed, or if a command asked
+    /// for it again.
     fn revise(&self, cx: &mut Context<'_>, before: Option<Timestamp>) {
-        // A delayed run asks when it is due.
+        // A delayed run asks for its plan only when it is due.
         let mut answered =
             self.plan.is_some() || self.phase != Phase::Pending || self.was_never_due();
         let mut gone = false;
@@ -178,8 +178,8 @@ impl Run {
         }
     }
 
-    /// The earliest timer that is not due yet; what is due only waits for a free place, and a report
-    /// will bring that.
+    /// The earliest timer that is not due yet. A call that is due only waits for a free slot, which the report of
+    /// another call will bring.
     fn next_timer(&self, now: Timestamp) -> Option<Timestamp> {
         let later = (Timestamp(now.0.saturating_add(1)), StepIndex(0));
         let next = self

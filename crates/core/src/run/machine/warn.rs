@@ -1,4 +1,4 @@
-//! How decisions give a run warnings, and their fold. A warning never fails a run: one without room is left out.
+//! Creates and folds the warnings of a run. A warning never fails a run: if the run has no room for it, it is left out.
 
 use crate::concurrency::constant::ConstantKey;
 use crate::event::{Event, Fact, Record};
@@ -88,7 +88,8 @@ impl Run {
         }
     }
 
-    /// Gives a warning once, from where no event can be added. A decision has room for one of these.
+    /// Queues a warning from code that cannot add an event, unless the run already has it. A decision can queue only
+    /// one.
     pub(in crate::run) fn notice(&self, step: StepIndex, kind: WarningKind, message: &str) {
         let warning = Warning::new(kind, message);
         if !self.facts.warnings.has(&warning) {
@@ -96,7 +97,7 @@ impl Run {
         }
     }
 
-    /// Puts what was noticed before the events of a decision, which may end the run.
+    /// Puts the queued warning before the events of a decision, since those may end the run.
     pub(super) fn record_noticed(&mut self, cx: &mut Context<'_>) {
         if self.takes_warnings()
             && let Some((step, warning)) = self.live.noticed.take().map(|noticed| *noticed)
@@ -107,7 +108,8 @@ impl Run {
         }
     }
 
-    /// Warns a run that starts if the key of its plan or its workflow spells an input.
+    /// Warns a starting run if the concurrency key of its plan or workflow is a constant that spells the name of an
+    /// input.
     pub(super) fn notice_constant_key(&self, plan: &Plan) {
         let is_input = |name: &str| {
             let mut given = self

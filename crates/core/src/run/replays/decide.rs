@@ -1,4 +1,6 @@
-//! The decisions that only a replay makes: it diverges, skips time, and reports the calls that a function has reused.
+//! The decisions that only a replay makes. A replay repeats another run, its *source*, with the recorded results. It
+//! fails when it can no longer follow the source (it *diverges*), skips idle time, and reports the calls that a
+//! function has reused.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -87,7 +89,8 @@ impl Run {
         (!steps.is_empty()).then_some(Event::CallsReused { steps })
     }
 
-    /// Lets a replay go on in which everything waits. Returns whether anything has happened.
+    /// Moves on a replay in which every step waits: it skips to a deadline, or diverges if only a person could help.
+    /// Returns whether anything happened.
     pub(in crate::run) fn skip_idle_time(&mut self, cx: &mut Context<'_>) -> bool {
         let agenda = &self.facts.agenda;
         let is_busy = self.facts.calls.running > 0

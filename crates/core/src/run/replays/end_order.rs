@@ -1,4 +1,5 @@
-//! The order in which a function of the source saw its calls end. `workflow/fold/end_order.rs` makes a replay follow it.
+//! The order in which a workflow's function saw its calls end in the run that is replayed (the *source*). A replay
+//! shows its function the results in the same order; `workflow/fold/end_order.rs` does that.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

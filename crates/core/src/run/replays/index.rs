@@ -1,4 +1,5 @@
-//! The indexes in which a replay looks up the calls of its source.
+//! The indexes in which a replay looks up the calls of the run that it repeats (its *source*): by address, by tool, and
+//! by a hash of the input.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

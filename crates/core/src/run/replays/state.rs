@@ -1,4 +1,6 @@
-//! What a replay knows beyond the memory of a fork, and its fold.
+//! The state of a replay, and its fold. A replay is a fork that repeats another run, its *source*, with the recorded
+//! results. A *miss* is the point at which it could not follow the source. A step is *cut short* if the source left it
+//! without an outcome.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

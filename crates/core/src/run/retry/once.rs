@@ -1,4 +1,6 @@
-//! A stale `at_most_once` call that has completed is only made again, with its new input, if the retry names it.
+//! Keeps a retry from repeating a completed `at_most_once` call unasked. After undos, such a call can be *stale*: a
+//! step before it runs again, so its input may change. The call is made again with the new input only if the retry
+//! names it, which *releases* it.
 //!
 //! ```text
 //!   retry                      run_reopened ────────────────────> new input ──> step_failed, without a call
@@ -12,7 +14,7 @@ use crate::run::Run;
 use crate::run::machine::round::advice;
 use crate::tool::{ErrorKind, ToolError};
 
-/// Most other calls that the error names.
+/// The maximum number of other calls that the error names.
 const NAMED_CALLS: usize = 5;
 
 impl Run {
@@ -34,7 +36,7 @@ impl Run {
             "not called again: this at_most_once step has completed before, and its input has changed after an undo{}",
             advice(&self.name_of(step))
         );
-        // Users who find them one retry at a time would repeat the first one in each.
+        // Name the other calls too. A user who found them one retry at a time would repeat the first one in each retry.
         let others = self.facts.undos.earlier.keys().copied();
         let others = others.filter(|other| *other != step && self.needs_release(*other));
         let others = Vec::from_iter(

@@ -1,7 +1,7 @@
-//! What a user says with a retry.
+//! Validates the options `repeat` and `assume` of a retry, and turns them into events.
 //!
-//! A step that must not be repeated and whose outcome is unknown is named by the user: it starts over, or counts as done
-//! with the output that the user gives.
+//! The user must name each at-most-once step whose outcome is unknown. With `repeat` the step is *released*, that is,
+//! allowed to run again. With `assume` it counts as done, with the output that the user gives.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,6 @@
-//! A retry after undos. An undone step runs again, and may give another output. So every step around it or behind it
-//! is *stale*: it begins again in its turn, and keeps its earlier output if its input is still the same. If not, it runs
-//! again, unless it is `at_most_once` (see [`super::once`]).
+//! A retry after undos. An undone step runs again, and may give another output. So every step that encloses it or
+//! follows from it is *stale*: it begins again when the run reaches it, and keeps its earlier output if its input is
+//! still the same. If not, it runs again, unless it is `at_most_once` (see [`super::once`]).
 //!
 //! ```text
 //!   book (undone) ──> approve "Pay 80?" ──> mail "Your booking is ${steps.book.output.id}" ──> pay (failed)
@@ -13,7 +13,7 @@ use crate::plan::{Plan, Step};
 use crate::run::{Run, StepStatus};
 
 impl Run {
-    /// The fold of a retry: stale steps have not begun. Groups keep their parts, which wait for them.
+    /// Resets the stale steps in the fold of a retry. Groups keep their parts, which wait until the group begins again.
     pub(super) fn reset_stale(&mut self, plan: &Plan, ended: Round, restart: Option<&Restart>) {
         let stale = self.stale_steps(restart);
         // From the inside out, since a part is counted from its steps.

@@ -1,4 +1,6 @@
-//! A new round of an ended run: what is done is kept, the rest starts over.
+//! Reopens an ended run for a retry: steps that are done keep their results, and the rest start over. This works on
+//! *parts*, each of which is the run itself, a group, or one item or turn of a loop. A *place* is one of a loop's
+//! `max_parallel` slots.
 //!
 //! ```text
 //!   reopen_part   what was not done starts over, at every depth; nothing begins yet
@@ -16,8 +18,8 @@ use crate::run::{Phase, Run, StepState, StepStatus};
 use crate::time::Timestamp;
 
 impl Run {
-    /// Opens the run for another round. Failed and cancelled steps start over, and so do skipped
-    /// ones that depend on one of those, however far behind.
+    /// Opens the run for another round. Failed and cancelled steps start over, and so do skipped steps that depend on
+    /// one of those, directly or indirectly.
     pub(in crate::run) fn reopen(
         &mut self,
         round: Round,

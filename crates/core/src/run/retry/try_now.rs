@@ -61,7 +61,7 @@ impl Run {
         !requests.is_empty()
     }
 
-    /// `if_none` is the refusal of a run in which none of the steps can be tried.
+    /// Makes the next attempt of these steps due. Returns the refusal `if_none` if none of them can be tried.
     fn request_attempts(
         &self,
         cx: &mut Context<'_>,

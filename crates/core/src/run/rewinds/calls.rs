@@ -1,5 +1,8 @@
-//! The calls that may have been made in the lost time. Each starts an attempt that calls nothing and is in doubt at once.
-//! The real call follows only if that doubt is settled as having had no effect.
+//! Keeps a run from repeating at-most-once calls after a *rewind*, in which the store lost acknowledged events, as
+//! after the restore of a backup. The run may have made calls in the *lost time* that its journal does not show.
+//!
+//! Each such call starts an attempt that calls nothing and is in doubt at once. The real call follows only if that
+//! doubt is settled as having had no effect.
 
 use super::Extent;
 use super::reach::{catch_up, has_caught_up, rewind_at};

@@ -1,7 +1,8 @@
-//! Which attempts of a run began before which rewind, so that their workers can be told from those of the lost time.
+//! Tracks which attempts of a run began before which rewind. In a *rewind* the store lost the events of some period,
+//! the *lost time*, and it records that with a *mark*. The marks divide a run's journal into *eras*.
 //!
-//! The lost time may have had an attempt with the same number as one that begins after the rewind. The token of a task
-//! therefore covers the mark under which its attempt began.
+//! The lost time may have had an attempt with the same number as one that begins after the rewind, and its worker may
+//! still report. To tell the two apart, the token of a task covers the mark under which its attempt began.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,6 @@
-//! How a run follows the marks of its store: it records a new mark or a clearing before it decides anything else.
+//! Brings a run up to date with the *marks* of its store. A mark records a rewind: the store has or may have lost
+//! acknowledged events, as after the restore of a backup. An operator later *clears* it. A run records a new mark or a
+//! clearing before it decides anything else, and ends the running attempts that the mark affects.
 
 use std::sync::Arc;
 
@@ -115,7 +117,7 @@ fn is_interrupted(run: &Run, step: StepIndex, extent: Extent) -> bool {
         run.executor(call).is_inline() && function == Some(step)
     };
     match extent {
-        // No token from before a certain mark is valid.
+        // After a mark with the extent `Certain`, no earlier task token is valid.
         Extent::Certain => run.is_with_worker(step),
         // The store may be whole, so attempts go on. The exception is a function that a worker may hold without a record,
         // or that may be running a call which is now in doubt.

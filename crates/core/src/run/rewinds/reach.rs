@@ -1,10 +1,13 @@
-//! Which steps the lost time can have reached. Sleeps lead out of it: a step behind a sleep of a week was not reached
-//! in a lost hour, so it needs no check.
+//! Works out which steps a run can have reached in the *lost time*, the period whose events the store lost in a rewind.
+//! That period ends at the rewind's *mark*. Only those steps must be checked for effects that already happened: a step
+//! after a sleep of a week was not reached in a lost hour.
 //!
-//! A sleep that begins after the mark may have begun, and ended, in the lost time. So only its length counts: the sleeps
-//! before a step add up to its *earliest arrival*, the earliest time at which the run can have come to it. The lost time
-//! may also have taken a way without those sleeps, so they lead up to the mark and no further. There they free only the
-//! calls of a target that was found not to have been called before.
+//! A sleep that begins after the mark may also have begun, and ended, in the lost time. So only its length counts: the
+//! sleeps before a step add up to its *earliest arrival*, the earliest time at which the run can have come to it.
+//!
+//! In the lost time the run may also have taken a path without those sleeps, so they move the earliest arrival no
+//! further than the mark. From there on, a call is exempt only if an earlier call of the same *target* (tool or
+//! workflow) turned out not to have been made in the lost time. The run has then *caught up* for that target.
 
 use super::state::RunRewind;
 use super::{Extent, Rewound};
@@ -16,8 +19,9 @@ use crate::run::{Run, StepStatus};
 use crate::time::Timestamp;
 
 impl Run {
-    /// The rewind that the runs inherit which a step creates. Their creator does not learn what they find. So after the
-    /// clearing, and behind sleeps as long as the lost time, the runs of a loop's later turns only look up once.
+    /// The rewind that is inherited by the runs that this step creates. The creating run does not learn what their
+    /// checks find. So once the rewind is cleared, and after sleeps as long as the lost time, the runs of a loop's
+    /// later turns only look their calls up once.
     pub fn rewind_for(&self, step: StepIndex) -> Option<Rewound> {
         let mut rewound = rewind_at(self, step)?;
         if rewound.since == rewound.marked_at && rewound.is_cleared && self.is_later_turn(step) {
@@ -56,7 +60,7 @@ impl Run {
     }
 }
 
-/// How rewinds concern a step; `None` behind a sleep that was due after the mark.
+/// The rewind as it affects one step; `None` if the step follows a sleep that was due after the mark.
 pub(super) fn rewind_at(run: &Run, step: StepIndex) -> Option<Rewound> {
     let rewound = *run.rewound()?;
     let since = run.earliest_arrival(step)?;

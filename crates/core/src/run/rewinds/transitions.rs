@@ -1,4 +1,6 @@
-//! The stages of a rewound run, and the fold of `run_rewound` and `rewind_cleared`. Both events may follow at any time.
+//! The stages of a run after a *rewind*, in which its store has or may have lost acknowledged events. `run_rewound`
+//! records the store's *mark* of a rewind, and `rewind_cleared` that an operator let the run go on. This file folds
+//! both events, which may follow at any time.
 
 use super::eras::Era;
 use super::reach::is_sleeping;
@@ -12,7 +14,7 @@ use crate::time::Timestamp;
 /// Where a rewound run stands. Its calls are checked in every stage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// The store may be whole, so deadlines and undos go on.
+    /// The store may have lost nothing, so deadlines and undos go on.
     Open,
     /// Events are lost for certain. An answer may be among them, so deadlines and undos wait for an operator.
     Held { since: Timestamp },

@@ -1,4 +1,5 @@
-//! What a run knows of its child runs, and of its parent.
+//! What a run knows of its child runs, and of its parent. A parent controls a child through *orders*, idempotent
+//! messages that say what the child should be doing, and gives it a *grant*, a share of its budget.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use crate::json::Json;
 use crate::run::{ChildSource, Order, Run};
 use crate::time::Timestamp;
 
-/// A workflow and the id of one of its calls, or any other step.
+/// A stable identity of a step: its workflow and its call id if a function called it, and otherwise the step alone.
 pub(in crate::run) type Identity = (StepIndex, Option<Arc<str>>);
 
 /// The child runs of a run.
@@ -63,7 +64,7 @@ impl Children {
         !self.open.is_empty()
     }
 
-    /// A retry looks at the step again, since it or a step before it was undone.
+    /// Marks a step's child for a restart, since the step or one before it was undone.
     pub(in crate::run) fn mark_stale(
         &mut self,
         step: StepIndex,
@@ -81,7 +82,7 @@ impl Children {
         }
     }
 
-    /// Whether it has done so, and knows best what is left of its work.
+    /// Whether the child of a step has run its own undos, and so knows best what is left of its work.
     pub(in crate::run) fn has_undone_itself(&self, step: StepIndex) -> bool {
         !self.open.contains(&step)
             && self

@@ -1,4 +1,5 @@
-//! Where approvers have decided in a run. Forks ask them again there, and a child reports it to its parent for that.
+//! Finds the steps of a run whose outputs depend on a decision of named approvers. A fork must not reuse such a
+//! decision, and asks the approvers again. A child run reports them to its parent for the same purpose.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,8 +26,9 @@ impl Run {
             .collect()
     }
 
-    /// The steps whose outputs can let later steps go ahead. An approved call, and all in the call of an agent, is not
-    /// among them: a fork that keeps it does not make it again, and one that makes it asks again.
+    /// The steps with approvers whose outputs can let later steps go ahead. Approved calls, and steps inside an agent's
+    /// call, are not among them: a fork that reuses such a call does not make it again, and a fork that makes it asks
+    /// again.
     fn deciding_steps(&self) -> impl Iterator<Item = (StepIndex, &Arc<Approvers>)> {
         let named = self.facts.signals.approvers.iter();
         let named = named.map(|(step, approvers)| (*step, approvers));

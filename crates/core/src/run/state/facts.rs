@@ -42,7 +42,7 @@ pub(in crate::run) struct RunFacts {
     pub(in crate::run) payloads: NamedPayloads,
     pub(in crate::run) ledger: Ledger,
     pub(in crate::run) queuing: Queuing,
-    /// What a message for a thread, or a fork of one, knows of that thread.
+    /// What the run knows of its thread, if it is a message for a thread or a fork of one.
     pub(in crate::run) turn: Option<Box<TurnFacts>>,
     /// When the last retry began.
     pub(in crate::run) reopened_at: Option<Timestamp>,
@@ -93,8 +93,8 @@ pub(in crate::run) struct Agenda {
     pub(in crate::run) asking: BTreeMap<StepIndex, WaitKind>,
     /// Steps that wait for a person or a budget before they start.
     pub(in crate::run) held: BTreeSet<StepIndex>,
-    /// Steps that loops will add for items that have not begun, at least. They were counted when the loops began, and
-    /// nobody else may take their place.
+    /// The minimum number of steps that loops will still add for items that have not begun. They were counted against
+    /// the run's limit when the loops began, so that room is reserved.
     pub(in crate::run) promised: usize,
 }
 
@@ -107,7 +107,8 @@ pub(in crate::run) struct Calls {
     pub(in crate::run) outside: usize,
     /// The running calls that are recorded as waiting for a worker, or in the queue of their tool.
     pub(in crate::run) queued: usize,
-    /// Whether a crash was counted against a step, or one was lost twice in a row. All starts are eager from then on.
+    /// Whether a crash was blamed on a step, or a step was lost twice in a row. From then on, every call's start is
+    /// made durable first.
     pub(in crate::run) is_suspect: bool,
     /// The steps that have ever ended without an answer. No other step can have an unknown outcome.
     pub(in crate::run) unanswered: BTreeSet<StepIndex>,

@@ -1,7 +1,8 @@
-//! The kinds of run, and the one table of what holds for each. A rule asks for a trait, and never for a kind.
+//! The kinds of run (a user's work, a notification's delivery, a replay and so on), and the one table of their
+//! properties, `Traits`. Code that treats kinds differently asks for a property, and never for the kind.
 //!
-//! No kind is stored. It follows from the id of a run, from its first events, or from the tool that its plan calls, so
-//! runs of earlier releases have theirs too.
+//! The kind is not stored. It follows from the id of a run, from its first events, or from the tool that its plan
+//! calls, so runs of earlier releases have a kind too.
 
 use crate::notify::{EVENT_LABEL, RUN_LABEL, SUBSCRIPTION_LABEL};
 use crate::replay::{self, EVALUATION_LABEL};
@@ -28,27 +29,27 @@ pub enum RunKind {
     Evaluation,
 }
 
-/// How a new run gets its slot.
+/// How a new run gets one of the node's slots for active runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SlotRule {
-    /// It waits for one, and for the caps on `runs`.
+    /// It waits for a free slot, and for the cluster-wide limits (caps) on `runs`.
     Capped,
-    /// It passes those caps, which are meant for the runs that it reports, and gives its slot up at every pause.
+    /// It bypasses those caps, which are meant for the runs that it reports on, and gives its slot up at every pause.
     Spare,
-    /// It gets one more than the node has, since it must not queue behind the runs that it works on.
+    /// It gets a slot beyond the node's limit, since it must not queue behind the runs that it works on.
     Extra,
 }
 
-/// Where a run is kept that lists leave out.
+/// The labels under which a run that lists hide is stored, and can still be found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Unlisted {
-    /// The label that it is stored with, which keeps it out of the figures as well.
+    /// The label that the run is stored with, which also keeps it out of the statistics.
     pub stored: &'static str,
     /// A list that filters by one of these labels finds it anyway.
     pub found_by: &'static [&'static str],
-    /// The stored label by which that list does so; `None` if it has to ask for child runs too.
+    /// The stored label that such a list searches for; `None` if it has to ask for child runs too.
     pub index: Option<&'static str>,
 }
 
@@ -56,11 +57,11 @@ pub struct Unlisted {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Traits {
-    /// Set unless lists show it and figures count it.
+    /// Set if lists hide the run and statistics do not count it.
     pub unlisted: Option<Unlisted>,
     /// The labels that Crane gives it, beyond the limit for those of users.
     pub own_labels: &'static [&'static str],
-    /// The one of them with the run whose data it holds. It is erased with that run.
+    /// The one among `own_labels` that names the run whose data this run holds. It is erased with that run.
     pub origin_label: Option<&'static str>,
     /// Whether it belongs to the tenant that its labels name, whose cost it adds to.
     pub has_tenant: bool,
@@ -214,7 +215,7 @@ impl RunKind {
         }
     }
 
-    /// The id that a child of such a run has, in place of one that was derived for it.
+    /// Encodes this kind in the derived id of a child run, for the kinds that are read from the id.
     pub(crate) fn mark(self, child: RunId) -> RunId {
         match self {
             Self::Delivery => child.as_delivery(),

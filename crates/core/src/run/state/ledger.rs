@@ -22,11 +22,11 @@ pub(in crate::run) type BudgetOwner = Option<StepIndex>;
 /// What was used under one budget.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(in crate::run) struct Account {
-    /// By calls that have ended, and the time until `since`.
+    /// What ended calls have spent, and the time until `since`.
     pub(in crate::run) spent: Amounts,
-    /// For calls in progress.
+    /// What is reserved for calls in progress.
     pub(in crate::run) reserved: Amounts,
-    /// For the last answers of agents.
+    /// What is set aside so that agents can give a last answer when the budget runs out.
     pub(in crate::run) kept: Amounts,
     /// Whether a model without a price was called.
     pub(in crate::run) is_unpriced: bool,
@@ -103,9 +103,10 @@ pub(in crate::run) struct Ledger {
     pub(in crate::run) max_time: Option<u64>,
     /// The reservation of the planner's last call.
     pub(in crate::run) planning: Amounts,
-    /// What the next event asks a person.
+    /// The request for a higher budget that the following `step_waiting` puts to a person.
     pub(in crate::run) question: Option<Hold>,
-    /// Steps that fail for a budget or a limit further out: neither `on_error` nor `tolerate` allows for that.
+    /// Steps that fail because of an enclosing budget or limit. Neither `on_error` nor `tolerate` excuses such a
+    /// failure.
     pub(in crate::run) fatal: BTreeSet<StepIndex>,
 }
 
@@ -313,7 +314,8 @@ impl Run {
         }
     }
 
-    /// Only `on_exhausted: fail` ends calls in progress; the others act before the next call.
+    /// Updates the time at which a budget runs out. Only `on_exhausted: fail` ends calls in progress; the other options
+    /// act before the next call.
     fn set_deadline(&mut self, owner: BudgetOwner) {
         let budget = self
             .budget(owner)

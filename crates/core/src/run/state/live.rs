@@ -1,4 +1,5 @@
-//! The state of the actor that has a run. It is not in the events, so a run that is loaded again begins without it.
+//! The part of a run's state that only its actor has in memory. It is not in the events, so a run that is loaded again
+//! begins without it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -40,13 +41,13 @@ pub(in crate::run) struct Live {
     pub(in crate::run) payloads: PayloadCache,
     /// The run's input over the defaults of a plan that a planner has made, once an expression has read it.
     pub(in crate::run) planned_input: OnceLock<Json>,
-    /// The input of a slice, likewise.
+    /// The parsed input of a run that executes a slice of its parent's loop, once it was read.
     pub(in crate::run) slice_input: OnceLock<Option<Arc<SliceInput>>>,
     /// The conversations that agents continue.
     pub(in crate::run) recalled: BTreeMap<StepIndex, Result<Arc<History>, ToolError>>,
     /// The children that get their order at the end of the turn, and whether it may create them.
     pub(in crate::run) due_children: BTreeMap<StepIndex, bool>,
-    /// When all children get it again.
+    /// When all open children get their order again.
     pub(in crate::run) check_children_at: Option<Timestamp>,
     /// A warning from the midst of a decision, which the next commit records.
     pub(in crate::run) noticed: OnceLock<Box<(StepIndex, Warning)>>,
@@ -80,8 +81,8 @@ impl Run {
         self.live.catalog = TurnCatalog(Some(catalog));
     }
 
-    /// Leaves the timeouts of the attempts that workers hold to the caller, who knows of outages and of the workers' own
-    /// measures.
+    /// Makes the caller, not the run's timer, enforce the timeouts of attempts that workers hold. The caller knows of
+    /// outages and of the workers' own measurements.
     pub fn leave_task_timeouts(&mut self) {
         self.live.queues_time_tasks = true;
     }

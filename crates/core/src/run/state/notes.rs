@@ -1,11 +1,12 @@
-//! The facts that put a [`Note`] into the record of a workflow.
+//! Creates the events that put a [`Note`] into a workflow's record of calls. A note is something that the node itself
+//! records there, for example that a person was asked inside a call.
 
 use crate::event::{Fact, Note};
 use crate::ids::StepIndex;
 use crate::run::{Phase, Run};
 
 impl Run {
-    /// The note that a person was asked inside of a function's call, unless that function takes none any more.
+    /// The note that a person was asked inside of a function's call; `None` if that function accepts no more notes.
     pub(in crate::run) fn noted_asking(&self, call: StepIndex) -> Option<Fact> {
         let workflow = self
             .parent_of(call)

@@ -1,4 +1,5 @@
-//! How far the parts of a run are, and the steps that have parts.
+//! Progress counters for the parts of a run, and for the steps that contain parts. A *part* is a list of steps that is
+//! added as a whole: the run's own steps, a group, or one item or turn of a loop.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -23,8 +24,8 @@ pub(in crate::run) struct Progress {
     pub(in crate::run) is_stopped: bool,
     /// It was counted as over.
     pub(in crate::run) is_over: bool,
-    /// A retry has opened it again, and nothing of it begins yet: its loop has no place for it, or the step
-    /// around it waits for another one.
+    /// A retry reopened the part, but nothing in it begins yet: its loop has no free slot under `max_parallel`, or the
+    /// step around it waits for another one.
     pub(in crate::run) is_held: bool,
 }
 
@@ -66,7 +67,7 @@ pub(in crate::run) struct Group {
     pub(in crate::run) error: Memo<Option<Json>>,
 }
 
-/// The items of a list, each found without a look at those before it.
+/// An index into the JSON text of a loop's list, so that an item is found without scanning those before it.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct Items {
     count: u32,

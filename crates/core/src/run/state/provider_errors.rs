@@ -1,4 +1,7 @@
-//! The errors of providers that are not about the request, such as a 500 or a refused connection.
+//! Tracks the errors of a workflow's proxied model calls that are not caused by the request, such as a 500 or a refused
+//! connection. Such an error is *open* at first, and a replay of the function sends the request anew. It becomes
+//! *followed* once the caller goes on after it, as with a fallback model. A replay must then get the same error, so
+//! that it takes the same path.
 //!
 //! ```text
 //!   a request fails ──> open ─┬─ its caller goes on ──> followed: a replay gets the error again
@@ -29,7 +32,7 @@ pub(in crate::run) struct ProviderErrors {
     pub(in crate::run) failing_since: BTreeMap<u128, Timestamp>,
 }
 
-/// A followed error in the fold.
+/// The folded state of a followed error.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct Followed {
     pub(in crate::run) error: Arc<FollowedError>,
@@ -53,7 +56,7 @@ pub(in crate::run) struct SentRequest {
 }
 
 impl ProviderErrors {
-    /// The open errors of one occasion.
+    /// The open errors of one execution of the caller (an `Occasion`).
     pub(in crate::run) fn open_on(
         &self,
         occasion: Occasion,

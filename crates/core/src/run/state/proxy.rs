@@ -1,4 +1,10 @@
-//! What a workflow knows of its proxied model calls, and what its live actor knows of the requests of the function.
+//! The state of the model calls that a workflow's function makes through the model proxy. These requests have no call
+//! ids, so when the function is replayed, they are matched with the recorded calls by hashes of their content.
+//!
+//! An *occasion* is one execution of the function, or of a local call in it. On each occasion a request *claims* (uses
+//! up) at most one recorded call. A *match* records that a request with an edited prompt took a recorded answer. A
+//! request's *head* is the part with its instructions and tools, and a *link* is the hash of one message and all before
+//! it. `docs/internals/proxied-calls.md` has the rules.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -20,7 +26,8 @@ pub(in crate::run) struct Proxy {
     pub(in crate::run) session: Option<(Seq, Arc<ProxySession>)>,
     /// The keys of earlier runs in the same attempt.
     pub(in crate::run) ended_keys: HashSet<u128>,
-    /// The fence: this attempt of the function gets no new call, and ends as soon as it can.
+    /// Whether the proxy is closed (*fenced*): this attempt of the function gets no new call, and ends as soon as it
+    /// can.
     pub(in crate::run) is_closed: bool,
     pub(in crate::run) requests: BTreeMap<StepIndex, RecordedRequest>,
     /// The calls by their ids, with which they refer to each other.
@@ -30,13 +37,14 @@ pub(in crate::run) struct Proxy {
     pub(in crate::run) links: HashMap<u128, StepIndex>,
     /// The call that stores each head.
     pub(in crate::run) heads: HashMap<u128, StepIndex>,
-    /// The call of each response by the provider's id, with the tokens that a request reads which continues it.
+    /// The call of each response, by the provider's id for it, with the number of tokens that a request reads if it
+    /// continues that response.
     pub(in crate::run) responses: HashMap<Box<str>, (StepIndex, u64)>,
     /// The calls that neither run nor have an answer, by [`RequestTerms::exact`].
     pub(in crate::run) unanswered: BTreeSet<(u128, StepIndex)>,
-    /// The calls with a recorded error behind which the function has made no call.
+    /// The calls with a recorded error after which the function has made no further call.
     pub(in crate::run) unread: Vec<StepIndex>,
-    /// The errors that are not about their requests, by who got them.
+    /// The provider errors that were not caused by their requests, by the caller that got them.
     pub(in crate::run) errors: HashMap<Caller, ProviderErrors>,
     /// How many calls run.
     pub(in crate::run) running: u32,
@@ -74,8 +82,8 @@ pub(in crate::run) struct RecordedRequest {
     pub(in crate::run) matches: Vec<Arc<RequestMatch>>,
 }
 
-/// A run of a function, by the event that has opened the proxy for it, and an attempt of a local call in it. On each
-/// occasion, a recorded call answers one request.
+/// One execution of a caller: the event that opened the proxy for a run of the function, and the attempt of a local
+/// call in it. On each occasion, a recorded call answers one request.
 pub(in crate::run) type Occasion = (Seq, Attempt);
 
 /// What the live actor knows of the requests of its run's functions.
@@ -83,7 +91,7 @@ pub(in crate::run) type Occasion = (Seq, Attempt);
 pub(in crate::run) struct Requests {
     /// By workflow.
     pub(in crate::run) claims: BTreeMap<StepIndex, Claims>,
-    /// The requests of each function that wait for a place, for room in a budget or for a match, oldest first.
+    /// The requests of each function that wait for a slot, for room in a budget or for a match, oldest first.
     pub(in crate::run) waiting: BTreeMap<StepIndex, VecDeque<ProxyInput>>,
     /// When the first of them stops waiting, if only time keeps it.
     pub(in crate::run) due: Option<Timestamp>,
@@ -127,8 +135,8 @@ pub(in crate::run) struct CallerClaims {
     pub(in crate::run) by_match: BTreeSet<(u128, StepIndex)>,
     /// The calls that have answered another prompt than their own, under [`RequestTerms::masked`].
     pub(in crate::run) given_away: BTreeSet<(u128, StepIndex)>,
-    /// The conversation of each request that has looked for an edited prompt, with the hash of that request; `None` once
-    /// it has shown a panel.
+    /// The conversation of each request that looked for an edited prompt, with the hash of that request. The hash
+    /// becomes `None` once the conversation has appeared under several prompts, as for a panel of judges.
     pub(in crate::run) prompts: HashMap<u128, Option<u128>>,
     /// The conversations in which a request has taken the answer to another prompt.
     pub(in crate::run) taken: HashMap<u128, Taken>,
@@ -148,7 +156,7 @@ pub(in crate::run) struct Taken {
     pub(in crate::run) call: StepIndex,
     /// The hash of that request.
     pub(in crate::run) by: u128,
-    /// Until when a request with a third prompt waits for the news that the replay has passed a wait.
+    /// Until when a request with a third prompt waits for the SDK's report that the replay has passed a wait.
     pub(in crate::run) doubted_until: Option<Timestamp>,
 }
 

@@ -1,4 +1,5 @@
-//! What a run waits for before it starts: its time, the places of its claims, and its turn in a thread, in this order.
+//! What a run waits for before it starts, in this order: the end of its delay, a permit (*place*) of each concurrency
+//! key that it *claims*, and its turn in a thread.
 
 use crate::run::{Phase, Run};
 use crate::time::Timestamp;

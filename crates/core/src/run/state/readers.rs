@@ -1,4 +1,6 @@
-//! What readers add to their copy of a run: what only the owner's queues and gates know. No decision depends on it.
+//! Live details that are added to a read-only copy of a run before users see it, such as why a call is queued. They
+//! come from the task queues and the tools' *gates* (their limits and circuit breakers) on the run's node, and are not
+//! in the journal. No decision depends on them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,11 +17,11 @@ use crate::time::Timestamp;
 pub(in crate::run) struct Readers {
     /// For calls that wait for a rate, when it allows the next call.
     next_calls: BTreeMap<StepIndex, Timestamp>,
-    /// For calls that wait for a cap, the sentence that names it.
+    /// For calls that wait for a cluster-wide limit (a cap), the sentence that names it.
     caps: BTreeMap<StepIndex, Arc<str>>,
     /// For tasks that none of the workers of their tool may take, the sentence that says why.
     unserved: BTreeMap<StepIndex, Arc<str>>,
-    /// For a message that waits in its thread, the turn that holds the line, and what that waits for.
+    /// For a message that waits in its thread: the run whose turn it is, and what that run waits for.
     pub(in crate::run) holder: Option<Box<(crate::RunId, Option<crate::Json>)>>,
     late_results: Box<[LateResult]>,
 }

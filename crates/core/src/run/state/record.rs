@@ -1,4 +1,5 @@
-//! The steps of a workflow: the one that runs its function, and the calls in its record.
+//! Queries on a workflow's *record*: the calls that its function made and the values that it recorded, from which the
+//! function is replayed. The function and each call are steps of the run:
 //!
 //! ```text
 //!   order               the workflow; its timeout and budget cover everything
@@ -7,8 +8,11 @@
 //!   order.pack.1.tag.1  a call that was made in the local call order.pack.1
 //! ```
 //!
-//! All of them are parts directly inside of the workflow. Here is what the machine, its features and the views read from
-//! the record, and the little that a fork writes to it. Its fold is in `run/workflow/fold.rs`.
+//! All of them are parts directly inside of the workflow. A *local* call runs in the function's own process. The
+//! *guard* holds a function for a person if its replay might repeat an effect or skip an approval.
+//!
+//! This file has what the machine, its features and the views read from the record, and the little that a fork writes
+//! to it. The fold is in `run/workflow/fold.rs`.
 
 use std::sync::Arc;
 
@@ -67,7 +71,7 @@ impl Run {
             .get(&raiser.filter(has_failed)?)
     }
 
-    /// The guarded calls that functions have ended without.
+    /// The recorded calls that the guard protects, and that their functions ended without making again.
     pub fn unmatched_calls(&self) -> impl Iterator<Item = &Address> {
         let records = self.facts.workflows.all.values();
         records.flat_map(|record| &record.unmatched)
@@ -82,7 +86,8 @@ impl Run {
         self.call_state(step)?.changes.as_deref()
     }
 
-    /// The timeout of a function's wait as written. It is in the input, so that computed ones share a form.
+    /// The timeout of a function's wait as written. It is in the call's input, so that waits with computed timeouts can
+    /// share one step definition (form).
     pub(in crate::run) fn written_timeout(&self, step: StepIndex) -> Option<Value> {
         let call = self.recorded_call(step).filter(|_| self.is_wait(step))?;
         let mut input = self.payload(&call.input)?.to_value();
@@ -147,7 +152,7 @@ impl Run {
         }
     }
 
-    /// The recorded input that the input in an event stands for, if it does.
+    /// The recorded input, if the `input` in an event is the `null` that stands for it.
     pub(in crate::run) fn input_behind(&self, step: StepIndex, input: &Json) -> Option<Json> {
         self.recorded_input(step)
             .filter(|_| input.as_str() == "null")
@@ -234,7 +239,8 @@ impl Run {
             .is_some_and(|step| matches!(step.action, Action::Wait(_)))
     }
 
-    /// The fold of `changes_recorded`, and of a call that is kept or starts over. Its function is told with its stage.
+    /// The fold of `changes_recorded`, and of a call that is kept or starts over. The function learns of the changes
+    /// along with the call's stage.
     pub(in crate::run) fn set_changes(&mut self, step: StepIndex, changes: Option<Changes>) {
         if let Some(call) = self.call_state_mut(step) {
             call.changes = changes.map(Box::new);
@@ -271,7 +277,7 @@ impl Run {
         std::iter::successors(next(&step), next).take(self.steps.len())
     }
 
-    /// The first of those that has ended, with any outcome.
+    /// The first of a question's successors that has ended, with any outcome.
     pub(in crate::run) fn settled_by(&self, step: StepIndex) -> Option<StepIndex> {
         let has_ended = |step: &StepIndex| {
             let stage = self.call_state(*step).map(|call| call.stage);

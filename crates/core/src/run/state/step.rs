@@ -20,7 +20,7 @@ pub enum StepStatus {
     Pending,
     /// An attempt is running.
     Running,
-    /// Between two attempts or turns, or waiting for what it is there for.
+    /// Between two attempts or turns, or waiting for something such as a time, an answer or a child run.
     Waiting,
     /// Done.
     Completed,
@@ -132,10 +132,10 @@ pub struct CallHistory {
     pub refused_since: Option<Timestamp>,
     /// On which terms a worker has taken its last attempt, once that is recorded.
     pub lease: Option<Arc<TaskLease>>,
-    /// How often it has shown in this round that it is not done yet.
+    /// How many turns of a poll or loop in this round found that it is not done yet.
     pub turns: u32,
-    /// Turns of earlier rounds behind which its turns are numbered, as long as it uses the idempotency key of such
-    /// a round.
+    /// The turns of earlier rounds. Its turns are numbered after these for as long as it uses the idempotency key of
+    /// such a round.
     pub turns_before: u32,
     /// Whether budgets have counted its call; further attempts are free.
     pub is_counted: bool,
@@ -168,8 +168,8 @@ impl StepState {
         self.attempted_at = at;
     }
 
-    /// The attempt failed at `at`, and another follows at `retry_at`. One that its tool has refused was
-    /// none: the next has the same number.
+    /// Records that the attempt failed at `at`, and that another follows at `retry_at`. An attempt that its tool
+    /// refused does not count, so the next one has the same number.
     pub(in crate::run) fn wait(
         &mut self,
         error: &ToolError,
@@ -235,7 +235,8 @@ impl StepState {
         self.attempted_at = at;
     }
 
-    /// A loss without suspicion shows that the step can run for a while, so the count starts again.
+    /// Records a lost attempt. If the step is not `suspected` of causing the loss, it has shown that it can run for a
+    /// while, so the count starts again.
     pub(in crate::run) fn lose(&mut self, suspected: bool) {
         self.status = StepStatus::Pending;
         self.lost_attempts = if suspected { self.lost_attempts + 1 } else { 0 };

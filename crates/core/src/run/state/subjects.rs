@@ -1,4 +1,6 @@
-//! What the questions of a workflow were about: the results that its function had used when it asked them.
+//! Tracks the *subjects* of a workflow's approvals and questions: the results of earlier calls that the function had
+//! used when it asked. If new code replaces such a result, the old answer must not count for the new one, and the
+//! question is asked again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,7 +8,8 @@ use std::sync::Arc;
 use crate::ids::{Seq, StepIndex};
 use crate::workflow::Version;
 
-/// A question is about every result from before it, except where the notes say otherwise.
+/// The subjects of one workflow's questions. A question is about every result from before it, except where notes in the
+/// record say otherwise.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct Subjects {
     /// The waits for a person, and the calls of workflows that may have such a wait.
@@ -22,7 +25,7 @@ pub(in crate::run) struct Subjects {
 /// When a question was asked, and by which code.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct Asked {
-    /// The first time, which is its place among the others.
+    /// The event at which it was first asked, which orders it among the other questions.
     pub(in crate::run) first: Seq,
     pub(in crate::run) last: Seq,
     /// The code version that has asked last; `None` if that was in the source of a fork.
@@ -36,7 +39,7 @@ pub(in crate::run) struct Asked {
 pub(in crate::run) struct Usage {
     /// The id of the first recorded question that it was made ahead of.
     pub(in crate::run) ahead_of: Option<Arc<str>>,
-    /// From which events on questions were asked with its result, or without it.
+    /// The events from which on questions were asked with the call's result (`true`), or without it (`false`).
     pub(in crate::run) changes: Vec<(Seq, bool)>,
 }
 

@@ -1,4 +1,5 @@
-//! Which effects of a run stand, and which were taken back.
+//! The state of a run's undos (compensations): which steps have an effect that still *stands* and can be undone, and
+//! which were undone.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,7 +24,7 @@ pub(in crate::run) struct Undos {
     pub(in crate::run) done: BTreeMap<StepIndex, Done>,
     /// The steps that were undone since the last retry.
     pub(in crate::run) undone: BTreeSet<StepIndex>,
-    /// Completed steps that a retry looks at again, as they were.
+    /// The earlier state of completed steps that a retry reopened, so that their outputs can be kept.
     pub(in crate::run) earlier: BTreeMap<StepIndex, StepState>,
     /// The steps that the last retry has named, so that they may repeat `at_most_once` calls that have completed.
     pub(in crate::run) released: BTreeSet<StepIndex>,
@@ -209,7 +210,7 @@ impl Run {
     pub(in crate::run) fn owe_undo(&mut self, step: StepIndex) {
         let Some((definition, state)) = self
             .definition(step)
-            // What a fork has kept belongs to its source.
+            // A step that a fork reused had its effect in the source run, so the fork does not undo it.
             .filter(|definition| {
                 definition.undo.is_some() && self.is_fresh(step) && self.mode().has_effects()
             })

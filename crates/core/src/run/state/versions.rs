@@ -1,4 +1,6 @@
-//! The code versions that have run one function, and those of its caller and of the workflows that it calls.
+//! Tracks which code versions have run a workflow's function, to choose the worker for its next attempt. A function is
+//! *held* for a person when a version does not match its record. A workflow that another one calls runs only on a
+//! version that has made that call, so the versions of callers are tracked here too.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,7 +8,7 @@ use std::sync::Arc;
 use crate::ids::{Seq, StepIndex};
 use crate::workflow::{Caller, Version, VersionWish};
 
-/// `None` stands for a worker without a version.
+/// The code versions of one function. `None` stands for a worker without a version.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct Versions {
     pub(in crate::run) wish: VersionWish,
@@ -43,7 +45,8 @@ pub(in crate::run) struct MadeCall {
 }
 
 impl Versions {
-    /// A worker has the running attempt. If that `is_known`, a node that has taken the run over may lack its version.
+    /// Records that a worker with this version took the running attempt. If the attempt was recorded before
+    /// (`is_known`), a node that took the run over may not know its version.
     pub(in crate::run) fn take(&mut self, version: Option<&Arc<str>>, seq: Seq, is_known: bool) {
         if !std::mem::replace(&mut self.is_taken, true) {
             self.before.clone_from(&self.own);
@@ -83,7 +86,7 @@ impl Versions {
         self.is_awaited && self.calls.values().any(|call| call.awaited.is_some())
     }
 
-    /// The answer may have removed what any of the versions has met.
+    /// Forgets which versions were held, since a person's answer may have removed the cause for any of them.
     pub(in crate::run) fn answer(&mut self) {
         self.wish.held_by.clear();
     }

@@ -1,4 +1,5 @@
-//! Why a step waits.
+//! The reasons for which a step can wait (`WaitReason`), and how users see them. A *hold* is a wait before a call
+//! starts, for a person or a budget.
 
 mod released;
 
@@ -55,9 +56,9 @@ pub enum Hold {
     Approval,
     /// A person must raise this limit of this step, or for `None` of the run.
     Raise(Option<StepIndex>, BudgetKind),
-    /// Other calls must settle, or get their answer from a person.
+    /// Its budget has no room until other calls end, or get their answer from a person.
     Room,
-    /// It is the function of a workflow and has left its record. A person must decide.
+    /// It is the function of a workflow, and its replay did not match its record. A person must decide.
     Diverged,
 }
 

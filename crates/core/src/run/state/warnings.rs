@@ -52,7 +52,8 @@ impl Warnings {
         true
     }
 
-    /// The first of a kind takes the place of the latest of the most frequent kind, so that no kind can hide another.
+    /// The warning to evict from a full list. The first warning of a kind replaces the latest one of the most frequent
+    /// kind, so that no kind can hide another.
     fn giving_way_to(&self, warning: &Warning) -> Option<usize> {
         let count = |warning: &Warning| {
             let listed = self.list.iter();

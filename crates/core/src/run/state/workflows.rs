@@ -1,4 +1,9 @@
-//! What a run knows of its workflows: the record of each, and what its live actor still has to tell their functions.
+//! The state of a run's workflows. Each has a *record*: the calls that its function made and the values that it
+//! recorded, from which the function is replayed. The function sends its calls and results in *entries*, and the live
+//! actor tracks the answers that it still owes to them.
+//!
+//! A *local* call runs in the function's own process. The *guard* holds a function for a person if its replay might
+//! repeat an effect or skip an approval.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -45,7 +50,7 @@ impl Unused for Workflows {
 /// One workflow. It keeps its record over all attempts and rounds, unless it is undone as a whole.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct Workflow {
-    /// The step of its function. In a fork it is added behind the record of the source.
+    /// The step of its function. In a fork it is added after the calls that are copied from the source.
     pub(in crate::run) code: Option<StepIndex>,
     /// Whether an attempt of that step runs.
     pub(in crate::run) is_running: bool,
@@ -57,7 +62,7 @@ pub(in crate::run) struct Workflow {
     pub(in crate::run) notes: Vec<DrawnValue>,
     /// Each call and value by its latest change, so that an answer looks only at what it shows.
     pub(in crate::run) changes: BTreeSet<(Seq, Slot)>,
-    /// The highest number behind each beginning of an address.
+    /// The highest number used after each address prefix.
     pub(in crate::run) numbers: HashMap<Box<str>, u32>,
     /// The ids of the local calls in which others were made.
     pub(in crate::run) parents: HashSet<Arc<str>>,
@@ -74,7 +79,7 @@ pub(in crate::run) struct Workflow {
     /// The ids of the local calls that do not wake the suspended function.
     pub(in crate::run) ignored: HashSet<Arc<str>>,
     pub(in crate::run) holds: Holds,
-    /// The guarded calls that the function has ended without.
+    /// The recorded calls that the guard protects, and that the function ended without making again.
     pub(in crate::run) unmatched: Vec<Address>,
     /// In a fork: the `call_remembered` event that it takes over next.
     pub(in crate::run) inherits: Option<Seq>,
@@ -84,16 +89,16 @@ pub(in crate::run) struct Workflow {
     pub(in crate::run) subjects: Subjects,
 }
 
-/// What is left of the times that a function was held.
+/// What is remembered of the times that a function was held for a person.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct Holds {
     /// Why it was held last.
     pub(in crate::run) last: Option<Arc<Divergence>>,
-    /// What it has missed, and a person has let it go on without.
+    /// The ids of the causes of earlier holds that a person waived, so that they do not hold the function again.
     pub(in crate::run) waived: BTreeSet<Arc<str>>,
 }
 
-/// A place in the record.
+/// What an id in the record refers to: a value or a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::run) enum Slot {
     /// The value at this position.
@@ -141,7 +146,7 @@ pub(in crate::run) struct Question {
 /// What a local call has changed in its arguments.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct Changes {
-    /// All that people see of them.
+    /// The paths of the changes, which is all that people see of them.
     pub(in crate::run) paths: Vec<Arc<str>>,
     /// The list that its SDK has sent.
     pub(in crate::run) value: Json,
@@ -174,14 +179,14 @@ pub(in crate::run) enum Stage {
     Ended,
 }
 
-/// What was decided about a recorded call that stood against a new one.
+/// What was decided about a recorded call that conflicted with a new one.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct Verdict {
     /// The guard ignores it.
     pub(in crate::run) is_lifted: bool,
     /// The new call that takes its result.
     pub(in crate::run) keep_for: Option<CallSite>,
-    /// The new calls that it does not hold.
+    /// The new calls that the guard lets pass despite this call.
     pub(in crate::run) passes: Vec<CallSite>,
 }
 
@@ -281,7 +286,7 @@ pub(in crate::run) struct Functions {
     pub(in crate::run) entries: BTreeMap<StepIndex, (Attempt, u64)>,
     /// The entries of this turn.
     pub(in crate::run) unanswered: Vec<Unanswered>,
-    /// Of the inbox calls that have looked into the line.
+    /// When each inbox call next polls the thread's queue, once it has polled it.
     pub(in crate::run) looks: BTreeMap<StepIndex, NextLook>,
     /// The waits that the replay of each workflow has passed, if its SDK tells.
     pub(in crate::run) passed: BTreeMap<StepIndex, BTreeSet<StepIndex>>,
@@ -305,7 +310,7 @@ pub(in crate::run) struct Unanswered {
     pub(in crate::run) over: Option<OverReason>,
     pub(in crate::run) after: Seq,
     pub(in crate::run) room: usize,
-    /// The events of the entry are behind the first of these, up to the second.
+    /// The range of the entry's events: after the first number, up to the second.
     pub(in crate::run) events: (Seq, Seq),
     /// The calls whose outputs are stored as the entry has sent them.
     pub(in crate::run) same: BTreeSet<StepIndex>,

@@ -1,4 +1,6 @@
-//! The decisions about a run's place in its thread: admitting it, joining it to another turn, and setting the state.
+//! The decisions about a run that is a message in a thread's queue: *admitting* it as the thread's next turn, *joining*
+//! it to the running turn that wants to take its message, and setting the thread's state. The `Handover` is what an
+//! admitted run gets: the state, and the messages of interrupted turns.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! The wait of an inbox call. The run polls the line of its thread, and holds no slot between two such *looks*.
+//! The wait of an inbox call, with which a thread's running turn receives newer messages. The run polls the thread's
+//! queue (its *line*), and holds no slot between two such polls, which are called *looks*.
 //!
 //! ```text
 //!   step_waiting ──> Effect::Gather ─┬─ Messages ──> messages_taken, step_completed

@@ -1,4 +1,5 @@
-//! The record of the messages that a turn has taken from its thread, and its fold.
+//! The record of the messages that a thread's running turn has taken from the thread's queue (its *line*) through inbox
+//! calls, and the fold of that record.
 //!
 //! Architecture Invariant: the turn's journal alone says which messages it has. A run that has joined the turn, and
 //! that no `messages_taken` names, keeps its place in the line.

@@ -1,4 +1,6 @@
-//! When the events about a run's place in its thread may occur, and how they change the run.
+//! The transition table and the fold for the events about a run's position in its thread. A message for a thread is a
+//! run that waits in the thread's queue (its *line*) until it is admitted as the next *turn*, or *joins* the running
+//! turn, which takes its message.
 
 use std::sync::Arc;
 

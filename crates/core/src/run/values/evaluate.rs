@@ -1,4 +1,5 @@
-//! The one place where a run meets the expressions of its plan.
+//! Evaluates the expressions of a plan against the state of its run: the inputs of steps, `when`, `until` and `output`.
+//! No other place in a run does that.
 
 use super::scope::Inside;
 use crate::expr::{Condition, ExprError, Scope, SecretRef, Template};
@@ -21,7 +22,7 @@ impl Run {
         self.test(&Inside::step(self, step), "when", when)
     }
 
-    /// What a template of the step comes to; `what` names it in an error.
+    /// Evaluates a template of the step; `what` names it in an error.
     pub(in crate::run) fn resolve(
         &self,
         step: StepIndex,
@@ -32,7 +33,7 @@ impl Run {
         self.fill(&Inside::step(self, step), what, template)
     }
 
-    /// The input of a step: what its template comes to, or what a function has given its call or the undo of that.
+    /// The input of a step: its evaluated template, or what a function gave to its call or to that call's undo.
     pub(in crate::run) fn resolve_input(
         &self,
         step: StepIndex,
@@ -137,7 +138,8 @@ impl Run {
         let value = template.resolve_json(&scope);
         self.notice_text_arithmetic(inside, what, &scope);
         if value.is_err() {
-            // It may lack a payload, and has stopped at the first. They are loaded together.
+            // The evaluation may have stopped at the first missing payload. Find the others too, so that they are
+            // loaded together.
             template.read_documents(&scope);
         }
         self.check_reads(what)?;
@@ -196,8 +198,8 @@ impl Run {
         )
     }
 
-    /// The references to secrets in the resolved input of a step. Only text of a person refers to
-    /// secrets: a plan that a planner made of a prompt has none.
+    /// The references to secrets in the resolved input of a step. Only a plan that a person wrote can refer to secrets:
+    /// one that a planner made from a prompt has none.
     pub(in crate::run) fn secrets(&self, step: StepIndex, input: &Json) -> Vec<SecretRef> {
         if !self.is_written() {
             return Vec::new();

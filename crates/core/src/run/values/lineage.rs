@@ -1,4 +1,7 @@
-//! What a run hands on to the runs that come from it, so that these repeat no call after a rewind either.
+//! What a run passes on to the runs that it causes, such as children and forks, so that they repeat no call after a
+//! *rewind*. In a rewind the store lost the events of some period (the *lost time*), so a run that looks new may have
+//! existed before and had its effects. The new run inherits the rewind, and a seed that gives its calls the same
+//! references as before.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,14 +9,14 @@ use crate::ids::StepIndex;
 use crate::plan::Step;
 use crate::run::{Rewinds, Rewound, Run, RunStatus, StepStatus};
 
-/// What a new run gets from the run that causes it. Sent to other nodes as it stands here.
+/// What a new run gets from the run that causes it. This struct is also the format that is sent to other nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Lineage {
-    /// Set if a run like it may have existed in the time that is lost.
+    /// Set if an equivalent run may have existed in the lost time.
     pub rewound: Option<Rewound>,
-    /// A text that only that run would share with it. Its references are made from this in place of its id, which
-    /// depends on the order of events.
+    /// A text that only that equivalent run would share with the new one. The references of its calls are made from
+    /// this instead of the run's id, which depends on the order of events.
     pub seed: Option<String>,
 }
 
@@ -56,7 +59,7 @@ impl Run {
         }
     }
 
-    /// The rewind of what follows the end of the run, and so all of its sleeps.
+    /// The rewind that is inherited by whatever follows the end of the run, and so comes after all of its sleeps.
     pub(in crate::run) fn rewind_for_end(&self) -> Option<Rewound> {
         let mut steps = (0..self.steps.len()).map(StepIndex::from_position);
         steps.try_fold(*self.rewound()?, |latest, step| {
@@ -96,7 +99,7 @@ impl Run {
         }
     }
 
-    /// Adds the marks that the run has not recorded. One that had completed before them has lost nothing.
+    /// Adds the store's rewinds that the run has not recorded. A run that had completed before them lost nothing.
     fn with_unseen(&self, rewound: Option<Rewound>, marks: &Rewinds) -> Option<Rewound> {
         let unseen = self.marks_unseen(marks);
         let unseen = unseen.filter(|_| self.status() != RunStatus::Completed);

@@ -183,8 +183,8 @@ impl Run {
         format!("{LINK}{place}")
     }
 
-    /// Which waits of this name a link answers that is made in this part, as [`LinkPlace::item`]: those of the
-    /// nearest item or plan around it that has any. Of questions with the same id it answers the nearest.
+    /// The waits of this name that a link made in this part answers, as [`LinkPlace::item`]: those in the nearest
+    /// enclosing item or plan that has any. Among questions with the same id, the link answers the nearest.
     fn reach_of_link(&self, mut part: PartIndex, name: &str) -> Option<String> {
         let plan = self.plan.as_deref()?;
         let has_namesakes = self.planned_addresses(name).len() > 1;

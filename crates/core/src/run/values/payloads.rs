@@ -1,4 +1,5 @@
-//! The payloads of a run: which ones its events name, and which of them are in memory.
+//! Tracks a run's payloads, which are large values that are stored apart from its events: which ones the events refer
+//! to, and which of them are cached in memory.
 //!
 //! ```text
 //!   decide ── reads a value ──> in memory? ── yes ──> commit: large values are set apart
@@ -7,8 +8,8 @@
 //!   Command::Loaded <──────── Effect::Load            the decision is dropped, and made again
 //! ```
 //!
-//! A decision does not declare what it reads. Every read goes through [`Run::payload`], which notes what is
-//! missing, and nothing is committed that was decided without a value.
+//! A decision does not declare in advance what it reads. Every read goes through [`Run::payload`], which notes the
+//! payloads that are not in memory. A decision that missed one is not committed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -24,7 +25,7 @@ use crate::run::machine::fold::EVENT_BYTES;
 use crate::run::{Command, Run};
 use crate::tool::{ErrorKind, ToolError};
 
-/// About what a reference takes in an event, in bytes.
+/// The approximate size of a payload reference in an event, in bytes.
 const REFERENCE_BYTES: usize = 110;
 
 /// The payloads that the events of a run name.
@@ -32,21 +33,22 @@ const REFERENCE_BYTES: usize = 110;
 pub(in crate::run) struct NamedPayloads {
     /// Each payload with the first event that names it.
     named: BTreeMap<PayloadHash, Seq>,
-    /// Their bytes.
+    /// The total size of these payloads, in bytes.
     bytes: usize,
 }
 
 /// The payloads that a run has in memory.
 #[derive(Clone, Debug, Default)]
 pub(in crate::run) struct PayloadCache {
-    /// Each with the last event that needed it.
+    /// The cached payloads, each with the last event that needed it.
     cached: BTreeMap<PayloadHash, (Payload, Seq)>,
     /// The payloads that were loaded at least once. `reloaded_bytes` counts the bytes of those that had to be loaded
     /// again.
     loaded_once: BTreeSet<PayloadHash>,
     reloaded_bytes: usize,
     reads: Reads,
-    /// Whether a decision waits for payloads. None is dropped meanwhile, or it might never have all of them.
+    /// Whether a decision waits for payloads. No payload is evicted meanwhile, or the decision might never have all of
+    /// them.
     is_loading: bool,
 }
 
@@ -67,7 +69,7 @@ impl Clone for Reads {
 }
 
 impl NamedPayloads {
-    /// The fold: counts the payload that an event names.
+    /// Folds an event: counts the payload that it refers to, unless an earlier event did.
     pub(in crate::run) fn absorb(&mut self, record: &Record) {
         if let Some(payload) = record.event.value().and_then(Json::reference) {
             self.named.entry(payload.hash).or_insert_with(|| {
@@ -79,7 +81,7 @@ impl NamedPayloads {
 }
 
 impl PayloadCache {
-    /// The decision in progress does not depend on what it has read so far.
+    /// Forgets the reads so far, because the decision in progress does not depend on them.
     pub(in crate::run) fn forget_reads(&self) {
         self.reads.lock().clear();
     }
@@ -89,7 +91,7 @@ impl PayloadCache {
         self.is_loading
     }
 
-    /// A decision waits for something else from the store, and nothing starts meanwhile.
+    /// Marks that a decision waits for the store to load something other than a payload. Nothing starts meanwhile.
     pub(in crate::run) fn pause(&mut self) {
         self.is_loading = true;
     }
@@ -119,9 +121,9 @@ impl PayloadCache {
         }
     }
 
-    /// Drops payloads from memory that are durable with the events up to `saved`, least recently used first. There
-    /// is room for two of the largest, and for those that were dropped too early, so that a loop does not read its values
-    /// again for each item.
+    /// Evicts payloads that are durable with the events up to `saved`, least recently used first. The cache has extra
+    /// room for twice its largest payload, and for payloads that had to be reloaded, so that a loop does not read its
+    /// values again for each item.
     pub(in crate::run) fn trim(&mut self, saved: Seq) {
         if self.is_loading || self.cached.is_empty() {
             return;
@@ -151,8 +153,8 @@ impl PayloadCache {
 }
 
 impl Run {
-    /// The value itself, or that of a reference. `None` when that is not in memory: the caller may continue with any
-    /// value then, since its decision is dropped.
+    /// Returns `value`, or the payload that it refers to. Returns `None` if that payload is not in memory. The caller
+    /// may then continue with any value, since its decision will be dropped.
     pub(in crate::run) fn payload<'a>(&'a self, value: &'a Json) -> Option<&'a Json> {
         let Some(payload) = value.reference() else {
             return Some(value);
@@ -198,7 +200,8 @@ impl Run {
         missing
     }
 
-    /// What a reader has made of a copy of the run, or the references that it could not read.
+    /// Returns `read`, which a reader computed from a copy of the run, or else the references of the payloads it
+    /// lacked.
     pub(in crate::run) fn unless_missing<T>(&mut self, read: T) -> Result<T, Vec<Json>> {
         let missing = self.take_missing();
         missing.is_empty().then_some(read).ok_or(missing)
@@ -225,7 +228,7 @@ impl Run {
         self.facts.payloads.bytes
     }
 
-    /// The large payloads that it has in memory.
+    /// The large payloads that the run has in memory.
     pub fn large_payloads(&self) -> impl Iterator<Item = &Json> {
         let values = self
             .live
@@ -248,12 +251,12 @@ impl Run {
         payloads
             .cached
             .retain(|_, (payload, _)| payload.value.size() <= UNCOUNTED_BYTES);
-        // Loading them again does not mean that it has too little room of its own.
+        // Reloading them later must not be taken as a sign that the run's cache is too small.
         payloads.loaded_once.clear();
     }
 
-    /// The payloads to be stored with these records of its turns, which are not [saved](Run::saved) yet: those
-    /// that no earlier event of the run names.
+    /// The payloads to store together with `records`, which are not [saved](Run::saved) yet. Payloads that an earlier
+    /// event of the run refers to are left out.
     pub fn new_payloads(&self, records: &[Record]) -> Vec<Payload> {
         let new = |record: &Record| {
             let hash = &record.event.value()?.reference()?.hash;
@@ -263,9 +266,9 @@ impl Run {
         records.iter().filter_map(new).collect()
     }
 
-    /// Whether this command may be refused as [`NotLoaded`](crate::run::Rejected::NotLoaded), so that the caller must keep a
-    /// copy: the report of a poll is decided by an expression, that of a model by its task, and a validated input
-    /// beside the one that was sent.
+    /// Whether this command may be refused as [`NotLoaded`](crate::run::Rejected::NotLoaded), so that the caller must
+    /// keep a copy. Deciding on a poll's report evaluates an expression, deciding on a model's report reads its task,
+    /// and a validated input is compared with the one that was sent.
     #[doc(hidden)]
     pub fn may_read_payload(&self, command: &Command) -> bool {
         let reads = |step| {
@@ -339,7 +342,7 @@ impl Run {
         })
     }
 
-    /// Gives such a copy the payloads that it has asked for.
+    /// Gives a reader's copy of the run the payloads that it asked for.
     pub fn lend(&mut self, payloads: Vec<Payload>) {
         self.live.payloads.loaded(payloads, self.seq.next());
     }

@@ -1,4 +1,5 @@
-//! The links of notifications. Each answers one question: that which a step has asked at a certain time.
+//! The links in notifications, through which a person answers without a token. Each link answers exactly one question:
+//! the one that a step asked at a certain time. A `LinkPlace` is the part of a link that says which wait it answers.
 //!
 //! ```text
 //!   answer://17@1750000000000000.0199aaaa-...      the step's index, the time, and the run that asks
@@ -14,7 +15,7 @@ use crate::run::{Rejected, Run};
 use crate::time::Timestamp;
 
 impl LinkPlace {
-    /// The question that a step of `run` has asked at this time.
+    /// The place of the question that a step of `run` asked at the time `since`.
     pub fn of_question(run: RunId, step: StepIndex, since: Timestamp) -> Self {
         Self {
             name: step.to_string().into(),
@@ -22,14 +23,15 @@ impl LinkPlace {
         }
     }
 
-    /// The step and the time of the question, if the place is one.
+    /// The step and the time of the question, if this place identifies a single question.
     pub fn question(&self) -> Option<(StepIndex, Timestamp)> {
         let step = self.name.parse().ok()?;
         let since = self.item.as_deref()?.split('.').next()?.parse().ok()?;
         Some((StepIndex(step), Timestamp(since)))
     }
 
-    /// The run that a placeholder in a call of `caller` leads to, and the place in that run.
+    /// Resolves a link placeholder in a call of the run `caller`: returns the run that it leads to, and the place
+    /// there.
     pub fn locate(self, caller: RunId) -> (RunId, Self) {
         let named = self.question().and_then(|(_, since)| {
             let (_, run) = self.item.as_deref()?.split_once('.')?;
@@ -68,7 +70,7 @@ impl Run {
             .is_some_and(|state| state.attempted_at == since)
     }
 
-    /// The placeholder in the message that this run delivers, with that message.
+    /// The link placeholder in the notification that this run delivers, and the notification itself.
     fn delivered_link(&self) -> Option<(String, serde_json::Value)> {
         if !self.traits().carries_message || self.parent().is_some() {
             return None;
@@ -78,15 +80,15 @@ impl Run {
         link.starts_with(LINK).then_some((link, message))
     }
 
-    /// That message with `mark` for each character of its placeholder.
+    /// The notification that this run delivers, with each character of its link placeholder replaced by `mark`.
     pub(super) fn marked_message(&self, mark: &str) -> Option<Json> {
         let (link, mut message) = self.delivered_link()?;
         *message.pointer_mut("/data/link")? = mark.repeat(link.len()).into();
         Some(Json::from_value(&message))
     }
 
-    /// Whether a call may get this link. An expression can rewrite a placeholder, and one for a question names its run,
-    /// so only that of the run's own message counts.
+    /// Whether a call may get this link. A placeholder for a question names its run, and an expression could forge one,
+    /// so only the placeholder in the run's own notification is accepted.
     pub(super) fn may_give(&self, link: &LinkRef, input: &Json) -> bool {
         let is_question = link.place(input).and_then(|place| place.question());
         is_question.is_none()

@@ -1,7 +1,8 @@
-//! The reference of a call, by which services outside know it.
+//! Computes a call's *reference*: the stable id by which outside services know the call.
 //!
-//! It hashes the reference of the step around the call, what tells the call from its siblings, and how often it was
-//! undone or ordered again. Unlike the idempotency key, it depends neither on the round nor on the order of calls.
+//! It is a hash of three things: the reference of the enclosing step, a name that distinguishes the call from its
+//! siblings, and how often the call was undone or a person ordered it again. Unlike the idempotency key, it depends
+//! neither on the round (which each retry of the run increases) nor on the order of calls.
 
 use sha2::{Digest as _, Sha256};
 
@@ -11,13 +12,14 @@ use crate::run::Run;
 use crate::run::state::children::Identity;
 
 impl Run {
-    /// What the references of its calls are made from: its id, unless it has a seed from another run.
+    /// The seed of all references in this run: the run's id, unless it was given a seed from another run.
     pub fn reference_seed(&self) -> RunId {
         let given = self.accepted.as_ref().and_then(|it| it.reference_seed());
         given.unwrap_or(self.id)
     }
 
-    /// The reference of a call that has started, in 32 hexadecimal digits. A function has that of its workflow.
+    /// The reference of a call that has started, in 32 hexadecimal digits. A function has the reference of its
+    /// workflow.
     pub fn reference(&self, step: StepIndex) -> Option<String> {
         let around = self.parent_of(step).or(self.facts.graph.undone_by(step));
         let scope = match around {
@@ -37,7 +39,8 @@ impl Run {
         Some(format!("{digits:032x}"))
     }
 
-    /// The end of the address of a step that no function has asked for, and of a call also its input.
+    /// Names a step that is not a function's call: the last part of its address and, for a call, also the hash of its
+    /// input.
     fn name_among_siblings(&self, step: StepIndex, around: Option<StepIndex>) -> Option<String> {
         let (definition, state) = (self.definition(step)?, self.step(step)?);
         let before = around.map_or(0, |around| self.name_of(around).len());
@@ -61,14 +64,16 @@ impl Run {
         doubts.reference_changes(|| self.identity(step))
     }
 
-    /// The fold of a step that was undone, or that a person has ordered again. It needs a new approval too.
+    /// Gives a step a new reference after it was undone, or a person ordered it again. The step then needs a new
+    /// approval too.
     pub(in crate::run) fn renew_reference(&mut self, step: StepIndex) {
         self.lapse_approval(step);
         let identity = self.identity(step);
         self.facts.calls.doubts.change_reference(identity);
     }
 
-    /// A function's call may become another step, and keeps its id.
+    /// The key under which changes of a reference are counted. A function's call goes by its id, since it may move to
+    /// another step.
     pub(in crate::run) fn identity(&self, step: StepIndex) -> Identity {
         match self.parent_of(step).zip(self.recorded_call(step)) {
             Some((workflow, call)) => (workflow, Some(call.id.clone())),

@@ -1,4 +1,6 @@
-//! How the requests of proxied calls are stored, and put together again.
+//! Stores the requests of proxied model calls without repeating the conversation, and reassembles them for readers. A
+//! request consists of a *head* (all but the messages) and its messages, and refers to earlier calls for the pieces
+//! that they already store:
 //!
 //! ```text
 //!   model.1   head, messages 1 to 2
@@ -6,8 +8,9 @@
 //!   model.3   head of model.1, 4 messages of model.2, messages 5 to 6
 //! ```
 //!
-//! Pieces are shared if they are equal but for their times, so that a clock in a prompt costs no copy. Each call has its
-//! own times in its terms, and readers put them in.
+//! Pieces that differ only in dates and times are shared, so that a clock in a prompt costs no copy. Each call keeps
+//! its own times in its `RequestTerms`, and readers put them back in. A message's *link* is the hash of that message
+//! and all before it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,10 +23,11 @@ use crate::json::Json;
 use crate::proxy::{Exchange, StoredAnswer};
 use crate::run::Run;
 
-/// Stands for a [link](RequestTerms::links) that is not recorded, and takes one byte. A later link covers its message.
+/// Stands for a [link](RequestTerms::links) that is not recorded, and takes one byte. A later link's hash covers the
+/// message.
 pub(in crate::run) const OMITTED_LINK: u128 = 0;
 
-/// How many messages a recorded and a new request are known to begin with alike.
+/// How many leading messages a recorded and a new request are known to share, judged by their links.
 pub(in crate::run) fn common_messages(recorded: &[u128], new: &[u128]) -> usize {
     let last = std::iter::zip(recorded, new).rposition(|(old, new)| old == new);
     last.map_or(0, |last| last + 1)
@@ -35,20 +39,21 @@ pub(in crate::run) fn common_messages(recorded: &[u128], new: &[u128]) -> usize 
 pub(in crate::run) struct StoredRequest {
     pub(in crate::run) route: Arc<str>,
     pub(in crate::run) model: Arc<str>,
-    /// The id of the call whose response it continues at the provider.
+    /// The id of the call whose response this request continues at the provider.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::run) previous: Option<Arc<str>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::run) head: Option<Json>,
-    /// The id of the call that has the head instead.
+    /// The id of the call that stores the head, if this request does not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::run) head_of: Option<Arc<str>>,
-    /// The id of the call that has its first messages, and how many these are.
+    /// The id of the call that stores this request's first messages, and their number.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::run) continues: Option<(Arc<str>, u32)>,
-    /// The rest of them.
+    /// The remaining messages.
     pub(in crate::run) messages: Vec<Json>,
-    /// The times in the pieces that it has itself: under 0 those of the head, under 1 those of the first message.
+    /// The dates and times in the pieces that this request stores itself. Key 0 is the head, and key 1 the first
+    /// message.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(in crate::run) times: BTreeMap<u32, Vec<Arc<str>>>,
 }
@@ -58,7 +63,7 @@ impl StoredRequest {
         serde_json::to_string(self).map_or_else(|_| Json::null(), Json::from_string)
     }
 
-    /// Exchanges the times in a request that has all of its pieces.
+    /// Replaces the dates and times in a fully assembled request with `stamps`.
     fn set_times(&mut self, stamps: Vec<Stamp>) {
         let mut stamps = stamps.into_iter().map(|stamp| stamp.text);
         for (position, times) in &mut self.times {
@@ -75,7 +80,7 @@ impl StoredRequest {
     }
 }
 
-/// A text with other times in place of its own.
+/// Returns `text` with each of the times in `own` replaced by its counterpart in `others`.
 pub(in crate::run) fn with_times(mut text: &str, own: &[Arc<str>], others: &[Arc<str>]) -> String {
     let mut changed = String::with_capacity(text.len());
     for (own, other) in own.iter().zip(others) {
@@ -88,8 +93,8 @@ pub(in crate::run) fn with_times(mut text: &str, own: &[Arc<str>], others: &[Arc
 }
 
 impl Run {
-    /// A proxied call behind those whose responses it continues at the provider; empty for any other step. Only for a
-    /// copy of the run that takes no turns.
+    /// The requests and answers of a proxied call and of the earlier calls whose responses it continues at the
+    /// provider, oldest first. Empty for any other step. Use it only on a reader's copy of the run.
     ///
     /// # Errors
     /// The references whose payloads it needs first: see [`Run::lend`].
@@ -118,12 +123,12 @@ impl Run {
         missing.is_empty().then_some(exchanges).ok_or(missing)
     }
 
-    /// The proxied call with this id in the workflow of another call.
+    /// The proxied call with this id in the same workflow as the call `beside`.
     pub(in crate::run) fn proxied_call(&self, beside: StepIndex, id: &str) -> Option<StepIndex> {
         self.proxy_around(beside)?.ids.get(id).copied()
     }
 
-    /// A proxied call and those that have its first messages, each with its terms.
+    /// A proxied call, followed by the chain of calls that store its first messages, each with its terms.
     fn bases(&self, step: StepIndex) -> impl Iterator<Item = (StepIndex, &RequestTerms)> {
         let proxy = self.proxy_around(step);
         let with_terms = move |step: StepIndex| Some((step, &*proxy?.requests.get(&step)?.terms));
@@ -159,14 +164,14 @@ impl Run {
         links
     }
 
-    /// The link of one of these messages.
+    /// The link of the message at `position` in the request of a proxied call.
     pub(in crate::run) fn request_link(&self, step: StepIndex, position: usize) -> Option<u128> {
         let mut bases = self.bases(step);
         let (_, terms) = bases.find(|(_, terms)| terms.shared as usize <= position)?;
         terms.links.get(position - terms.shared as usize).copied()
     }
 
-    /// What a person's `repeat` is remembered by, after the answer of this call has gone to the wrong request.
+    /// The key that remembers a person's `repeat`, given after this call's answer was matched to the wrong request.
     pub(in crate::run) fn match_waiver(&self, step: StepIndex) -> Arc<str> {
         format!("match {}", self.name_of(step)).into()
     }
@@ -195,7 +200,7 @@ impl Run {
 
     /// The request of a proxied call with all of its pieces; `None` if a payload is not in memory.
     pub(in crate::run) fn whole_request(&self, step: StepIndex) -> Option<StoredRequest> {
-        // All are read before one is missed, so that one load brings them.
+        // Try to read the whole chain before giving up, so that one load fetches all missing payloads.
         let chain = Vec::from_iter(self.bases(step).map(|(step, _)| self.stored_request(step)));
         let mut whole = StoredRequest::default();
         for stored in chain.into_iter().rev() {

@@ -1,5 +1,5 @@
-//! What the expressions of a step see of its run: the steps of its part and of those around it, and the
-//! loops that it is in.
+//! Gives expressions such as `${...}` their view of a run. A step sees the steps of its own *part* (one instance of a
+//! list of steps, such as one item of a loop), those of the enclosing parts, and the loops that it is in.
 
 use std::borrow::Cow;
 use std::sync::LazyLock;
@@ -26,14 +26,14 @@ pub(in crate::run) struct Inside<'a> {
     part: PartIndex,
     /// What the last call of a poll gave.
     output: Option<&'a Json>,
-    /// The step that is taken back, in an undo.
+    /// In an undo, the step that is being undone.
     undone: Option<StepIndex>,
     /// The step whose expressions these are, unless they belong to the part.
     step: Option<StepIndex>,
 }
 
 impl<'a> Inside<'a> {
-    /// At the steps of this part.
+    /// The scope of expressions that belong to this part as a whole.
     pub(in crate::run) fn part(run: &'a Run, part: PartIndex) -> Self {
         Self {
             run,
@@ -44,7 +44,7 @@ impl<'a> Inside<'a> {
         }
     }
 
-    /// At this step.
+    /// The scope of this step's expressions.
     pub(in crate::run) fn step(run: &'a Run, step: StepIndex) -> Self {
         let undone = run.facts.graph.undone_by(step);
         Self {
@@ -62,7 +62,7 @@ impl<'a> Inside<'a> {
         }
     }
 
-    /// The step that a warning about these expressions names. Those of the plan itself go to its first step.
+    /// The step to name in a warning about these expressions. For the plan's own expressions, that is its first step.
     pub(super) fn subject(&self) -> StepIndex {
         let around = || self.run.facts.graph.part(self.part)?.parent;
         self.step.or_else(around).unwrap_or(StepIndex(0))
@@ -88,7 +88,7 @@ impl<'a> Inside<'a> {
         )
     }
 
-    /// The nearest item or turn around: the loop's step and the number.
+    /// The nearest enclosing loop that `is_wanted` accepts: its step, and the number of the current item or turn.
     fn nearest(&self, is_wanted: impl Fn(&Repeat) -> bool) -> Option<(StepIndex, u32)> {
         let mut part = self.part;
         loop {
@@ -148,7 +148,8 @@ impl ScopeSource for Inside<'_> {
             if matches!(kind, Some(BodyKind::Plan(_))) {
                 break self.run.step(parent).and_then(|state| state.input.as_ref());
             }
-            // The form of a wait reads its time or its question there.
+            // For a function's call, `input` is the recorded input. That is where a wait reads its time or its
+            // question.
             if let Some(call) = body.and_then(|(first, _)| self.run.recorded_call(first)) {
                 break Some(&call.input);
             }
@@ -255,7 +256,8 @@ impl Run {
         Some(group.output.get_or_init(|| self.joined_outputs(step)))
     }
 
-    /// The results of the parts of a step: a list for a `for_each`, that of its function for a workflow, else that of the last.
+    /// The output of a step that has parts: a list of their results for a `for_each`, the function's output for a
+    /// workflow, and otherwise the result of the last part.
     fn joined_outputs(&self, step: StepIndex) -> Json {
         if let Some(code) = self.code_of(step) {
             return self.output(code).cloned().unwrap_or_else(Json::null);
@@ -286,7 +288,7 @@ impl Run {
         self.output(first.plus(StepIndex::from_position(last)))
     }
 
-    /// Why a step failed, as expressions see it; of a loop also its failed items.
+    /// Why a step failed, as expressions see it. For a loop, this includes its failed items.
     pub fn error_of(&self, step: StepIndex) -> Option<Json> {
         let has_ended = self.step(step)?.status.is_ended();
         match self.facts.groups.get(&step).filter(|_| has_ended) {

@@ -1,7 +1,9 @@
-//! A call that waits for its approval, with its arguments by name: cut for lists, or whole for the person who decides.
+//! Shows a call that waits for approval, with its arguments by name: truncated for lists, or whole for the person who
+//! decides.
 //!
-//! The arguments are in the recorded terms, or for a short form in the question. Both may have cut the long ones, which
-//! then come from the input of the call. Only that needs payloads.
+//! The arguments come from the recorded terms of the approval. A *short form* such as `approve: true` records no terms,
+//! so they are parsed from the question instead. Both sources may have truncated long arguments, which are then read
+//! from the call's input. Only that last case needs payloads.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -36,7 +38,7 @@ impl Run {
         Some(self.call_with(step, shown, cut))
     }
 
-    /// The call that waits for an approval, with whole arguments. Only for a copy of the run that takes no turns.
+    /// The call that waits for an approval, with whole arguments. Use it only on a reader's copy of the run.
     ///
     /// # Errors
     /// The references whose payloads it needs first: see [`Run::lend`].
@@ -100,7 +102,7 @@ impl Run {
         }
     }
 
-    /// The arguments of a call that waits, as far as the events have them, and the names of those that are cut.
+    /// The arguments of a waiting call as far as they are known without payloads, and the names of the truncated ones.
     fn arguments_at_hand(&self, step: StepIndex) -> Option<(Cow<'_, Arguments>, Vec<String>)> {
         self.hold(step).filter(|hold| *hold == Hold::Approval)?;
         if let Some(terms) = self.approval_terms(step) {
@@ -113,15 +115,15 @@ impl Run {
             let arguments = self.with_parameters(step, by_name(input));
             return Some((Cow::Owned(arguments), Vec::new()));
         }
-        // Earlier releases have cut the input as a whole, so that it is no JSON any more.
+        // Earlier releases truncated the input as a whole, so it may not be valid JSON.
         let shown = serde_json::from_str(shown).unwrap_or_else(|_| shown.into());
         let arguments = self.with_parameters(step, by_name(&Json::from_value(&shown)));
-        // The question about the call of an agent is whole.
+        // The question about an agent's call is never truncated.
         let cut = recorded.map_or_else(Vec::new, |_| cut_names(&arguments));
         Some((Cow::Owned(arguments), cut))
     }
 
-    /// The warning and the input in the question of a short form, which records nothing else.
+    /// Parses the warning and the input from the question of a short form, which records nothing else.
     fn short_question(&self, step: StepIndex) -> Option<(&str, &str)> {
         let question = self.step(step)?.question.as_deref()?.strip_suffix('?')?;
         question.split_once(&opening(self.approval_target(step)))
@@ -153,11 +155,11 @@ impl Run {
         }
     }
 
-    /// The whole arguments for those that are `shown` cut.
+    /// The whole arguments from `input`, under the same names as the truncated ones in `shown`.
     fn completed_arguments(&self, step: StepIndex, shown: &Arguments, input: &Json) -> Arguments {
         self.validated_arguments(step, input).unwrap_or_else(|| {
             match self.approval_terms(step) {
-                // A caller whose input has no names has given them in its terms.
+                // If the input has only positional arguments, the caller gave their names in the terms.
                 Some(_) => with_names(by_name(input), shown.keys().cloned().collect()),
                 None => self.with_parameters(step, by_name(input)),
             }
@@ -165,7 +167,7 @@ impl Run {
     }
 }
 
-/// Positional arguments, which an input has as the list `args`, under these names. Any others stay as they are.
+/// Gives these names to positional arguments, which an input has as the list `args`. Other arguments are unchanged.
 fn with_names(mut arguments: Arguments, names: Vec<String>) -> Arguments {
     let is_alone = arguments.len() == 1 && names != ["args"];
     let distinct = BTreeSet::from_iter(&names).len();

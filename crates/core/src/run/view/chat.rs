@@ -1,4 +1,6 @@
-//! A turn of a thread as the page of a chat sees it.
+//! Computes the messages that a chat page shows for one *turn*, which here is one run of a thread. The page is a
+//! browser client with a *chat pass*, a short-lived token for its thread. The pass has a *sight* (`Sight`): the rules
+//! for which steps and calls the page may see. *Deltas* are the pieces of text that models are still streaming.
 //!
 //! ```text
 //!   sight ── which steps are shown ──┐

@@ -1,4 +1,5 @@
-//! Views that need the events of a run beside their fold: the attempts of a step, and a window of events.
+//! Views that need a run's events as well as its folded state: the attempt history of a step, and a filtered page of
+//! events.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -155,8 +156,8 @@ fn attempts(records: &[Record], step: StepIndex, is_call: bool) -> Vec<AttemptVi
 }
 
 impl Run {
-    /// In a reader's copy, lets the time of a plan that an agent calls begin with its wait for approval, as that of a
-    /// tool does. `records` are all events of the run.
+    /// Moves the start time of each plan that an agent called back to when it began to wait for approval, to match how
+    /// tools are shown. Use it only on a reader's copy of the run. `records` are all events of the run.
     pub fn show_approval_times(&mut self, records: &[Record]) {
         let mut asked = BTreeMap::new();
         for record in records {
@@ -201,7 +202,7 @@ pub fn step_detail_view<'a>(
         .filter(|attempt| span.is_some_and(|(start, _)| attempt.started_at >= start));
     let ran_ms = of_round.fold(0.0, |sum, attempt| sum + attempt.duration_ms.unwrap_or(0.0));
     history.drain(..history.len().saturating_sub(limits::SHOWN_ATTEMPTS));
-    // The rules of an item are written at its loop.
+    // The options of an item are written on its loop.
     let is_item = matches!(run.plan.as_ref()?.body(part.body).kind, BodyKind::Single)
         && run.recorded_call(step).is_none();
     let written = run.definition(part.parent.filter(|_| is_item).unwrap_or(step))?;

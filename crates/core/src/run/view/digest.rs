@@ -1,4 +1,5 @@
-//! All that lists and searches need of an ended run, in a form that a store can keep.
+//! A *digest* caches all that lists and searches need of an ended run. A store keeps it, so that the run's events need
+//! not be loaded and folded again.
 
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
@@ -10,7 +11,7 @@ use crate::limits;
 use crate::run::{Run, RunStatus};
 use crate::time::Timestamp;
 
-/// The summary of an ended run, and what a search compares. It holds until the run has another event.
+/// The summary of an ended run, and the fields that a search compares. It is valid until the run has another event.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Digest {
@@ -20,17 +21,17 @@ pub struct Digest {
     pub seq: Seq,
     /// When it ended, in microseconds.
     ended: i64,
-    /// The name of the node is empty in it.
+    /// The summary as JSON, with an empty node name.
     summary: Box<RawValue>,
     searched: Searched,
 }
 
 impl Digest {
-    /// Stores return only digests of this form, so each release makes its own. Raise the number at the end whenever a
-    /// summary or a search changes.
+    /// The format version of digests. Stores return only digests of this version, so each release makes its own. Raise
+    /// the number at the end whenever a summary or a search changes.
     pub const FORM: &str = concat!(env!("CARGO_PKG_VERSION"), "+2");
 
-    /// Whether a run with this status and last event can have a digest. A short one is read nearly as fast without.
+    /// Whether a run with this status and last event can have a digest. A short run is read nearly as fast without one.
     pub fn is_due(status: RunStatus, seq: Seq) -> bool {
         seq.0 >= limits::DIGEST_EVENTS && status.is_ended()
     }
@@ -50,7 +51,7 @@ impl Digest {
         })
     }
 
-    /// When the run ended. That tells it from an earlier run with the same id and as many events.
+    /// When the run ended. This distinguishes it from an earlier run with the same id and as many events.
     pub fn completed_at(&self) -> Timestamp {
         Timestamp(self.ended)
     }
@@ -63,7 +64,7 @@ impl Digest {
 
     /// The JSON text of [`summary_view`]; `None` if the digest is damaged.
     pub fn summary(&self, node: &str) -> Option<String> {
-        // A label can have this name too, but no member behind the node's can.
+        // Search from the end: a label can be named `node` too, but no member after the real one can.
         let (before, after) = self.summary.get().rsplit_once(r#","node":"""#)?;
         let node = serde_json::to_string(node).ok()?;
         Some([before, r#","node":"#, &node, after].concat())

@@ -1,4 +1,5 @@
-//! A call in doubt as users see it: in its step, and as a question in the list of waits.
+//! Shows a call *in doubt*, which may or may not have taken effect and stays open until that is settled. It appears in
+//! the view of its step, and as a question in the list of waits.
 
 use std::borrow::Cow;
 
@@ -12,7 +13,7 @@ use crate::json::Json;
 use crate::run::{LateResult, OpenWaits, Run};
 use crate::time::Timestamp;
 
-/// Why a call is in doubt, and how far its look-ups are.
+/// Why a call is in doubt, and the progress of the look-ups that check whether it took effect.
 #[derive(Debug, Serialize)]
 pub(super) struct DoubtView<'a> {
     attempt: Attempt,

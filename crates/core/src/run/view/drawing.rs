@@ -1,4 +1,4 @@
-//! Which boxes stand for the steps of a run.
+//! Lays out the graph of a run or a plan: decides which boxes stand for its steps, and which steps share a box.
 //!
 //! ```text
 //!           ┌ page ──────────────────────────┐   ┌ solve ──────────────────────────┐
@@ -28,7 +28,7 @@ use crate::run::{Run, StepStatus};
 pub use shape::Drawing;
 use shape::{Shape, Siblings};
 
-/// So many steps with the same tool and neighbors share a box.
+/// Steps with the same tool and neighbors share a box if there are at least this many.
 const ALIKE: usize = 6;
 /// Turns that the frame of an agent shows one by one; earlier ones share a box.
 const TURNS: usize = 4;
@@ -86,7 +86,7 @@ struct Painter<'a> {
     run: &'a Run,
     plan: &'a Plan,
     is_grouped: bool,
-    /// Steps that further frames may have; plans that call plans would multiply without a bound.
+    /// How many more steps may be drawn inside frames. Plans that call plans would otherwise multiply without a bound.
     room: usize,
 }
 
@@ -129,7 +129,7 @@ impl<'a> Painter<'a> {
         })
     }
 
-    /// A list of steps, which is in the run once for each of `firsts`.
+    /// Draws a list of steps. The run has one instance of the list at each index in `firsts`.
     fn list(&mut self, prefix: &str, body: &Body, firsts: &[StepIndex], depth: u32) -> Siblings {
         let (mut shapes, mut blocks, mut edges) = (Vec::new(), Vec::new(), BTreeSet::new());
         let mut shape_of = vec![0; body.steps.len()];
@@ -173,7 +173,7 @@ impl<'a> Painter<'a> {
         Siblings { shapes, edges }
     }
 
-    /// The steps of a layer by box, in the order of the plan.
+    /// Groups the steps of a layer into boxes, in the order of the plan.
     fn alike(&self, body: &Body, offsets: &[StepIndex]) -> Vec<Vec<StepIndex>> {
         let mut sets: HashMap<_, Vec<StepIndex>> = HashMap::new();
         for offset in offsets {
@@ -197,7 +197,7 @@ impl<'a> Painter<'a> {
         boxes
     }
 
-    /// A step of the plan, which the run has as `steps`.
+    /// Draws a step of the plan. `steps` are its instances in the run.
     fn step(&mut self, id: String, step: &Step, steps: &[StepIndex], depth: u32) -> Shape {
         let plan = self.plan;
         let shape = Shape {
@@ -243,7 +243,7 @@ impl<'a> Painter<'a> {
         shape.around(self.list(&prefix, body, &firsts, depth + 1))
     }
 
-    /// The turns of a dynamic step: whole, or in one row.
+    /// Draws the turns of a dynamic step such as an agent: all of them if `is_whole`, or else condensed into one row.
     fn turns(&self, id: &str, dynamic: &[StepIndex], is_whole: bool) -> Siblings {
         let mut turns = BTreeMap::from([(1, Vec::new())]);
         for part in dynamic

@@ -1,5 +1,5 @@
-//! What a link leads to, for the page behind it. Anybody who has the link can read that, so it contains no
-//! more of the run than the question.
+//! The data for the web page on which a person answers a wait through a link. Anybody who has the link can read this
+//! data, so it reveals no more of the run than the question.
 
 use std::sync::Arc;
 
@@ -20,13 +20,13 @@ pub struct LinkView {
     pub status: RunStatus,
     /// The name of the signal, or the id of the step that asks.
     pub name: Arc<str>,
-    /// What is asked there.
+    /// The kind of wait that the link answers.
     pub kind: WaitKind,
     /// JSON Schema of the data, if it has one.
     pub schema: Option<Value>,
-    /// The waits that are open there, in the order of their steps.
+    /// The open waits that the link can answer, in the order of their steps.
     pub open: Vec<OpenWait>,
-    /// The last one that has ended.
+    /// The last such wait that has ended.
     pub last: Option<PastWait>,
 }
 
@@ -43,7 +43,7 @@ pub struct OpenWait {
     pub text: Option<Arc<str>>,
     /// JSON Schema of the data, if it has one.
     pub schema: Option<Value>,
-    /// When the time is over.
+    /// When the wait expires.
     pub until: Option<Timestamp>,
 }
 
@@ -124,7 +124,7 @@ fn past_wait(run: &Run, step: StepIndex) -> Option<PastWait> {
         }
         StepStatus::Completed => Some(true),
         StepStatus::Failed => Some(false),
-        // What follows of the answer is yet to come.
+        // The step has not acted on the answer yet.
         _ => None,
     };
     let is_approval = answer.is_some() && wait.kind() == WaitKind::Approval;

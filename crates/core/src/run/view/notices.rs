@@ -1,7 +1,8 @@
-//! What subscribers can be told of one turn of a run.
+//! Derives the notifications for subscribers (*notices*) from one turn of a run, such as a question that opened or a
+//! run that failed.
 //!
-//! It follows from the questions that were open before the turn, the turn's records and the run after it. So the next
-//! owner of a run finds the same notices, with the same ids, in the journal.
+//! They depend only on the questions that were open before the turn, the turn's records, and the run after it. So the
+//! next owner of a run finds the same notices, with the same ids, in the journal.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -61,7 +62,7 @@ fn question(run: &Run, step: StepIndex) -> Option<Question> {
 /// Something that has happened in a run.
 #[derive(Clone, Debug)]
 pub struct Notice<'a> {
-    /// What it is.
+    /// The kind of notification.
     pub topic: Topic,
     run: &'a Run,
     record: &'a Record,
@@ -70,7 +71,7 @@ pub struct Notice<'a> {
     question: Option<Question>,
 }
 
-/// The notices of the turn that has taken `run` to where it is by `records`.
+/// The notices of the turn that produced `records`. `run` is the state after that turn.
 pub fn notices<'a>(before: OpenQuestions, run: &'a Run, records: &'a [Record]) -> Vec<Notice<'a>> {
     let mut found = Vec::new();
     let Some(last) = records.last() else {
@@ -137,7 +138,8 @@ fn ends_wait(event: &Event) -> bool {
     ) || matches!(event.added_event(), Some(AddedEvent::CallSettled { .. }))
 }
 
-/// What a record reports, apart from the end of a wait. A question that its own turn has answered concerns nobody.
+/// The topic of a record, unless it is the end of a wait. A question that was answered in the same turn is not
+/// reported.
 fn topic(run: &Run, record: &Record) -> Option<Topic> {
     let step = record.step.map(|(step, _)| step);
     let (topic, counts) = match &record.event {
@@ -173,8 +175,9 @@ impl Notice<'_> {
         RunId::from_key("crane.delivery", &key).as_delivery()
     }
 
-    /// What the run gets that handles it for this subscription. The seed cannot use the number of the event, which a
-    /// rewind changes, so there is none for the kinds of question that one attempt can ask twice.
+    /// The rewind mark and the reference seed for the run that handles this notice for a subscription. The seed cannot
+    /// use the event's number, which a rewind changes. So there is no seed for the kinds of question that one attempt
+    /// can ask twice.
     pub fn lineage(&self, subscription: &str) -> Lineage {
         let (run, name, round) = (self.run, self.type_name(), self.round);
         let is_once = (self.question.as_ref())
@@ -196,7 +199,7 @@ impl Notice<'_> {
         }
     }
 
-    /// Its message, with the placeholder of a link if that is wanted and a link can answer it.
+    /// The notification's message. It has a link placeholder if `wants_link` is set and a link can answer the question.
     pub fn message(&self, wants_link: bool) -> Message {
         let Self { run, record, .. } = *self;
         let labels = run.accepted.as_ref().map(|accepted| &accepted.labels);
@@ -230,7 +233,7 @@ impl Notice<'_> {
                     None => shortened(text),
                 });
                 if asked.kind == OUTCOME_KIND {
-                    // It never expires, and no link answers it.
+                    // A question about an outcome never expires, and no link answers it.
                     data.reason =
                         (self.topic == Topic::WaitClosed).then(|| self.settlement().to_owned());
                 } else if self.topic == Topic::WaitOpened {
@@ -270,7 +273,8 @@ impl Notice<'_> {
         }
     }
 
-    /// Some decisions need a person with a token: those of approvers, and that about a function which has diverged.
+    /// The link placeholder for a question; `None` if the decision needs a person with a token. That is so for
+    /// approvals with named approvers, and for a function that diverged from its record.
     fn link(&self, step: StepIndex, asked: &Question) -> Option<String> {
         let needs_token = asked.kind == WaitKind::Diverged || self.run.approvers(step).is_some();
         let place = LinkPlace::of_question(self.run.id, step, asked.since);

@@ -1,4 +1,4 @@
-//! The address of an `http` call, without the parts that may be secret.
+//! Shows the URL of an `http` call without the parts that may be secret.
 
 use super::step::without_credentials;
 use crate::Json;

@@ -1,4 +1,4 @@
-//! A run with all its steps, and without inputs and outputs.
+//! The outline of a run: a JSON view with all of its steps, but without their inputs and outputs.
 
 use serde::Serialize;
 

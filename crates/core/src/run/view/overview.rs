@@ -1,4 +1,5 @@
-//! A run in the terms of whoever wrote its workflow: which steps are their own calls, and how far these are.
+//! Summarizes a run as the author of its workflow thinks of it: the calls that the function made directly (its *own
+//! calls*), and how many of them are done.
 
 use serde::Serialize;
 
@@ -8,7 +9,7 @@ use crate::ids::{RunId, StepIndex};
 use crate::run::state::workflows::Stage;
 use crate::run::{Run, RunStatus, StepStatus};
 
-/// The members that every view of a run has about this. A run without workflows has none but `started_by`.
+/// The overview fields that every view of a run includes. A run without workflows has only `started_by`.
 #[derive(Debug, Serialize)]
 pub(super) struct Overview<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -28,7 +28,7 @@ pub enum Unreadable {
     /// An event of a type that this version does not know. A reader continues behind it: see [`Run::skip`].
     #[error("unknown event type {name:?}; a newer version of crane knows it")]
     Type {
-        /// Its place in the run.
+        /// The event's sequence number.
         seq: Seq,
         /// The type.
         name: String,
@@ -36,7 +36,7 @@ pub enum Unreadable {
     /// A step that the run's plan does not have.
     #[error("event {seq} is about step {step:?}, which is missing in the plan")]
     Step {
-        /// Its place in the run.
+        /// The event's sequence number.
         seq: Seq,
         /// The id of the step.
         step: String,
@@ -60,8 +60,8 @@ struct Read<'a> {
     data: &'a RawValue,
 }
 
-/// The record in `text`, an event of the API's stream or list. `run` is the fold of the events before
-/// it, which gives the steps their places.
+/// Parses the record in `text`, an event of the API's stream or list. `run` is the fold of the earlier events, and is
+/// needed to turn a step's address into its index.
 ///
 /// # Errors
 /// When the text is not an event, or not one of this run.

@@ -1,4 +1,4 @@
-//! What the view of a replay has in addition.
+//! The extra member in the JSON of a run that is a replay of another run, for example in an evaluation.
 
 use std::sync::Arc;
 

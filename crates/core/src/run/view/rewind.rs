@@ -1,4 +1,5 @@
-//! What users see of a rewind: in a run, and beside its questions.
+//! Shows users that a run was *rewound*: its latest events may be lost, as happens when a backup is restored. The run's
+//! view says so, and its questions warn that they may have been answered before.
 
 use std::sync::Arc;
 
@@ -41,7 +42,8 @@ impl Extent {
 }
 
 impl Run {
-    /// The rewind that views show. A run that was only sent with a key during one has lost nothing.
+    /// The rewind that views show. There is none for a run that was merely submitted with a key during a rewind, since
+    /// it lost nothing.
     pub fn shown_rewind(&self) -> Option<&Rewound> {
         self.rewound().filter(|it| it.extent != Extent::Resent)
     }
@@ -52,7 +54,7 @@ impl Run {
         (self.rewind_for(step)?.extent == Extent::Certain).then_some(ANSWERED_BEFORE)
     }
 
-    /// The question of a step with that warning below it, for pages whose views have no member for one.
+    /// The question of a step with the rewind warning below it, for views that have no separate member for a warning.
     pub fn warned_question(&self, step: StepIndex) -> Option<Arc<str>> {
         let text = self.step(step)?.question.clone()?;
         let is_name = (self.wait(step)).is_some_and(|wait| wait.kind() == WaitKind::Signal);

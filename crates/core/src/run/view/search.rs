@@ -43,7 +43,7 @@ pub struct Criteria {
     pub waiting_for: Vec<WaitKind>,
     /// Whether the run has calls with an unknown outcome.
     pub unknown_outcomes: Option<bool>,
-    /// Whether an undo has failed or is kept back.
+    /// Whether an undo failed or is being withheld.
     pub failed_undos: Option<bool>,
     /// A part of the preview of the run's input or result, in any case.
     pub content: Option<String>,
@@ -55,7 +55,7 @@ pub struct Criteria {
     pub warnings: Option<bool>,
 }
 
-/// What runs must have, all of it; the default matches every run.
+/// The conditions of a search. A run must meet all of them, so the default matches every run.
 // This released struct cannot grow. Only signatures and messages have it: logic converts it to `Criteria`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Search {
@@ -146,7 +146,7 @@ impl Criteria {
         content.is_none_or(|content| previews.any(|text| fold_case(text).contains(&content)))
     }
 
-    /// Whether it leaves out the runs that only certain labels find.
+    /// Whether the search leaves out an unlisted run, which is found only through the label keys in `found_by`.
     fn hides(&self, found_by: &[String]) -> bool {
         let is_named = |(key, _): &(String, String)| found_by.contains(key);
         self.lineage == Lineage::TopLevel && !self.labels.iter().any(is_named)
@@ -158,7 +158,7 @@ impl Criteria {
 pub(super) struct Searched {
     status: String,
     parent: Option<RunId>,
-    /// The labels that find it, if lists leave out its kind.
+    /// For a kind of run that lists leave out, the label keys through which a search still finds it.
     found_by: Option<Vec<String>>,
     labels: Labels,
     asks_outcome: bool,

@@ -1,5 +1,5 @@
-//! The spans that an event ends. Their starts are in the state before the event, so no span is ever open in memory,
-//! and the node that ends one need not be the node that began it.
+//! Builds the tracing spans of a run. A span is created by the event that ends it, and its start is read from the state
+//! before that event. So no span is ever open in memory, and it can end on another node than it began on.
 
 use crate::budget::BudgetKind;
 use crate::event::{AddedEvent, Class, Event, Record, Settlement, WaitKind};
@@ -30,7 +30,8 @@ impl Run {
         }
     }
 
-    /// The first round is the root. It was sent when it ended, so each retry is a child of it.
+    /// The span of a round. The first round is the root of the trace. That span was exported when it ended, so each
+    /// retry is a child of it.
     fn round_span(&self, record: &Record) -> Option<Span> {
         let outcome = record.event.is_terminal().then(|| outcome(&record.event))?;
         let accepted = self.accepted.as_ref()?;
@@ -208,7 +209,7 @@ fn end_of_attempt(event: &Event) -> Option<SpanOutcome> {
 
 fn end_of_wait(kind: WaitKind, event: &Event) -> Option<SpanOutcome> {
     let ends = match event {
-        // For all others, try-now only moves the time of the next attempt.
+        // For other kinds of wait, try-now only moves the time of the next attempt.
         Event::StepRetryRequested => kind == WaitKind::Diverged,
         _ => matches!(
             event.class(),

@@ -1,4 +1,4 @@
-//! A step as users see it: how far it is, what it waits for, and how far the steps inside of it are.
+//! The JSON view of a step: its status, what it waits for, and the progress of the steps inside it.
 
 use std::borrow::Cow;
 
@@ -49,7 +49,8 @@ pub struct StepView<'a> {
     model: Option<&'a ModelUse>,
 }
 
-/// What goes on around a step: its failure, its wait, its parts, its child run, its undo and its function. Most steps have none of these.
+/// The optional details of a step: its failure, wait, parts, child run, undo and function. Most steps have none of
+/// these.
 #[derive(Debug, Serialize)]
 pub(super) struct Situation<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -131,7 +132,7 @@ pub struct Waiting<'a> {
 }
 
 impl Run {
-    /// Shows that it waits in its thread behind this turn. Only for readers.
+    /// Notes for display that this run is queued in its thread behind the run `turn`. Use it only on a reader's copy.
     pub fn show_holder(&mut self, turn: &Self) {
         let wait = run_waits_for(turn, turn.status()).or_else(|| open_question(turn));
         let wait = wait.map(Waiting::brief);
@@ -173,10 +174,10 @@ impl Waiting<'_> {
     }
 }
 
-/// The items or turns of a step, or the calls of an agent or a workflow, by how far they are.
+/// The items or turns of a step, or the calls of an agent or a workflow, counted by status.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub(super) struct PartCounts {
-    /// Of a `for_each` all items, also those that have not begun.
+    /// The number of parts. For a `for_each`, this includes items that have not begun.
     total: u32,
     completed: u32,
     failed: u32,
@@ -184,7 +185,7 @@ pub(super) struct PartCounts {
     waiting: u32,
 }
 
-/// How far the items or turns of a step are, as the run counts them anyway: none of them is looked at.
+/// The progress of a step's items or turns. It comes from counters that the run keeps anyway, without a scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LoopProgress {
     /// All items of a `for_each`, also those that have not begun; `None` for turns, whose number is not
@@ -276,7 +277,7 @@ pub fn any_step_view(run: &Run, step: StepIndex) -> Option<StepView<'_>> {
     })
 }
 
-/// The status that users see: a group or loop of which nothing runs waits, too.
+/// The status that users see. A group or loop counts as waiting if everything in it waits.
 pub(super) fn shown_status(run: &Run, step: StepIndex) -> StepStatus {
     match run.step(step).map(|state| state.status).unwrap_or_default() {
         StepStatus::Running if all_waits(run, step) => StepStatus::Waiting,
@@ -421,7 +422,7 @@ impl PartCounts {
             } else if progress.is_completed() || failed_items > 0 {
                 &mut counts.completed
             } else if progress.is_over {
-                // Given up with its loop or with the run.
+                // The part was abandoned with its loop or with the run.
                 continue;
             } else if progress.is_held || is_waiting(run, *part) {
                 &mut counts.waiting

@@ -1,4 +1,5 @@
-//! The names with which a follow link or a chat pass selects the steps whose text it shows.
+//! Matches step addresses against patterns such as `page.*.draft`. A follow link or a chat pass uses these patterns to
+//! select the steps whose text it shows.
 
 use crate::ids::StepIndex;
 use crate::limits;
@@ -12,12 +13,12 @@ use crate::run::Run;
 pub struct StepNames<'a>(pub &'a [String]);
 
 impl<'a> StepNames<'a> {
-    /// These names.
+    /// Wraps a list of names.
     pub fn new(names: &'a [String]) -> Self {
         Self(names)
     }
 
-    /// What is wrong with them; `also` checks a name that has the form of an address.
+    /// Validates the names and returns the problems. `also` is a further check for each well-formed name.
     pub fn check(self, also: impl Fn(&str) -> Result<(), String>) -> Vec<Finding> {
         let finding = |path: String, message| Finding { path, message };
         let (most, bytes) = (limits::FOLLOWED_STEPS, limits::FOLLOWED_STEP_BYTES);
@@ -37,13 +38,13 @@ impl<'a> StepNames<'a> {
         wrong.collect()
     }
 
-    /// The first that names the step with this address, or one around it.
+    /// The first name that matches the step with this address, or a step around it.
     pub fn around(self, run: &Run, address: &str) -> Option<&'a str> {
         let mut names = self.0.iter().map(String::as_str);
         names.find(|name| spellings(run, address).any(|address| is_inside(address, name)))
     }
 
-    /// Whether one names this very step. The call of a function may be named without its number.
+    /// Whether a name matches exactly this step. A function's call may be named without its number.
     pub(super) fn name_exactly(self, run: &Run, step: StepIndex, address: &str) -> bool {
         let words = |text: &str| text.split(['.', ':']).count();
         let is_exact = |name: &str, address: &str| {

@@ -1,4 +1,4 @@
-//! A run in a list: what it is for and how far it is, with only the beginning of its values.
+//! The summary of a run that lists show: its goal, its progress, and short previews of its input and result.
 //!
 //! Stores keep the summaries of long runs, so a change here needs a new [`Digest::FORM`](super::Digest::FORM).
 
@@ -21,7 +21,7 @@ use crate::time::Timestamp;
 use crate::tool::ErrorKind;
 use crate::warning::Warning;
 
-/// Steps that are named for a plan without a goal and a name.
+/// How many step ids stand in for the goal of a plan that has neither a goal nor a name.
 const NAMED_STEPS: usize = 5;
 
 /// A run without payloads, as users see it.
@@ -140,7 +140,8 @@ pub(super) struct StepCounts {
 }
 
 impl StepCounts {
-    /// The steps of the plan, and the calls of its workflows. A workflow that has completed is counted by these alone.
+    /// Counts the steps of the plan and the calls of its workflows. For a completed workflow, only its calls are
+    /// counted.
     fn of_run(run: &Run) -> Self {
         if !run.facts.workflows.is_used() {
             let own = run.plan.as_ref().map_or(0, |plan| plan.root.steps.len());

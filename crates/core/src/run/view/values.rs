@@ -1,7 +1,8 @@
-//! Which inputs and outputs a response contains as a whole, and which as `{"$payload": ..}`.
+//! Limits the size of a response by choosing which inputs and outputs it contains whole, and which as `{"$payload":
+//! ..}` references.
 //!
-//! That does not depend on where a value is stored. A reader exchanges values and references in its own copy of
-//! the run or event, and then renders that.
+//! The choice does not depend on where a value is stored. A reader swaps values and references in its own copy of the
+//! run or event, and then renders that copy.
 
 use std::sync::Arc;
 
@@ -42,7 +43,7 @@ impl ValueBudget {
         fits
     }
 
-    /// Whether the run is shown as it is, which is so for nearly all runs.
+    /// Whether all values of the run fit, so that none has to be swapped. That is true of nearly all runs.
     pub fn admits_all_of(self, run: &Run) -> bool {
         run.payload_bytes() == 0 && run.bytes() <= SHOWN_VALUE_BYTES.min(self.0)
     }
@@ -75,7 +76,8 @@ impl Run {
         values_of(&mut self.steps, steps)
     }
 
-    /// Gives a group or loop its output, so that it does not follow from the steps inside any more.
+    /// Stores the computed output of a group or loop, so that swapping the values of its inner steps does not change
+    /// it.
     fn keep_output(&mut self, step: StepIndex) {
         let output = self.output(step).cloned();
         self.change(step, |state| state.output = output);

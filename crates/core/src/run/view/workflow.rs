@@ -1,4 +1,5 @@
-//! Workflows as users see them: their calls among the steps of a run, and why a function is held.
+//! The JSON that users see of workflows: a function's calls among the steps of a run, and why a function is *held*,
+//! which means stopped for a person's decision because it diverged from its recorded calls.
 
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use crate::ids::{Address, StepIndex, ToolName};
 use crate::json::Json;
 use crate::run::Run;
 
-/// What a step has to do with a function. It adds nothing to the JSON of other steps.
+/// The extra members of a step that is a workflow's function or one of its calls. Other steps get none.
 #[derive(Debug, Serialize)]
 pub(super) struct FunctionView<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,7 +1,8 @@
 //! Approvals that only certain people may decide.
 //!
-//! A wait has its approvers in the plan, and a held call has them in an event behind its question. Such an approval takes
-//! only a decision that comes while it asks: none in advance, none through a link, and none from the source of a fork.
+//! A wait step names its approvers in the plan. For a call that is held for approval, they are in an event that follows
+//! its question. Such an approval accepts a decision only while it is open: none in advance, none through a link, and
+//! none copied from the source of a fork.
 
 use std::sync::Arc;
 
@@ -24,7 +25,7 @@ impl Run {
     /// Who may decide the approval that a step asks for or has got; `None` if every operator may.
     pub fn approvers(&self, step: StepIndex) -> Option<&Approvers> {
         let named = self.facts.signals.approvers.get(&step)?;
-        // A question about a budget is for operators, whoever has approved the call.
+        // Any operator may answer a question about a budget, whoever had to approve the call itself.
         let is_asked = match self.hold(step) {
             Some(hold) => hold == Hold::Approval,
             None => self.wait(step).is_some(),
@@ -50,14 +51,14 @@ impl Run {
         }
     }
 
-    /// A call asks for its approval anew, and names its approvers again if it still has any.
+    /// Clears the approvers of a call that asks for approval anew. It names them again if it still has any.
     pub(in crate::run) fn forget_approvers(&mut self, step: StepIndex) {
         if self.facts.signals.approvers.contains_key(&step) {
             self.facts.signals.approvers.remove(&step);
         }
     }
 
-    /// Whether the sender may end the wait of `step`, or without one all waits of this name that may begin.
+    /// Checks that the sender may end the wait of `step` or, if `step` is `None`, every future wait with this name.
     pub(super) fn check_sender(
         &self,
         signal: &Signal,
@@ -108,7 +109,8 @@ impl Run {
                 "{by} has submitted the run or asked for it, so somebody else must decide"
             )),
             (Some(_), Some(false)) => Ok(()),
-            // The step has asked only after the sender's node had looked at the run.
+            // The step asked only after the sender's node looked at the run, so the sender was not compared with the
+            // submitter.
             (Some(_), None) => Err(Rejected::NotAsked(self.name_of(step))),
         }
     }

@@ -1,4 +1,5 @@
-//! Something was sent to a run: whether the run accepts it. [`super::signal`] decides which wait it ends.
+//! Decides whether a run accepts an incoming signal or answer, given the run's phase and the signal's kind and size.
+//! [`super::signal`] decides which wait it ends.
 
 use serde_json::json;
 
@@ -24,7 +25,7 @@ impl Signal {
 }
 
 impl SignalKind {
-    /// Whether it may end this wait, if that has no approvers.
+    /// Whether a signal of this kind may end `wait`, assuming that the wait has no named approvers.
     pub fn may_end(self, wait: &Wait) -> bool {
         let is_approval = matches!(wait.on, WaitFor::Approval(_));
         match self {
@@ -37,7 +38,7 @@ impl SignalKind {
 }
 
 impl Run {
-    /// Something was sent to the run, in any phase.
+    /// Handles an incoming signal, in any phase of the run.
     pub(in crate::run) fn arrived(
         &self,
         cx: &mut Context<'_>,
@@ -72,8 +73,8 @@ impl Run {
         }
     }
 
-    /// Whether something of this kind may end the wait of `step`, or without one all waits of this name that
-    /// may begin.
+    /// Checks that a signal of this kind may end the wait of `step` or, if `step` is `None`, every future wait with
+    /// this name.
     pub(super) fn check_kind(
         &self,
         kind: SignalKind,
@@ -104,7 +105,7 @@ impl Run {
         })
     }
 
-    /// Whether the run has room for the signal; one that `is_kept` waits in it for its step.
+    /// Checks that the run has room for the signal. `is_kept` means that it will be buffered until a step waits for it.
     pub(super) fn check_size(
         &self,
         signal: &Signal,
@@ -122,7 +123,7 @@ impl Run {
         if let Some(error) = over {
             return Err(Rejected::TooLarge(error.message));
         }
-        // No expression could use it.
+        // No expression could use data that is nested this deeply.
         match depth(signal.data.as_str()) > limits::JSON_DEPTH {
             true => {
                 let most = limits::JSON_DEPTH;

@@ -1,4 +1,5 @@
-//! Answers that come before their question: whether it is clear which step they are for.
+//! Finds the step that an answer is for, including *early* answers, which arrive before their question is asked. A
+//! *place* (`LinkPlace`) is the name of a wait, optionally narrowed to one item of a loop.
 //!
 //! A step that has not begun may be one of many with its id, or not even in the run yet. So an early answer is
 //! kept under the id of its step, and only if no other step of the plan can take it.
@@ -53,13 +54,13 @@ impl Run {
         }
     }
 
-    /// The step with this address, unless its open question is from another time.
+    /// The step with this address. It is refused if the step's open question was asked at another time than `since`.
     pub(super) fn asking_since(
         &self,
         address: &Address,
         since: Timestamp,
     ) -> Result<StepIndex, Rejected> {
-        // The code of a workflow keeps no trace of a hold that has ended.
+        // A workflow's function keeps no trace of a hold that has ended, so compare the times.
         let has_moved_on = || {
             let state = self.find(address.as_str()).and_then(|step| self.step(step));
             state.is_some_and(|state| state.attempted_at >= since)
@@ -81,7 +82,7 @@ impl Run {
         }
     }
 
-    /// Where something is kept that no step has asked for yet.
+    /// The place under which a signal is buffered if no step has asked for it yet.
     pub(super) fn place_of(&self, to: &SignalTo) -> LinkPlace {
         match to {
             SignalTo::Name(name) => LinkPlace::anywhere(name.clone()),
@@ -98,7 +99,8 @@ impl Run {
         }
     }
 
-    /// The answer that a question of this place will take; of signals each counts.
+    /// The buffered answer that a question at this place will take. `None` for signals, since each of those counts
+    /// separately.
     pub(super) fn early_answer(&self, place: &LinkPlace) -> Option<Answer> {
         let answers = &self.plan.as_deref()?.answers;
         if !answers.questions.contains(&*place.name) {
@@ -117,7 +119,7 @@ impl Run {
         self.facts.signals.early(linked.unwrap_or(&place.name))
     }
 
-    /// The waits of the plan at this place that are yet to come, or all of them when each has had its turn.
+    /// The planned waits at this place that have not begun yet, or all of them if every one has begun.
     pub(in crate::run) fn planned_at(&self, place: &LinkPlace) -> Vec<&Step> {
         let mut addresses = self.planned_addresses(&place.name);
         addresses.retain(|address| place.overlaps(address));
@@ -141,7 +143,7 @@ impl Run {
             return self.open_at(&link.place);
         };
         let step = self.find(address.as_str()).filter(|step| {
-            // A link leads to nothing else.
+            // A link can only answer the waits at its own place.
             self.is_at(*step, &link.place) && self.has_asked(*step)
         });
         let Some(step) = step else {

@@ -1,6 +1,5 @@
-//! The waits of a run that somebody can end: for a signal, a person's yes or no, a person's answer. They are
-//! known without a look at the other steps, and by kind and number they are a part of what stores keep about
-//! each run.
+//! Lists and counts a run's open waits that somebody can end: those for a signal, an approval or an answer. The run
+//! indexes them, so no other steps are scanned. Stores keep their counts by kind for each run.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +10,7 @@ use crate::ids::StepIndex;
 use crate::run::Run;
 use crate::time::Timestamp;
 
-/// Open waits of one kind, of a run or of many. It is stored as it stands here, and cannot get new fields.
+/// The number of open waits of one kind, in one run or in many. It is stored in this form, and cannot get new fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpenWaits {
     /// What ends them; one of [`OpenWaits::KINDS`].
@@ -41,7 +40,7 @@ impl OpenWaits {
         }
     }
 
-    /// All of these together: one for each kind, in the order of [`Self::KINDS`].
+    /// Adds up counts: returns one total for each kind, in the order of [`Self::KINDS`].
     pub fn sum(all: impl IntoIterator<Item = Self>) -> Vec<Self> {
         let mut sums: Vec<Self> = Vec::new();
         for waits in all {
@@ -64,7 +63,7 @@ impl Run {
         self.facts.signals.counts()
     }
 
-    /// The steps with a wait that somebody can end and nobody has, in their order.
+    /// The steps whose wait can be answered and has no answer yet, in order.
     pub fn open_waits(&self) -> impl Iterator<Item = (StepIndex, WaitKind)> {
         let asking = self.facts.agenda.asking.iter();
         asking

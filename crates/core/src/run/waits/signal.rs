@@ -1,7 +1,7 @@
-//! Waits, and what ends them: a time, a signal, a person's answer.
+//! Decides how waits begin and end: by a time, a signal or a person's answer.
 //!
-//! What is sent is recorded first, and kept until a wait takes it. So a signal may come before its wait, and
-//! each ends one wait only.
+//! A signal is recorded first, and kept until a wait takes it. So it may arrive before its wait, and it ends only one
+//! wait. A *place* (`LinkPlace`) is the name of a wait, optionally narrowed to one item of a loop.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ use crate::tool::{ErrorKind, ToolError};
 pub(in crate::run) const WAITS_LISTED: usize = 100;
 
 impl Run {
-    /// A wait begins.
+    /// The event that begins a wait, with its question and deadline resolved.
     pub(in crate::run) fn begin_wait(
         &self,
         step: StepIndex,
@@ -77,8 +77,8 @@ impl Run {
         Ok(Event::StepWaiting { kind, text, until })
     }
 
-    /// The waits that may take what is sent: that of this step, the one that is open under the name, or else those
-    /// that are yet to come.
+    /// The waits that may take a signal sent to `to`: the wait of the addressed step, the one that is open under the
+    /// name, or else those that have not begun yet.
     pub fn asked(&self, to: &SignalTo) -> Vec<&Wait> {
         if let SignalTo::Link(link) = to
             && let Some((step, _)) = link.place.question()
@@ -111,7 +111,7 @@ impl Run {
         waits.collect()
     }
 
-    /// Records what was sent.
+    /// Folds a received signal.
     pub(in crate::run) fn receive(
         &mut self,
         name: &Arc<str>,
@@ -140,19 +140,19 @@ impl Run {
         }
     }
 
-    /// The wait of a step has ended, by what was sent for it if anything was.
+    /// Consumes the signal that ended a step's wait, if a signal ended it.
     pub(in crate::run) fn take_signal(&mut self, step: StepIndex) {
         let Some(name) = self.kept_for(step) else {
             return;
         };
-        // Others may have waited for the same signal, and nobody for an answer to this step.
+        // Other steps may have waited for the same signal, unless it was addressed to this step.
         let wait = self.planned_wait(step);
         if self.facts.signals.take(step, &name, wait) {
             self.note_waits(&name);
         }
     }
 
-    /// Looks again at the waits that this name can end.
+    /// Marks the waits that a signal with this name can end, so that the machine looks at them again.
     pub(super) fn note_waits(&mut self, name: &str) {
         let place = LinkPlace::read(name).unwrap_or_else(|| LinkPlace::anywhere(name));
         for step in self.waits_at(&place) {
@@ -160,13 +160,13 @@ impl Run {
         }
     }
 
-    /// The steps that wait and that what is sent to this place can end, in their order.
+    /// The waiting steps that a signal sent to this place can end, in order.
     pub(in crate::run) fn waits_at(&self, place: &LinkPlace) -> Vec<StepIndex> {
         let asking = self.facts.agenda.asking.keys().copied();
         asking.filter(|step| self.is_at(*step, place)).collect()
     }
 
-    /// Ends a wait for which something was sent, or passes over that.
+    /// Ends a wait with the signal that is there for it, or skips the signal if it does not fit the wait's schema.
     pub(in crate::run) fn answered(
         &self,
         cx: &mut Context<'_>,
@@ -214,7 +214,7 @@ impl Run {
         }
     }
 
-    /// The time of a wait is over.
+    /// Ends a wait whose deadline has passed.
     pub(in crate::run) fn end_wait(
         &self,
         cx: &mut Context<'_>,
@@ -224,7 +224,7 @@ impl Run {
         state: &StepState,
     ) {
         if self.signal_for(step).is_some() {
-            // It came in time, to a run without a slot.
+            // The signal arrived in time, but the run had no slot to act on it.
             return self.answered(cx, step, wait, state);
         }
         let until = state.until.unwrap_or(state.attempted_at);
@@ -248,7 +248,7 @@ impl Run {
         });
     }
 
-    /// Something was sent to a run that accepts signals.
+    /// Decides on an incoming signal, in a phase in which the run accepts signals.
     pub(super) fn signal(&self, cx: &mut Context<'_>, signal: Signal) -> Result<(), Rejected> {
         let sent = signal.sender.message.as_ref();
         if (signal.key).is_some_and(|key| self.facts.signals.is_known(key))
@@ -264,7 +264,7 @@ impl Run {
             None => self.early_answer(&place),
         };
         if let Some(answer) = answer {
-            // Another message with the same words is no repeat, and would be lost.
+            // A different chat message with the same text is not a repeated request. Accepting it here would lose it.
             if sent.is_none() && answer.is(&signal.data) {
                 return Ok(());
             }
@@ -278,7 +278,7 @@ impl Run {
         let definition = step.and_then(|step| self.definition(step));
         let name = match definition.and_then(Step::answers_to) {
             Some(name) => name.into(),
-            // Through a link it is kept for the waits of its item.
+            // A signal that came through a link is kept for the waits of that link's loop item.
             None => place.to_string().into(),
         };
         let event = Event::SignalReceived {
@@ -298,7 +298,7 @@ impl Run {
         Ok(())
     }
 
-    /// The step that something is sent to; `None` if it is kept for a wait of its name.
+    /// The step that a signal is for; `None` if the signal is to be kept for a wait with its name.
     fn receiver(&self, signal: &Signal) -> Result<Option<StepIndex>, Rejected> {
         let Some(plan) = self.plan.as_deref() else {
             return Err(Rejected::NoSuchWait {

@@ -1,4 +1,5 @@
-//! What people and services have sent to a run: it is kept until a wait takes it, and each ends one wait.
+//! The buffer of signals and answers that people and services have sent to a run. Each is kept until a wait takes it,
+//! and ends one wait.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
@@ -13,10 +14,11 @@ use crate::payload::PayloadHash;
 use crate::run::state::storage::Unused;
 use crate::time::Timestamp;
 
-/// A wait in the plan, by its list and its place there. All of its items, turns and calls have one schema.
+/// Identifies a wait in the plan by its list of steps and its position there. All its instances in items, turns and
+/// calls have the same schema.
 pub(in crate::run) type PlannedWait = (BodyIndex, u32);
 
-/// Something that was sent.
+/// A signal or an answer that the run received.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct Given {
     pub(in crate::run) data: Json,
@@ -25,9 +27,11 @@ pub(in crate::run) struct Given {
     pub(in crate::run) at: Timestamp,
     /// The event that brought it.
     pub(in crate::run) seq: Seq,
-    /// Whether a run with a workflow has taken it as a signal, which a question that is added later must not take.
+    /// Whether a run with a workflow received it as a plain signal. A question that is added later must then not take
+    /// it.
     pub(in crate::run) is_mere_signal: bool,
-    /// The waits that have passed over it. Each looks at it once, however often it begins.
+    /// The waits that skipped it because it did not fit their schema. Each checks it once, however often the wait
+    /// begins.
     pub(in crate::run) unfit_for: Vec<PlannedWait>,
 }
 
@@ -76,13 +80,14 @@ impl From<&Given> for Answer {
 pub(in crate::run) struct Signals {
     /// The signals that no wait has taken, by name, oldest first.
     kept: BTreeMap<Arc<str>, VecDeque<Given>>,
-    /// Answers to one certain wait.
+    /// The answers that were addressed to one specific step.
     direct: BTreeMap<StepIndex, Given>,
     /// The answers that ended a wait.
     answers: BTreeMap<StepIndex, Answer>,
     /// Keys of the requests, so that a repeated one counts once.
     keys: BTreeSet<u128>,
-    /// Who was asked by each step, or in its child run, where that was not left to every operator.
+    /// The approvers that each step asked, itself or in its child run. Steps that any operator may approve have no
+    /// entry.
     pub(in crate::run) approvers: BTreeMap<StepIndex, Arc<Approvers>>,
 }
 
@@ -100,12 +105,12 @@ impl Unused for Signals {
 }
 
 impl Signals {
-    /// How many are kept.
+    /// How many signals are kept.
     pub(in crate::run) fn count(&self) -> usize {
         self.kept.values().map(VecDeque::len).sum()
     }
 
-    /// How many are kept under each name.
+    /// How many signals are kept under each name.
     pub(in crate::run) fn counts(&self) -> BTreeMap<&str, usize> {
         self.kept
             .iter()
@@ -113,13 +118,13 @@ impl Signals {
             .collect()
     }
 
-    /// The oldest one that is kept under this name, and that this wait has not passed over.
+    /// The oldest signal that is kept under this name, and that this wait has not skipped.
     pub(in crate::run) fn oldest(&self, name: &str, wait: PlannedWait) -> Option<&Given> {
         let mut kept = self.kept.get(name)?.iter();
         kept.find(|given| !given.unfit_for.contains(&wait))
     }
 
-    /// A wait passes over the one that this event has brought. Returns the name under which it is kept.
+    /// Marks the signal from the event `signal` as skipped by a wait. Returns the name under which it is kept.
     pub(in crate::run) fn pass(&mut self, signal: Seq, wait: PlannedWait) -> Option<Arc<str>> {
         self.kept.iter_mut().find_map(|(name, kept)| {
             let given = kept.iter_mut().find(|given| given.seq == signal)?;
@@ -133,8 +138,8 @@ impl Signals {
         self.kept.get(name)?.front().map(Answer::from)
     }
 
-    /// The names under which signals of this name are kept that came through the links of single items, such
-    /// as `paid@page.3`.
+    /// The keys of the kept signals with this name that came through the link of a single loop item, such as
+    /// `paid@page.3`.
     pub(in crate::run) fn kept_in_items(&self, name: &str) -> Vec<&Arc<str>> {
         if self.kept.is_empty() {
             return Vec::new();
@@ -150,8 +155,8 @@ impl Signals {
         self.keys.contains(&key)
     }
 
-    /// The answer that ended the wait of this step, or is about to: a run without a slot records it, and
-    /// nothing follows yet.
+    /// The answer that ended the wait of this step, or is about to. A run without a slot records an answer before it
+    /// can act on it.
     pub(in crate::run) fn answer(&self, step: StepIndex) -> Option<Answer> {
         let direct = self.direct.get(&step).map(Answer::from);
         direct.or_else(|| self.answers.get(&step).cloned())
@@ -193,8 +198,8 @@ impl Signals {
         self.direct.get(&step).or_else(|| self.oldest(name, wait))
     }
 
-    /// The wait of this step has ended by what was there for it, if anything was. Whether that was a signal which
-    /// could have ended other waits as well.
+    /// Consumes the signal that ended this step's wait, if there is one. Returns whether that signal could have ended
+    /// other waits as well.
     pub(in crate::run) fn take(&mut self, step: StepIndex, name: &str, wait: PlannedWait) -> bool {
         let direct = self.direct.remove(&step);
         let was_sent_to_it = direct.is_some();

@@ -1,5 +1,5 @@
-//! Signals that a wait cannot take. Nobody could check one that came before its wait was known, so the wait does that
-//! itself, and leaves it to a later one.
+//! Handles signals whose data does not fit the schema of their wait. A signal that arrived before its wait was known
+//! could not be validated then. So the wait validates it, and leaves an unfit signal for a later wait.
 
 use super::signals::Given;
 use crate::event::Event;
@@ -10,7 +10,7 @@ use crate::run::machine::context::Context;
 use crate::warning::WarningKind;
 
 impl Run {
-    /// Passes over what is next for a wait, if that does not fit its schema. Returns whether it did.
+    /// Skips the next signal of a wait, with a warning, if it does not fit the schema. Returns whether it was skipped.
     pub(super) fn pass_unfit(
         &self,
         cx: &mut Context<'_>,
@@ -37,7 +37,7 @@ impl Run {
         true
     }
 
-    /// The first finding about the data. What was sent to this very step was checked when it came.
+    /// The first schema violation in the data. A signal that was addressed to this step was validated when it arrived.
     fn misfit(&self, step: StepIndex, wait: &Wait, given: &Given) -> Option<(String, String)> {
         let is_kept = self.facts.signals.sent_to(step).is_none();
         let schema = wait.schema.as_ref().filter(|_| is_kept)?;

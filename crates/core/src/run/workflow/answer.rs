@@ -1,4 +1,6 @@
-//! The answers to the entries of a turn, and the news for the other functions. Both look only at what has changed.
+//! Builds the node's replies to workflow functions at the end of a turn. A function that sent an *entry* (a message
+//! with its calls and results) gets an *answer* with the changes to its record of calls. Any other running function
+//! whose record changed is listed as having *news*. Both look only at what changed.
 
 use serde_json::json;
 
@@ -10,7 +12,7 @@ use crate::run::{Hold, Run, StepStatus, WaitReason};
 use crate::tool::ErrorKind;
 use crate::workflow::{Answer, AnswerStatus, Item, ItemError, LocalStart, OverReason, ValueId};
 
-/// About what an item takes in an answer beside its value or error, in bytes.
+/// The approximate size of an item in an answer, without its value or error, in bytes.
 const ITEM_BYTES: usize = 200;
 
 impl Run {
@@ -45,7 +47,7 @@ impl Run {
         })
     }
 
-    /// A run that was loaded cannot know what its functions have read.
+    /// Marks every record as changed, because a run that was just loaded cannot know what its functions have read.
     pub(in crate::run) fn raise_all_news(&mut self) {
         self.live
             .functions
@@ -53,7 +55,7 @@ impl Run {
             .extend(self.facts.workflows.all.keys());
     }
 
-    /// Ends a turn.
+    /// Answers the entries of this turn, and lists the other functions that have news.
     pub(in crate::run) fn answer_functions(&mut self, cx: &mut Context<'_>) {
         let functions = &mut self.live.functions;
         if functions.changed.is_empty() && functions.unanswered.is_empty() {
@@ -173,12 +175,13 @@ impl Run {
         let detail = self.error_detail(answering);
         let changes = result.changes.as_ref().filter(|_| !is_hidden);
         Some(Item {
-            // A replay has no guard, but wants to hear of every call that is unreached.
+            // A replay has no guard, but the SDK must still report every call that the function did not reach.
             guarded: self.is_replay()
                 || self.is_guarded(step, call)
-                // Also one that does not stand: it may do so again without a change, and a new one may take its place.
+                // This includes a question that blocks no calls now: it may do so again without a change, and a new
+                // question may replace it.
                 || self.guarded_question(step).is_some()
-                // A question may have been about its result.
+                // A question may have been about this call's result.
                 || ended.is_some() && !record.subjects.questions.is_empty()
                 || record.parents.contains(&id),
             id,
@@ -209,7 +212,7 @@ impl Run {
         })
     }
 
-    /// The value that tells the body of a local call its approval, and how often its reference has changed.
+    /// An item that tells a starting local call about its approval, and how often its reference has changed.
     fn terms_of_start(&self, step: StepIndex) -> Option<Item> {
         let terms = match (self.repeats(step), self.approval(step)) {
             (0, None) => return None,
@@ -224,7 +227,8 @@ impl Run {
         })
     }
 
-    /// The input that a person has approved, or that an earlier attempt has had. A call's id does not cover defaults.
+    /// An item with the input that a person approved, or that an earlier attempt used. It is needed because a call's id
+    /// does not cover default arguments.
     fn input_of_start(&self, step: StepIndex) -> Option<Item> {
         let is_bound = self.is_call_approved(step)
             || self.last_attempt(step).0 > 1 && self.reconcile(step).is_some();

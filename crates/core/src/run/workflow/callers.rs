@@ -1,5 +1,6 @@
-//! A run is one program. The input of a workflow means what its caller's code meant, so another version of that program
-//! runs it only after it has made the call itself.
+//! Keeps an inner workflow and its caller on the same code version during a deployment. A workflow's input means what
+//! the caller's code meant by it. So another version of the same program may run the inner workflow only after that
+//! version has made the call itself, which *renews* the call.
 //!
 //! ```text
 //!   inner workflow                              its caller, in this run or in the parent
@@ -26,7 +27,8 @@ use crate::workflow::{Call, Caller, IfChanged, ServedVersion, Version};
 const OF_CHILD: StepIndex = StepIndex(0);
 
 impl Run {
-    /// Learns whether the code that is about to begin a function `has` the workflow of its caller too.
+    /// Notes whether the code that is about to run a function also serves the workflow that called it. `has` tells
+    /// whether that code serves a workflow.
     pub fn meet_code(&mut self, code: StepIndex, has: impl FnOnce(&ToolName) -> bool) {
         let workflow = self.step(code).and_then(|_| self.parent_of(code));
         let caller = workflow.and_then(|workflow| self.caller_of(workflow));
@@ -40,7 +42,8 @@ impl Run {
         self.awaited_version(OF_CHILD).is_some()
     }
 
-    /// The version with which the parent of this child run has made its call again, if the order has that news.
+    /// The version with which the parent of this child run made its call again, if the order is the first to report
+    /// that.
     #[doc(hidden)]
     pub fn renewed_call(&self, order: &ChildOrder) -> Option<Arc<[ServedVersion]>> {
         let caller = Caller::unpack(&order.new.as_ref()?.plan).filter(|it| self.is_news(it))?;
@@ -60,7 +63,7 @@ impl Run {
         order.may_have_run.then_some(Report::AwaitsCaller(wait))
     }
 
-    /// Lets a function run again whose child waits for its call.
+    /// Runs a function again because its child run waits for the call to be renewed.
     pub(in crate::run) fn follow_awaiting(
         &self,
         cx: &mut Context<'_>,
@@ -74,7 +77,7 @@ impl Run {
         }
     }
 
-    /// Lets a child go on whose parent has made its call again.
+    /// Resumes this child run after its parent made the call again.
     pub(super) fn follow_parent(&self, cx: &mut Context<'_>, caller: &Caller) {
         if self.is_news(caller) {
             cx.decision.events.extend(self.release_awaiting(OF_CHILD));
@@ -120,7 +123,7 @@ impl Run {
         self.wake_up(workflow)
     }
 
-    /// Lets the function that has made a call run again, on this version.
+    /// Runs the function that made `call` again, on this version, so that it can renew the call.
     fn ask_for_call(&self, cx: &mut Context<'_>, call: StepIndex, version: Version) {
         let made = self
             .record_around(call)
@@ -137,7 +140,8 @@ impl Run {
 }
 
 impl Deciding<'_, '_> {
-    /// Ends an attempt at its first entry, if its version has to make the call of the workflow first.
+    /// Ends an attempt at its first entry if the attempt's code version first has to make the call of this workflow
+    /// itself.
     pub(super) fn check_caller(&mut self) -> Result<(), Dropped> {
         let has_caller = (self.run.live.functions.with_caller).remove(&self.reply.code);
         let (run, record) = (&*self.run, self.record()?);
@@ -147,7 +151,7 @@ impl Deciding<'_, '_> {
         };
         let worked = versions.worked.as_ref();
         let has_worked = worked.is_some_and(|(by, under)| by == own && *under == caller.version);
-        // The caller has run again for this version, and the call has stayed that of the old one.
+        // The caller ran again for this version, but the call still belongs to the old version.
         let has_stayed = versions.kept_back.as_ref().is_some_and(|(kept, then)| {
             kept == own && then.version == caller.version && then.renewed != caller.renewed
         });
@@ -172,7 +176,8 @@ impl Deciding<'_, '_> {
         self.interrupt(false)
     }
 
-    /// Notes that the function has made an open call again, or lets it move to the version that the call waits for.
+    /// Records that the function made an open call again. If the call waits for another version, interrupts the attempt
+    /// instead, so that the function moves there.
     pub(super) fn renew(&mut self, call: StepIndex, sent: &Call) -> Result<(), Dropped> {
         let versions = &self.record()?.versions;
         let moves = (versions.wish.shared).is_some() && versions.wish.shared != versions.latest;

@@ -1,4 +1,6 @@
-//! The calls of an entry: new ones come into the record, dormant ones begin again, and local ones start.
+//! Decides the calls in an *entry*, the message that a workflow's function sends to the node. New calls are added to
+//! the record, each with a *form* (a one-step plan with its action and options). *Dormant* calls, which were withdrawn
+//! or reset by a retry, begin again. *Local* calls, which run in the function's own process, are started.
 //!
 //! ```text
 //!   new ───────> form_added, if needed ──> call_added ─┬─ invalid ──> step_failed
@@ -80,7 +82,7 @@ impl Deciding<'_, '_> {
         self.run.part_of(self.reply.code).is_stopped
     }
 
-    /// Holds the function for a person, or only says that the guard would.
+    /// Holds the function for a person's decision. For a tentative entry, it only reports that the guard would do so.
     pub(super) fn hold(
         &mut self,
         mut divergence: Divergence,
@@ -114,7 +116,7 @@ impl Deciding<'_, '_> {
             }
             Some((_, call)) if call.stage == Stage::Dormant => self.add(&mut request)?,
             None if !record.ids.contains_key(&request.id) => self.add(&mut request)?,
-            // The entry has it twice.
+            // The entry contains this call twice.
             Some(_) | None => return Ok(()),
         };
         if request.guard == Guard::AtMostOnce || self.run.asks_own_model(step) {
@@ -142,16 +144,16 @@ impl Deciding<'_, '_> {
         }
     }
 
-    /// Whether a stale call may keep its result. If it does not, it asks on its recorded terms when it starts.
+    /// Whether a completed call that a retry reconsiders may keep its result. If it does not, it asks for approval on
+    /// its recorded terms when it starts.
     fn may_be_kept(&self, step: StepIndex) -> bool {
         self.run.facts.undos.earlier.contains_key(&step)
             && self.run.approval_terms(step).is_some()
             && self.run.definition(step).is_some_and(Step::is_call)
     }
 
-    /// Whether a dormant call continues as the step that it is. One that has had an attempt must, for the sake of its
-    /// idempotency key. Any other gives way to a new step if the function has other options for it by now, or if it
-    /// takes the place of another question.
+    /// Whether a dormant call reuses its existing step. A call that had an attempt must, to keep its idempotency key.
+    /// Any other call gets a new step if the function now gives it other options, or if it replaces another question.
     fn continues(&self, step: StepIndex, request: &Request) -> bool {
         let form = self
             .run
@@ -173,7 +175,7 @@ impl Deciding<'_, '_> {
             || self.run.recorded_call(step).is_some_and(is_same)
     }
 
-    /// Adds a call to the record. One that passes a limit of the run fails the workflow.
+    /// Adds a call to the record. A call that exceeds a limit of the run fails the workflow.
     fn add(&mut self, request: &mut Request) -> Result<StepIndex, Dropped> {
         let mut words = request.word();
         if let Some(id) = &request.parent {
@@ -222,7 +224,7 @@ impl Deciding<'_, '_> {
         Ok(step)
     }
 
-    /// `words` is the address of the call in its workflow, without its number.
+    /// Checks a new call against the run's limits. `words` is the call's address in its workflow, without its number.
     fn check_limits(&self, request: &Request, words: &str) -> Result<(), ToolError> {
         let (run, most) = (&*self.run, limits::WORKFLOW_LEVELS);
         let workflows = || {
@@ -277,7 +279,7 @@ impl Deciding<'_, '_> {
             }
             (Err(problem), _) => request.refuse(ToolError::invalid_input(problem)),
         }
-        // The form is known by now, or it is that of a refused call, which is valid.
+        // The recursion ends: the form is known by now, or it is the form of a refused call, which is always valid.
         self.form(request)
     }
 

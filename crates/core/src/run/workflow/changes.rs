@@ -1,4 +1,5 @@
-//! What a local call has changed in its arguments. The run stores that beside the result, and reads only the paths.
+//! Records how a local call (a step that runs in the function's process) mutated its arguments, so that a replay has
+//! those changes too. The run stores them beside the result, and reads only their paths.
 
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ struct Change {
     path: String,
 }
 
-/// The first different paths in a list of changes.
+/// The distinct paths in a list of changes, up to `SHOWN_CHANGES` of them.
 fn read_paths(changes: &Json) -> Result<Vec<Arc<str>>, String> {
     check_depth("list", changes)?;
     let list: Vec<Change> = serde_json::from_str(changes.as_str()).map_err(
@@ -35,8 +36,8 @@ fn read_paths(changes: &Json) -> Result<Vec<Arc<str>>, String> {
 }
 
 impl Run {
-    /// The facts for the changes in the result that a call has just got. They follow the result, which so has the first
-    /// claim on the run's room: the call has had its effect, and must not fail for its changes.
+    /// The facts that record the changes reported with a call's result. They come after the result, so that the result
+    /// gets the run's remaining room first: the call has had its effect, and must not fail because of its changes.
     pub(super) fn record_changes(
         &self,
         step: StepIndex,

@@ -1,5 +1,6 @@
-//! The function of a worker as the driver of a dynamic step. It has one turn, whose own step runs the function. Its
-//! calls do not come from here, but with its entries.
+//! Plugs workflows into the machine as dynamic steps, whose inner steps a *driver* adds at run time. This driver adds a
+//! single step, which runs the function in a worker. The function's calls are not added here, but when its messages
+//! (*entries*) arrive.
 
 use serde_json::Value;
 
@@ -71,12 +72,12 @@ impl Drive for WorkflowDriver {
         true
     }
 
-    /// The form of each call has its own.
+    /// A workflow sets no delivery guarantee, since each call has its own.
     fn delivery(&self, _: &Run, _: StepIndex) -> Option<Delivery> {
         None
     }
 
-    /// A fork never keeps the function. It takes the record over instead.
+    /// A fork never keeps the function's step. It copies the record of calls instead.
     fn fork_terms(&self, _: &Run, _: StepIndex, _: &str) -> Option<Value> {
         None
     }
@@ -91,8 +92,9 @@ impl Drive for WorkflowDriver {
 }
 
 impl Run {
-    /// The record of the budget that a workflow declares, for a step of a plan that sets none. The forms of calls have
-    /// it already, and so has a plan that only stands for this workflow: there a request may have changed it.
+    /// The fact that sets the budget which a workflow declares, if the plan's step sets none. It is not needed for a
+    /// function's call, whose form has the budget already. Nor is it for a plan that only wraps this workflow, where
+    /// the request may have changed the budget.
     pub(in crate::run) fn declared_budget(&self, step: StepIndex, limits: &Limits) -> Option<Fact> {
         let (plan, name) = (self.plan.as_deref()?, self.tool(step)?.as_str());
         let is_alone = plan.root.steps.len() == 1 && plan.name.as_deref() == Some(name);

@@ -1,5 +1,7 @@
-//! Decides an entry. Each of its parts is applied before the next is decided, so that a call can follow the result that
-//! it depends on. None of these decisions reads a payload, so an entry is never repeated for want of one.
+//! Decides an *entry*: a message from a workflow's function with its results, values, cancels and new calls, and
+//! perhaps its suspension or end. Each part is applied before the next is decided, so that a call can depend on a
+//! result in the same entry. None of these decisions reads a payload, so an entry never has to be repeated after a
+//! load.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -23,7 +25,7 @@ use crate::workflow::{
     AnswerStatus, Call, CallResult, End, Entry, EntryInput, RaisedError, RecordedValue, ValueId,
 };
 
-/// An entry while it is decided.
+/// The context for deciding one entry.
 pub(super) struct Deciding<'t, 'l> {
     pub(super) run: &'t mut Run,
     pub(super) workflow: StepIndex,
@@ -31,7 +33,7 @@ pub(super) struct Deciding<'t, 'l> {
     pub(super) cx: &'t mut Context<'l>,
 }
 
-/// The rest of the entry is dropped; its status or the state of the function says why.
+/// Signals that the rest of the entry is dropped. The status of the answer or the state of the function says why.
 pub(super) struct Dropped;
 
 impl Run {
@@ -41,7 +43,7 @@ impl Run {
             return self.rehearse_entry(cx, input);
         }
         let (code, attempt) = (input.step, input.attempt);
-        // It has read events that a rewind has lost, and would wait for calls that the run does not have.
+        // The function read events that were lost in a rewind, and would wait for calls that the run does not have.
         let is_ahead = self
             .silent_since_rewind(code)
             .is_some_and(|first| input.entry.after >= first);
@@ -73,7 +75,7 @@ impl Run {
                 reply,
                 cx,
             };
-            // What is dropped is no failure of the turn.
+            // Dropping the rest of an entry does not fail the turn.
             _ = deciding.decide(input);
             reply = deciding.reply;
         }
@@ -82,7 +84,8 @@ impl Run {
         self.live.functions.unanswered.push(reply);
     }
 
-    /// How an entry compares with the latest one of its function so far.
+    /// Compares an entry's attempt and number with the highest that its function has sent, and remembers the higher
+    /// one.
     fn count_entry(&mut self, input: &EntryInput) -> Ordering {
         let highest = self.live.functions.entries.entry(input.step).or_default();
         let own = (input.attempt, input.entry.n);
@@ -164,7 +167,7 @@ impl<'l> Deciding<'_, 'l> {
         }
     }
 
-    /// Records which worker has the attempt, unless the journal has that lease and no rewind has come since.
+    /// Records which worker runs the attempt, unless the journal has that lease and there was no rewind since.
     fn record_worker(&mut self, input: &EntryInput) -> Result<(), Dropped> {
         let code = input.step;
         let is_first_since_rewind = self.run.silent_since_rewind(code).is_some();
@@ -310,7 +313,7 @@ impl<'l> Deciding<'_, 'l> {
         )
     }
 
-    /// Notes that nothing awaits a call which cannot be withdrawn any more.
+    /// Notes that the function no longer awaits a call that is too late to withdraw.
     fn give_up(&mut self, id: &str) -> Result<(), Dropped> {
         let found = self.record()?.find(id).map(|(step, _)| step);
         let Some(step) = found.filter(|step| !self.run.is_wait(*step)) else {
@@ -331,8 +334,8 @@ impl<'l> Deciding<'_, 'l> {
         (is_open && may_end(self.run, step)).then_some(step)
     }
 
-    /// Ends the local calls of a stopped workflow that wait for a call which will not be made. One that is at most once
-    /// keeps its chance to finish until it asks for such a call.
+    /// Ends the local calls of a stopped workflow that wait for a nested call which will never be made. An at-most-once
+    /// call keeps its chance to finish until it asks for such a call.
     fn end_stranded(&mut self, entry: &Entry) -> Result<(), Dropped> {
         let (run, record) = (&*self.run, self.record()?);
         let is_refused = |call: &&Call| {
@@ -357,8 +360,8 @@ impl<'l> Deciding<'_, 'l> {
         inside_out.try_for_each(|step| self.report(step, Outcome::Released))
     }
 
-    /// Whether the function is at work with a model, which its SDK cannot see of a child process. The end of such a call
-    /// would not wake it.
+    /// Whether the function has proxied model requests in progress. Its SDK cannot see those of a child process, and
+    /// the end of such a call would not wake a suspended function.
     fn has_requests(&self, entry: &Entry) -> bool {
         let proxy = self.run.proxy(self.workflow).filter(|_| !self.is_stopped());
         proxy.is_some_and(|proxy| proxy.running > 0 || proxy.changed > entry.after)
@@ -370,7 +373,7 @@ impl<'l> Deciding<'_, 'l> {
                 .contains_key(&self.reply.code)
     }
 
-    /// Nobody is asked for what the function does not wait for any more.
+    /// Suspends the function. First it withdraws the questions and waits that the function no longer reaches.
     fn suspend(&mut self, entry: &Entry) -> Result<(), Dropped> {
         self.review(entry, false)?;
         self.serving().warn_of_unused(&None);
@@ -387,7 +390,8 @@ impl<'l> Deciding<'_, 'l> {
         };
         let mut ignored =
             BTreeSet::from_iter(entry.unreached.iter().filter(is_idle_local).cloned());
-        // The suspension cuts these off, and they would only wait again.
+        // The suspension interrupts the local calls around open calls. Starting them again would only make them wait
+        // again.
         let open = record
             .calls
             .iter()
@@ -422,7 +426,7 @@ impl<'l> Deciding<'_, 'l> {
         let is_tried_again = error
             .as_ref()
             .is_some_and(|error| self.run.is_tried_again(code, error));
-        // Whoever gets its output or its state may act on it.
+        // Whoever gets the function's output or state may act on it, so returning can count as an effect.
         let is_alone = self
             .run
             .plan

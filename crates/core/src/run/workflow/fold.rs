@@ -1,4 +1,5 @@
-//! The fold of a workflow. The machine calls it for the events of workflows, and after each move of a step inside of one.
+//! Applies events to a workflow's *record*, the calls and values that its function has produced so far. The machine
+//! calls this code for the events of workflows, and after each state change of a step inside one.
 
 mod callers;
 mod code;

@@ -1,4 +1,5 @@
-//! Writes the form of a call: a plan of one step with its action and options. Equal calls must get the same text.
+//! Builds the *form* of a function's call: a plan of one step with the call's action and options, which lets the
+//! machine treat the call like any planned step. Equal calls must get the same text, since they share a form.
 
 use std::sync::LazyLock;
 
@@ -19,7 +20,7 @@ const REPEATABLE: &str =
 const AT_MOST_ONCE: &str =
     r#"{"steps":[{"id":"step","tool":":local","on_error":"continue","delivery":"at_most_once"}]}"#;
 
-/// One of those three, compiled. Each run that makes such a call would otherwise compile it again.
+/// The cached compiled plan, if `form` is one of the three common forms. Otherwise each run would compile them again.
 pub(super) fn precompiled(form: &Json) -> Option<Plan> {
     static COMPILED: LazyLock<[Option<Plan>; 3]> = LazyLock::new(|| {
         [REPEATABLE, AT_MOST_ONCE, PURE].map(|text| Plan::load(&Json::from_trusted(text)).ok())
@@ -28,7 +29,7 @@ pub(super) fn precompiled(form: &Json) -> Option<Plan> {
     plans.find(|plan| plan.source == *form).cloned()
 }
 
-/// Any text as a valid id of a step.
+/// Converts any text into a valid step id.
 pub(super) fn word(text: &str) -> String {
     let mut word = String::with_capacity(text.len() + 1);
     if !text.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_') {
@@ -45,7 +46,7 @@ pub(super) fn word(text: &str) -> String {
     word
 }
 
-/// Reads a local call. It leaves `step` empty if it has one of the common forms.
+/// Sets the kind and the guard of a local call from its options. `step` stays empty if the call has a common form.
 pub(super) fn local(options: &Options, request: &mut Request, step: &mut Map<String, Value>) {
     let is_once = match &options.delivery {
         Some(delivery) => delivery == "at_most_once",
@@ -86,7 +87,7 @@ pub(super) fn form(
     plans: Option<&Json>,
 ) -> Json {
     if request.kind == CallKind::Step && request.guard == Guard::AtMostOnce {
-        // As for a tool that is declared like this, it has no effect.
+        // `retry` has no effect on an at-most-once step, just as for a tool that is declared that way.
         options.retry = None;
     }
     let has_own_timeout = options.timeout.is_some();

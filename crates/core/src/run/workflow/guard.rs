@@ -1,7 +1,9 @@
-//! The guard. Calls are matched by their content, so a call whose input has changed looks like a new one, and would have
-//! its effect a second time. The guard holds it while a recorded call that it may stand for is unreached.
+//! The guard keeps a changed workflow function from repeating an effect. Calls are matched to the record by their
+//! content, so a call whose input changed looks new, and would have its effect a second time. The guard *holds* such a
+//! call, which stops the function until a person decides. It does so while a recorded call that the new one may stand
+//! for is *unreached*, meaning that this attempt has not made it.
 //!
-//! It also holds a new call while the function has not met something that the call may depend on: an approval or a
+//! It also holds a new call while the function has skipped something that the call may depend on: an approval or a
 //! question ([`questions`]), or what its SDK reports as missed.
 
 mod forks;
@@ -22,10 +24,10 @@ use crate::tool::ToolError;
 use crate::warning::shortened;
 use crate::workflow::{Entry, IfChanged, Missed};
 
-/// The local call that an unreached one belongs to in this attempt; `None` for the function itself.
+/// The nearest reached local call around an unreached call; `None` for the function itself.
 type Scope = Option<StepIndex>;
 
-/// An unreached call behind its scope, target and label.
+/// The sort key of an unreached call: its scope, target, label and step.
 type Place<'r> = (Scope, &'r str, Option<&'r str>, StepIndex);
 
 /// The unreached calls that are guarded, in the orders in which new calls look for them.
@@ -90,7 +92,7 @@ impl Run {
         let has_started = self.last_attempt(step).0 > 0;
         match state.stage {
             _ if guard == Guard::Ignored => false,
-            // A fork exists to do some things differently.
+            // A fork exists to do some things differently, so of its kept calls only at-most-once ones are guarded.
             Stage::Ended if state.is_kept => guard == Guard::AtMostOnce,
             Stage::Ended => has_started,
             Stage::Open => true,
@@ -100,8 +102,8 @@ impl Run {
         }
     }
 
-    /// Whether only its own key, or of a workflow its own record, keeps the repeat of a dormant call from having an effect.
-    /// Earlier releases have let a changed call pass it, and then it is too late.
+    /// Whether a dormant call is safe to repeat only as the same call, because that reuses its idempotency key or, for
+    /// a workflow, its record. False if a changed call has already passed it, which earlier releases allowed.
     fn awaits_repeat(&self, step: StepIndex, state: &CallState, guard: Guard) -> bool {
         let site = |step| {
             self.recorded_call(step)
@@ -145,8 +147,8 @@ impl Run {
         callers.map(Some).chain([None]).collect()
     }
 
-    /// Why the calls of an entry must be held, if they must. `requests` has those that are new or dormant, and gets to
-    /// know which recorded calls they stand for.
+    /// The reason to hold the calls of an entry, if there is one. `requests` has the new and dormant calls, and is
+    /// updated with the recorded calls that they replace.
     pub(super) fn guard(
         &self,
         workflow: StepIndex,
@@ -165,7 +167,8 @@ impl Run {
         let all = requests.iter_mut().flatten();
         let for_question = self.guard_questions(record, &entry.unreached, all);
         let new = requests.iter_mut().flatten();
-        // A recorded call comes first, since `keep` avoids the new one. After `repeat`, the question holds that.
+        // A hold for a recorded call comes first, since `keep` avoids the new call. After `repeat`, the question still
+        // holds it.
         self.guard_calls(
             workflow,
             &entry.unreached,
@@ -175,8 +178,8 @@ impl Run {
         .or_else(|| self.guard_fork(workflow, requests))
     }
 
-    /// Why the first of these new calls must be held for a recorded one, if one must. It notes in a call with
-    /// `if_changed: repeat` which recorded one it stands for.
+    /// The reason to hold the first of these new calls that conflicts with a recorded one, if any does. A call with
+    /// `if_changed: repeat` is instead updated with the recorded call that it replaces.
     fn guard_calls<'c>(
         &self,
         workflow: StepIndex,
@@ -314,8 +317,8 @@ impl Run {
         new_code.map_or_else(declared, |new| new.strict)
     }
 
-    /// Why a function must be held that returns, or raises this error. An error before the end of the record comes from
-    /// code that had passed, so it is more likely that of a deployment than one of the workflow.
+    /// The reason to hold a function that returns, or raises `error`, without reaching some recorded calls. An error
+    /// before the end of the record comes from code that once worked, so a deployment is its more likely cause.
     pub(super) fn guard_end(
         &self,
         record: &Workflow,
@@ -380,7 +383,7 @@ impl Run {
     pub(super) fn unmatched(&self, record: &Workflow, unreached: &[Arc<str>]) -> Vec<Address> {
         let calls = unreached.iter().filter_map(|id| record.find(id));
         let calls = calls.filter(|(step, state)| {
-            // One that is only approved will not start any more.
+            // A call that was approved but never started will not start now.
             let is_unstarted = matches!(state.stage, Stage::Ready | Stage::Blocked)
                 && self.last_attempt(*step).0 == 0;
             !state.is_kept && !is_unstarted && self.may_have_effect(*step, state)
@@ -418,8 +421,8 @@ impl Run {
 }
 
 impl Request {
-    /// Whether an SDK may let it take the place of a recorded call. An approval holds only for the arguments that it has
-    /// shown, so a body that needs one never runs in the place of another call.
+    /// Whether an SDK may let this request take over a recorded call. An approval is valid only for the arguments that
+    /// it showed, so a local call that needs one never runs in place of another call.
     fn may_take(&self, record: &Workflow, step: StepIndex) -> bool {
         let has_ended = (record.calls.get(&step)).is_some_and(|call| call.stage == Stage::Ended);
         has_ended || !(self.needs_approval && self.kind == CallKind::Step)

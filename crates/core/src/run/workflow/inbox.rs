@@ -1,5 +1,5 @@
-//! Messages that a call has got, and its function has not. The turn returns them, so that another call takes them, or
-//! the next turn is told of them.
+//! Puts back a thread's messages that an inbox call received but the workflow's function never read. Another call can
+//! then take them, or the thread's next turn is told of them.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use crate::run::state::workflows::Stage;
 use crate::workflow::Entry;
 
 impl Deciding<'_, '_> {
-    /// Returns the messages of an inbox call that its function has cancelled too late.
+    /// Puts back the messages of an inbox call that its function cancelled too late.
     pub(super) fn return_cancelled(&mut self, id: &str) -> Result<(), Dropped> {
         let inbox = &self.run.facts.workflows.inbox;
         match self.record()?.find(id) {
@@ -19,7 +19,7 @@ impl Deciding<'_, '_> {
         }
     }
 
-    /// Returns the messages in the calls whose ends a function has not read when it returns.
+    /// When a function returns, puts back the messages of the calls whose results it did not read.
     pub(super) fn return_unread(&mut self, entry: &Entry) -> Result<(), Dropped> {
         let (run, record) = (&*self.run, self.record()?);
         let mut unread = Vec::from_iter(run.facts.workflows.inbox.calls_with_messages());

@@ -1,5 +1,6 @@
-//! The end of a function or of a local call whose request to a model has failed. Frameworks swallow such errors, so a
-//! result may be incomplete although nothing was raised.
+//! Decides how a workflow's function, or a local call in it, ends after one of its model requests failed. Agent
+//! frameworks swallow such errors, so a result may be incomplete although nothing was raised. An error is *open* if a
+//! replay would send its request anew, and *followed* if the caller went on, so that a replay gets the error again.
 //!
 //! ```text
 //!   it returns or raises ─┬─ an outage, within the workflow's `outage` ──> another attempt after a pause
@@ -23,7 +24,7 @@ const GAVE_UP: &str = "the client gave up while the request waited for the provi
 
 /// An outage that a function or a local call waits for.
 struct Outage {
-    /// A call that it has failed, or holds up.
+    /// A model call that failed or is stalled because of the outage.
     failed: StepIndex,
     /// The followed errors whose requests are sent anew too.
     forgotten: Vec<StepIndex>,
@@ -51,7 +52,7 @@ impl Deciding<'_, '_> {
             self.run.name_of(outage.failed),
             cause.map_or(GAVE_UP, |error| &error.message)
         );
-        // An interrupted attempt is not the fault of its code, so `retry` does not count it.
+        // An interrupted attempt is not the fault of the code, so `retry` does not count it.
         let event = Event::StepAttemptFailed {
             error: bounded(ToolError::new(ErrorKind::Interrupted, message)),
             retry_at: self.cx.now.after(outage.pause),
@@ -68,8 +69,8 @@ impl Run {
         state?.error.as_ref()
     }
 
-    /// The open errors that the present attempt of a function or of a local call may have got: those of its own requests,
-    /// and those of earlier requests that it could join, because they failed after its start.
+    /// The open errors that the current attempt of a function or a local call may have seen. They come from its own
+    /// requests, and from earlier requests that it could have joined, because those failed after it started.
     fn open_errors(&self, workflow: StepIndex, ending: StepIndex) -> Vec<StepIndex> {
         let caller = self.as_caller(ending);
         let present = self.occasion(workflow, caller.as_deref());
@@ -100,7 +101,7 @@ impl Run {
         calls.iter().copied().rfind(is_stalled)
     }
 
-    /// The outage because of which the end of a function or of a local call is not accepted yet.
+    /// The outage, if any, that is a reason to try a function or a local call again instead of accepting its end.
     fn outage_for(
         &self,
         workflow: StepIndex,
@@ -141,7 +142,7 @@ impl Run {
         })
     }
 
-    /// The failed calls behind which the function has made no at-most-once call.
+    /// Keeps only the failed calls after which the function made no at-most-once call.
     fn without_later_effect(
         &self,
         workflow: StepIndex,
@@ -195,19 +196,19 @@ impl Run {
             error.message
         );
         let warning = Warning::new(WarningKind::ModelFailed, &message);
-        // A step and the function around it tell of one failure once.
+        // If a step and its enclosing function report the same failure, warn only once.
         let is_new = !self.facts.warnings.has(&warning);
         is_new.then(|| self.warnings_of(ending, &[warning], None))?
     }
 
-    /// The model call that a local call has sent last, or a function with all its local calls.
+    /// The latest model call of a local call, or of a function including all its local calls.
     fn latest_model_call(&self, workflow: StepIndex, ending: StepIndex) -> Option<StepIndex> {
         let (record, proxy) = (self.record(workflow)?, self.proxy(workflow));
         let caller = self.as_caller(ending);
         let sent = |step: StepIndex| {
             let call = self.recorded_call(step)?;
             let state = record.calls.get(&step)?;
-            // Of requests side by side, a failed one counts however early it was sent.
+            // Among parallel requests, a failed one counts by when it ended, however early it was sent.
             let failed = self.final_error(step).map(|_| state.ended);
             let Some(request) = proxy.and_then(|proxy| proxy.requests.get(&step)) else {
                 return self

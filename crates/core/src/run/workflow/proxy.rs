@@ -1,4 +1,7 @@
-//! Decides the requests that a function sends through the model proxy.
+//! Decides the model requests that a workflow's function sends through the model proxy. A request gets a recorded
+//! answer if one matches, and otherwise starts a new call if the budgets allow it. Each run of the function has its own
+//! proxy *key*, and its *claims* track which recorded answers it has used. The *fence* closes the proxy for the rest of
+//! an attempt after a refusal.
 //!
 //! ```text
 //!   request ──> key and fence ──> match ─┬─ a call has or gets its answer ──> that one             matching, conversation
@@ -39,7 +42,7 @@ use crate::run::state::proxy::Claims;
 use crate::run::{Phase, Run};
 use matching::{Found, Keys};
 
-/// A turn while it decides about the proxy of one function.
+/// The context for deciding the proxy requests of one function within a turn.
 pub(super) struct Serving<'t, 'l> {
     pub(super) run: &'t mut Run,
     pub(super) workflow: StepIndex,
@@ -84,7 +87,7 @@ impl Run {
         }
     }
 
-    /// Answers the waiting requests of each function in their order, up to the first that has to wait on.
+    /// Answers each function's waiting requests in order, and stops at the first that must keep waiting.
     pub(in crate::run) fn serve_waiting(&mut self, cx: &mut Context<'_>) {
         self.live.requests.due = None;
         for (code, mut waiting) in std::mem::take(&mut self.live.requests.waiting) {
@@ -101,7 +104,7 @@ impl Run {
         }
     }
 
-    /// Ends a turn: forgets what runs of functions have used that are over.
+    /// At the end of a turn, drops the claims of function runs that are over.
     pub(in crate::run) fn end_claims(&mut self, cx: &mut Context<'_>) {
         cx.turn.eager |= !cx.turn.proxied.is_empty();
         if !self.live.requests.claims.is_empty() {
@@ -138,7 +141,7 @@ impl Serving<'_, '_> {
         self.run.commit(self.cx);
     }
 
-    /// Records the key of a new run of the function. It begins with no call used.
+    /// Opens a proxy session with the key of a new run of the function. No recorded call is claimed yet.
     pub(super) fn open(&mut self, opening: &Opening) {
         let key = key_of(&opening.key_sha256);
         let proxy = self.run.proxy(self.workflow);
@@ -171,7 +174,8 @@ impl Serving<'_, '_> {
         self.run.live.requests.claims.insert(self.workflow, claims);
     }
 
-    /// The answer to a request; `None` if it has to wait. Only one that `is_first` in line may start a call.
+    /// The answer to a request; `None` if it has to wait. Only the first request in the queue (`is_first`) may start a
+    /// call.
     fn serve(&mut self, input: &ProxyInput, is_first: bool) -> Option<ProxyAnswer> {
         let session = match self.admit(input) {
             Ok(session) => session,
@@ -201,7 +205,7 @@ impl Serving<'_, '_> {
                 self.note_reached(step);
                 Some(self.replay_error(input, step))
             }
-            // The function runs again, with a key whose requests this actor sees from the first.
+            // Run the function again with a new key, so that this actor sees all its requests from the start.
             Found::PerhapsUsed => Some(self.fence(input)),
             // A replay has no guard.
             Found::GivenAway(step) if !self.run.is_replay() => {
@@ -238,7 +242,7 @@ impl Serving<'_, '_> {
         if matches!(found, Found::Nothing) {
             found = self.find_edited(input, digest, keys, is_first)?;
         }
-        // A request further back in the line has not yet looked for an answer to another prompt.
+        // A request further back in the queue has not yet looked for an answer to another prompt.
         if matches!(found, Found::Nothing) && is_first {
             found = self.find_edited_error(input, digest, keys)?;
         }
@@ -253,7 +257,7 @@ impl Serving<'_, '_> {
         }
     }
 
-    /// The session of a request that may be answered.
+    /// Checks the key and the attempt of a request. Returns its session, or the answer that refuses it.
     fn admit(&mut self, input: &ProxyInput) -> Result<Arc<ProxySession>, ProxyAnswer> {
         let is_over = self.run.over_reason(self.code, input.attempt).is_some();
         if is_over || self.run.phase == Phase::Cancelling {

@@ -1,4 +1,5 @@
-//! What the steps of a workflow are, and the questions about its record that depend on that.
+//! Queries about the steps of a workflow and its record of calls: which kind a step is (the workflow, its function, a
+//! local call or a proxied model call), and what follows from that.
 
 use crate::ids::{PartIndex, StepIndex};
 use crate::model::{AGENT, LLM};
@@ -75,8 +76,8 @@ impl Run {
         steps.copied().filter(|step| self.is_local(*step))
     }
 
-    /// Whether a running function or local call has to end without a report. A function that is given up lets its local
-    /// calls finish, like the other calls of a stopped part. In a cancellation it is aborted with them.
+    /// Whether a running function or local call has to end without a report. A function whose workflow is stopped first
+    /// lets its local calls finish, like the other calls of a stopped part. In a cancellation it is aborted with them.
     pub(in crate::run) fn must_end(&self, step: StepIndex, is_stopped: bool) -> bool {
         match self.executor(step) {
             Executor::Node | Executor::Workflow | Executor::Proxied => false,
@@ -91,7 +92,8 @@ impl Run {
         }
     }
 
-    /// For a local call whose function has ended its attempt without it: whether that attempt was lost.
+    /// For an orphan, a local call that was still running when its function's attempt ended: whether that attempt was
+    /// lost.
     pub(in crate::run) fn was_orphaned_by_loss(&self, step: StepIndex) -> Option<bool> {
         self.record_around(step)?.orphans.get(&step).copied()
     }
@@ -102,7 +104,7 @@ impl Run {
             return Vec::new();
         };
         let repeats = |step: &StepIndex| match self.status_of(*step) {
-            // The next equal request opens it.
+            // The next equal request reopens a proxied call.
             Some(status) if status.is_ended() && self.is_proxied(*step) => false,
             Some(StepStatus::Completed) => false,
             Some(StepStatus::Failed) => !self.is_failure_handled(*step),
@@ -115,7 +117,7 @@ impl Run {
         steps.map(|step| self.facts.graph.part_of(step)).collect()
     }
 
-    /// Where a call stands by the state of its step.
+    /// The stage of a call as its function sees it, derived from the state of its step.
     pub(super) fn stage_of(&self, step: StepIndex) -> Stage {
         let is_sent = self.executor(step).starts_on_request();
         match self.status_of(step).unwrap_or_default() {

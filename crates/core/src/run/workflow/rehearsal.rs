@@ -1,18 +1,19 @@
-//! The replay of one open function in a rehearsal.
+//! A *rehearsal* predicts what deploying new code would do to an open run (the *source*). A replay run executes one of
+//! the source's functions with the new code, against a throwaway copy of the source.
 //!
 //! ```text
 //!   replay worker ── entries, requests ──> the replay ──> a copy of the source ── events, effects ──> dropped
 //!                 <──────── answers ────── (one step) <──┘
 //! ```
 //!
-//! The copy is in memory only. It takes entries and requests with the decisions of any run, so the guard and the matching
-//! are those of a deployment. It takes no turns, so nothing in it starts, ends or times out. When the function gets no
-//! further, [`forecast`] reads the copy, and the replay completes with that.
+//! The copy is in memory only. It decides the function's entries and model requests with the same code as any run, so
+//! the guard and the matching behave as in a deployment. It takes no turns, so nothing in it starts, ends or times out.
+//! When the function gets no further, [`forecast`] reads the verdict from the copy, and the replay completes with it.
 //!
-//! A suspended function runs again when its approval has ended, so the guard of the copy takes open approvals as granted.
-//! The function is not told, and still stops at them.
+//! A suspended function runs again only when its approval has ended, so the copy's guard treats open approvals as
+//! granted. The function is not told that, and still stops at them.
 //!
-//! Architecture Invariant: of a turn of the copy, only answers leave this module.
+//! Architecture Invariant: of what the copy decides, only the answers leave this module.
 
 mod forecast;
 mod functions;
@@ -51,7 +52,8 @@ impl Run {
             && own.is_none_or(|own| own.began_with < (input.attempt, input.entry.n))
     }
 
-    /// Gives the replay its source as it is now. `misfit` says why the schema of the new code refuses the input.
+    /// Gives the replay a copy of the source's current state. `misfit` says why the new code's schema refuses the
+    /// input.
     pub fn lend_source(&mut self, input: &EntryInput, source: Self, misfit: Option<String>) {
         let unfit = |misfit| {
             let reason = format!("the new code does not accept the input of the run: {misfit}");
@@ -70,7 +72,8 @@ impl Run {
         }));
     }
 
-    /// Ends the rehearsal of a source that was just lent, because the new code lacks something that it needs.
+    /// Ends the rehearsal that just began with `CannotStart`, because the new code lacks something that the source
+    /// needs.
     pub fn lack_in_rehearsal(&mut self, reason: String) {
         if let Some(own) = &mut self.live.rehearsal {
             (own.forecast).get_or_insert_with(|| Forecast::new(Verdict::CannotStart, reason));
@@ -82,7 +85,7 @@ impl Run {
         self.live.rehearsal.as_ref().map_or(&[], |own| &own.missing)
     }
 
-    /// Gives the copy those payloads.
+    /// Gives the copy the payloads that `missing_in_source` listed.
     pub fn lend_to_source(&mut self, payloads: Vec<Payload>) {
         if let Some(own) = &mut self.live.rehearsal {
             own.missing.clear();
@@ -157,7 +160,7 @@ impl Run {
         let is_running = self.over_reason(input.step, input.attempt).is_none();
         let own = self.live.rehearsal.as_deref_mut();
         let own = own.filter(|own| is_running && own.began_with.0 == input.attempt);
-        // Without a digest it would be forwarded.
+        // A request without a digest would be forwarded to the provider.
         let Some((own, code)) = own
             .and_then(|own| own.code.map(|code| (own, code)))
             .filter(|_| input.digest.is_some())
@@ -182,7 +185,7 @@ fn concluded(forecast: &Forecast) -> Outcome {
     Outcome::Completed(Json::from_value(&serde_json::json!(forecast)))
 }
 
-/// The limits in a copy, which stores nothing apart. Without `places`, a new request waits instead of starting a call.
+/// The limits for a copy, which stores no payloads. With `places` at 0, a new request waits instead of starting a call.
 fn in_copy(limits: &Limits, places: usize) -> Limits {
     Limits {
         inline_bytes: usize::MAX,
@@ -245,7 +248,8 @@ impl Rehearsal {
         answer
     }
 
-    /// The answer of the copy. It lets a body run only if that has recorded calls inside, and is declared harmless.
+    /// Lets the copy decide an entry, and returns its answer. A local call may start only if it has recorded calls
+    /// inside and is declared with `replay="enter"`.
     fn decide(
         &mut self,
         code: StepIndex,
@@ -256,7 +260,7 @@ impl Rehearsal {
         let copy = &mut self.copy;
         let mut in_copy = Context::new(now, limits);
         (input.step, input.attempt, input.entry.suspend) = (code, copy.last_attempt(code), false);
-        // The further attempts of a deployment would raise the same.
+        // In a real deployment, further attempts would only raise the same error.
         if let Some(error) = input.entry.end.as_mut().and_then(|end| end.error.as_mut()) {
             error.kind = RaisedKind::Permanent;
         }
@@ -276,12 +280,13 @@ impl Rehearsal {
                     .is_some_and(|record| record.parents.contains(id))
         };
         answer.start.retain(|start| is_entered(&start.id));
-        // The worker would log them as those of a real run.
+        // The worker would log these warnings as if they came from a real run.
         (answer.warnings, answer.unrecorded_tools) = Default::default();
         answer
     }
 
-    /// Decides the waiting requests again, and a new one. Each is first in line, since those before it may wait for ever.
+    /// Decides the waiting requests again, and then `new`. Each is treated as first in the queue, since those before it
+    /// may wait forever.
     fn serve(&mut self, cx: &mut Context<'_>, new: Option<ProxyInput>, limits: &Limits) {
         let copy = &mut self.copy;
         let mut in_copy = Context::new(cx.now, limits);

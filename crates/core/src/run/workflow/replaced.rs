@@ -1,5 +1,6 @@
-//! An answer does not outlive what it was about. A result is *replaced* if a replay has reached a question without having
-//! used it, and has got a different one from the same target and label.
+//! Keeps a person's answer from being applied to a result that the person never saw. For example, a draft is approved,
+//! and new code then produces a different draft in a replay. A result is *replaced* if a replay reaches a question
+//! without having used that result, and got a different one from the same target and label.
 //!
 //! ```text
 //!   replaced ─┬─ by the code that has asked ───────────> a warning
@@ -7,8 +8,8 @@
 //!             └─ else ─────────────────────────────────> the question is asked again
 //! ```
 //!
-//! The node sees that with the entry behind the question. The function may have got the old answer by then, so that
-//! entry is dropped, and the function runs again.
+//! The node notices this at the function's first entry after the question. The function may have got the old answer by
+//! then, so that entry is dropped, and the function runs again.
 
 mod position;
 
@@ -33,18 +34,19 @@ enum Consequence {
     Ask(Vec<(StepIndex, Arc<str>)>),
 }
 
-/// What a person's `repeat` is remembered by: for the result of this call, in any code version.
+/// The key that remembers a person's `repeat` for the result of this call, in any code version.
 fn waiver(new: StepIndex) -> Arc<str> {
     format!("replaced by {new}").into()
 }
 
-/// What a person's `keep` is remembered by. It cannot help twice: the call then differs in each replay.
+/// The key that remembers a person's `keep`. It is offered only once: if the hold recurs, the call differs in each
+/// replay.
 fn kept_once(hold: &str) -> Arc<str> {
     format!("kept {hold}").into()
 }
 
 impl Workflow {
-    /// The fold of a person's answer. Returns whether the hold was one for replaced results.
+    /// Folds a person's answer to a hold. Returns whether the hold was about replaced results.
     pub(super) fn resolve_replaced(&mut self, held: &Divergence, answer: Resolution) -> bool {
         let (Some(Unmet::Missed(id)), [_, ..]) = (&held.unmet, &*held.passed) else {
             return false;
@@ -102,8 +104,8 @@ impl Position<'_> {
         Some(format!("{} has followed its answer", run.name_of(*effect)))
     }
 
-    /// The hold for a replacement, unless a person has accepted that. Where a call differs in each replay, they accept
-    /// it for the whole code version.
+    /// The hold for a replacement, unless a person has accepted it. If a call differs in each replay, the acceptance
+    /// covers the whole code version.
     fn hold(&self, found: &Replacement, obstacle: &str) -> Option<Divergence> {
         let (run, record) = (self.run, self.record);
         let version = record.versions.latest.as_deref().unwrap_or_default();
@@ -139,7 +141,8 @@ impl Position<'_> {
         })
     }
 
-    /// A hold comes before any question, since `keep` changes what that is about. It waits until the function `acts`.
+    /// Decides whether to hold the function or to ask again. A hold comes first, since `keep` changes what a question
+    /// is about. With nothing to ask again, the hold is put off until the function `acts`.
     fn consequence(&self, acts: bool) -> Option<Consequence> {
         let (mut held, mut again) = (None, Vec::new());
         for question in self.questions().filter(|step| self.is_of_other_code(*step)) {
@@ -163,7 +166,8 @@ impl Position<'_> {
         }
     }
 
-    /// The warning for a replacement that neither asks nor holds: by unchanged code, or in a function that `ends`.
+    /// The warning for a replacement that causes neither a question nor a hold: one by unchanged code, or in a function
+    /// that `ends`.
     fn warning(&self, ends: bool) -> Option<String> {
         let questions = self.questions();
         let mut questions = questions.filter(|step| ends || !self.is_of_other_code(*step));
@@ -202,7 +206,8 @@ impl Run {
 }
 
 impl Deciding<'_, '_> {
-    /// Looks at the questions that the function has reached. It `acts` if it is about to cause an effect or to ask.
+    /// Checks the questions that the function has reached for replaced results. `acts` means that the function is about
+    /// to cause an effect or to ask.
     pub(super) fn review(&mut self, entry: &Entry, acts: bool) -> Result<(), Dropped> {
         let is_exempt = self.record()?.subjects.usage.is_empty()
             || self.is_stopped()
@@ -261,7 +266,8 @@ impl Deciding<'_, '_> {
         note.map_or(Ok(()), |note| self.apply(note))
     }
 
-    /// Notes where the new calls of an entry stand to the recorded questions, and what its own questions are about.
+    /// Records which new calls of an entry come before recorded questions, and which results its own questions are
+    /// about.
     pub(super) fn note_position(
         &mut self,
         entry: &Entry,
@@ -286,7 +292,7 @@ impl Deciding<'_, '_> {
         notes.iter().try_for_each(|note| self.note(note))
     }
 
-    /// Gives the id of a question to a new step, so that no answer and no link to the old one counts.
+    /// Asks a question again as a new step with the same call id, so that old answers and links no longer count.
     fn ask_again(&mut self, question: StepIndex, reason: Arc<str>) -> Result<(), Dropped> {
         if let Err(error) = self.run.check_steps(1, self.cx.limits) {
             return self.fail(error);

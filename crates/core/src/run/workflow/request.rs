@@ -1,4 +1,6 @@
-//! Reads a call as a function has sent it: what it calls, what the guard makes of it, and whether it is valid.
+//! Parses and validates a call that a workflow's function sent. The resulting `Request` has the call's target, its
+//! *form* (a one-step plan with its action and options), and its `Guard` class, which says how strictly it is protected
+//! from being repeated after a code change.
 
 use std::sync::Arc;
 
@@ -22,7 +24,7 @@ use crate::time::Timestamp;
 use crate::tool::{ApprovalTerms, ToolCatalog, ToolError, ToolSpec};
 use crate::workflow::{Call, IfChanged, Options};
 
-/// A call that was read.
+/// A parsed call.
 pub(super) struct Request {
     pub(super) id: Arc<str>,
     pub(super) parent: Option<Arc<str>>,
@@ -35,7 +37,7 @@ pub(super) struct Request {
     pub(super) if_changed: Option<IfChanged>,
     /// Whether its caller or its tool demands an approval.
     pub(super) needs_approval: bool,
-    /// The terms of its caller.
+    /// The approval terms that its caller set.
     pub(super) approve: Option<ApprovalTerms>,
     /// The event that records its option `reconcile`.
     pub(super) reconcile: Option<Event>,
@@ -73,7 +75,7 @@ fn is_present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<bool,
 }
 
 impl Request {
-    /// Makes it a call that fails with this error, and has no other effect.
+    /// Turns the request into a call that fails with this error, and has no other effect.
     pub(super) fn refuse(&mut self, error: ToolError) {
         (self.kind, self.guard) = (CallKind::Invalid, Guard::Ignored);
         (self.undo, self.replaces, self.needs_approval) = (None, None, false);
@@ -81,8 +83,8 @@ impl Request {
         self.refusal = Some(error);
     }
 
-    /// The request for a call that has asked on its `own` terms, and `last` on these. An edit may change the terms, but
-    /// does not release the call.
+    /// Carries approval terms over to a call that is sent again. `own` are the terms that its caller once set, and
+    /// `last` those on which it last asked. An edit may change the terms, but cannot remove the approval.
     pub(super) fn after(
         mut self,
         own: Option<&ApprovalTerms>,
@@ -105,7 +107,7 @@ impl Request {
         self.kind.asks(&self.site.target) || self.kind == CallKind::Workflow
     }
 
-    /// The word for it in its address.
+    /// The name of the call in its address.
     pub(super) fn word(&self) -> String {
         let target = self.site.target.as_str();
         let is_signal = self.kind == CallKind::Wait && target.starts_with("signal:");
@@ -118,7 +120,7 @@ impl Request {
     }
 }
 
-/// A target or a label within its limit.
+/// Truncates a target or a label to its limit.
 fn short(text: &Arc<str>) -> Arc<str> {
     match text.len() <= limits::TARGET_BYTES {
         true => text.clone(),
@@ -161,7 +163,7 @@ impl Reader<'_> {
     }
 
     fn fill(self, call: &Call, request: &mut Request) -> Result<(), String> {
-        // It comes first, since other errors name tools that the caller may not know of.
+        // Check this first, since other errors name tools that the caller may not be allowed to know of.
         if let Some(refusal) = &call.refusal {
             return Err(refusal.to_string());
         }
@@ -217,7 +219,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Reads the option `reconcile`, which makes a call at most once and takes its `retry` along.
+    /// Reads the option `reconcile`, which makes a call at most once. The option `retry` moves into the returned event.
     fn reconcile(self, call: &Call, options: &mut Options) -> Result<Option<Event>, String> {
         let Some(how) = options.reconcile else {
             return Ok(None);
@@ -317,7 +319,8 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Times, questions and defaults are read from the input, so that they need no form of their own.
+    /// Parses a wait. Its form reads times, questions and defaults from the input, so that different values share one
+    /// form.
     fn wait(
         self,
         written: &Json,
@@ -390,7 +393,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Only the tool and the retry policy of an undo are parts of the form.
+    /// Parses the option `undo`. Only the undo's tool and retry policy go into the form.
     fn undo(
         self,
         options: &Options,

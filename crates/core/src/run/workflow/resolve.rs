@@ -1,4 +1,5 @@
-//! What people may say to a workflow: the answer to a divergence, and the approval of a call.
+//! Checks and applies a person's decisions about a workflow: the approval of a call, and `keep`, `repeat` or `fail` for
+//! a function that is *held* because it diverged from its recorded calls.
 
 use std::sync::LazyLock;
 
@@ -12,7 +13,7 @@ use crate::run::state::workflows::Stage;
 use crate::run::{Hold, Phase, Rejected, Run, Signal, SignalKind, SignalTo, Turn};
 use crate::tool::ToolError;
 
-/// What a held function waits for, to those who answer it.
+/// The question that a held function appears to ask.
 static DECISION: LazyLock<Wait> = LazyLock::new(|| Wait {
     on: WaitFor::Answer(Template::nothing()),
     schema: Some(json!({ "type": "string", "enum": ["keep", "repeat", "fail"] })),
@@ -38,7 +39,7 @@ impl Run {
 
     /// Refuses an answer that a held function or call cannot follow.
     pub(in crate::run) fn check_answer(&self, signal: &Signal) -> Result<(), Rejected> {
-        // No name and no link leads to such a step.
+        // A held function or call can only be answered by its address.
         let step = match &signal.to {
             SignalTo::Step(address) | SignalTo::Question(address, _) => self.find(address.as_str()),
             SignalTo::Name(_) | SignalTo::Link(_) => None,
@@ -54,12 +55,12 @@ impl Run {
         };
         if let Some(divergence) = self.divergence(step) {
             return match read(&signal.data.to_value()) {
-                // It weighs as much as an approval.
+                // This decision needs the same right as an approval.
                 _ if signal.kind == SignalKind::Data => {
                     Err(Rejected::MayNotApprove(self.name_of(step)))
                 }
                 None => refuse("the answer must be \"keep\", \"repeat\" or \"fail\""),
-                // Either would only let the error fail the workflow.
+                // Both `keep` and `repeat` would only let the error fail the workflow.
                 Some(Some(_)) if divergence.error.is_some() => refuse(
                     "the function has raised an error, so there is no call to keep or repeat; correct the code and use try-now, or answer \"fail\"",
                 ),
@@ -81,8 +82,8 @@ impl Run {
         }
     }
 
-    /// Lets each function run again that is held for a question which has ended in this turn, or stands no more. It then
-    /// goes on, or is held with a reason that is true again.
+    /// Reruns each function that is held for a question which ended in this turn or no longer blocks it. The function
+    /// then goes on, or is held again with a current reason.
     pub(in crate::run) fn outdated_holds(&self, turn: &Turn) -> Vec<Fact> {
         let began = turn.records.first().map(|record| record.seq);
         let is_settled = |step: &StepIndex| {

@@ -1,4 +1,5 @@
-//! Code versions: which one a run has, and when a held function tries another by itself.
+//! Tracks the code version of a run and which workers its functions prefer. A function that is *held*, because it
+//! diverged from its record, is retried automatically when a version appears that has not held it yet.
 
 use std::sync::Arc;
 
@@ -10,8 +11,8 @@ use crate::run::{Phase, Run};
 use crate::workflow::{ServedVersion, VersionWish};
 
 impl Run {
-    /// The code version of the last attempt of its outermost function that was not held. A child has that of its caller
-    /// until then.
+    /// The code version of the last attempt of the run's outermost function that was not held. Before such an attempt,
+    /// a child run has its caller's version.
     pub fn code_version(&self) -> Option<&Arc<str>> {
         let workflows = &*self.facts.workflows;
         let versions = workflows.all.values().map(|record| &record.versions);
@@ -29,7 +30,7 @@ impl Run {
         })
     }
 
-    /// Which workers should get the next attempt of this function. A replay has its own workers, and no wish.
+    /// Which workers should get the next attempt of this function. `None` in a replay, which has its own workers.
     pub fn version_wish(&self, code: StepIndex) -> Option<&VersionWish> {
         let record = self.record_around(code).filter(|_| !self.is_replay());
         record.map(|record| &record.versions.wish)
@@ -71,7 +72,8 @@ impl Run {
         }
     }
 
-    /// A retry is meant for the newest code. A parent that retries its child names itself again with its order.
+    /// Clears the version preferences on a retry, which is meant for the newest code. A parent that retries its child
+    /// sends its version again with the order.
     pub(in crate::run) fn release_versions(&mut self) {
         if self.facts.workflows.caller.is_some() {
             self.facts.workflows.caller = None;

@@ -1,5 +1,5 @@
-//! Sends the requests whose responses have the text of tools. `rmcp` parses a response in JSON before anybody can
-//! repair it, and half an emoji would turn a call that has returned into an unknown outcome.
+//! Sends the HTTP requests that list or call tools, in place of `rmcp`. That library parses a JSON response before it
+//! can be repaired, so a lone surrogate (half an emoji) would turn a successful call into an unknown outcome.
 
 use std::io;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What the rules look for in the body of a request.
+//! The checks that the fake provider's rules apply to a request body, to refuse what real models refuse.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -29,7 +29,8 @@ pub(in crate::testing) fn thinks(asked: &Asked, body: &Value, stands_for_one: bo
         }
 }
 
-/// What the reasoning behind so many messages is bound to: all before it at Anthropic, and the key elsewhere.
+/// What the reasoning after this many messages is bound to: everything before it at Anthropic, and the API key
+/// elsewhere.
 pub(in crate::testing) fn binding(asked: &Asked, body: &Value, messages: usize) -> String {
     let mut hash = DefaultHasher::new();
     match asked.wire {

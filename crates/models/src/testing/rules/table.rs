@@ -1,5 +1,6 @@
-//! The table of rules. A message has the provider's words as far as its source quotes them. The rules about the
-//! order of calls and results, and about lost signatures, are in `history`.
+//! The table of rules by which the fake provider refuses requests as real models do. A message has the provider's words
+//! as far as its source quotes them. The rules about the order of calls and results, and about lost signatures, are in
+//! `history`.
 
 use super::Models::{All, Current, Only};
 use super::Rule;

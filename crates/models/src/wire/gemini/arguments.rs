@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::wire::draft::string;
 
-/// Most steps of a path.
+/// The most segments that a path may have.
 const DEPTH: usize = 64;
 
 /// Adds a piece to the arguments; `None` if its path leads nowhere.

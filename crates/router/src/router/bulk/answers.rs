@@ -1,4 +1,5 @@
-//! The bulk actions that answer held functions, and questions about outcomes. They send the signal that a person would.
+//! The bulk actions that answer for a person: for workflows that are held because their calls changed, and for
+//! questions about a call's unknown outcome. They send the same signal that a person would.
 
 use crane_core::approvers::Sender;
 use crane_core::bulk::EffectAction;
@@ -31,7 +32,7 @@ struct Call {
 }
 
 impl Routing {
-    /// Answers the functions that have been held since the event `seen` or longer. A later hold may be about another
+    /// Answers the workflow functions that were already held at the event `seen`. A later hold may be about another
     /// call, which nobody has decided on.
     pub(super) async fn answer_holds(
         &self,
@@ -48,7 +49,7 @@ impl Routing {
         }));
         let open = self.send_to_run(id, &request).await?;
         let open: Vec<Hold> = serde_json::from_slice(&open.text).map_err(RouteError::internal)?;
-        // Read afterwards, so that they have the beginning of each of these holds that is new.
+        // The events are read after the waits, so that they include the start of every hold that is newer than `seen`.
         let events = self.events_after(id, seen).await?;
         let (new, selected): (Vec<_>, Vec<_>) = open.into_iter().partition(|hold| {
             let begins = |it: &Later| it.r#type == "code_diverged" && it.step == hold.step.as_str();
@@ -83,7 +84,7 @@ impl Routing {
         Ok(())
     }
 
-    /// Answers the questions about outcomes that have been open since the event `seen` or longer. A later one is about
+    /// Answers the questions about outcomes that were already open at the event `seen`. A later question is about
     /// another attempt, which nobody has looked into.
     pub(super) async fn answer_outcomes(
         &self,
@@ -101,7 +102,8 @@ impl Routing {
         let open = self.send_to_run(id, &request).await?;
         let mut open: Vec<Question> =
             serde_json::from_slice(&open.text).map_err(RouteError::internal)?;
-        // Read afterwards, so that they have the beginning of each of these questions that is new.
+        // The events are read after the waits, so that they include the start of every question that is newer than
+        // `seen`.
         let events = self.events_after(id, seen).await?;
         open.retain(|question| {
             let begins =

@@ -1,6 +1,6 @@
-//! What pages of every origin may use: follow links, the links to their questions, and the routes of chats. Each
-//! request has a proof of its own, and a browser adds no credentials to it, so a foreign page can do only what the
-//! holder of that proof can.
+//! CORS for the routes that a web page of any origin may call: follow links, the links to their questions, and the chat
+//! routes. Each such request carries its own credential, and the browser adds none, so a foreign page can do only what
+//! the holder of that credential can.
 
 use axum::http::{HeaderMap, HeaderValue, Request, header};
 use crane_actors::follow_links::{PATH, QUESTION};
@@ -16,7 +16,7 @@ pub(in crate::api) const EXPOSED: [&str; 4] = [
 /// For how long a browser may keep the response to a preflight request.
 pub(in crate::api) const PREFLIGHT_SECONDS: u64 = 600;
 
-/// Whether a path is one of those.
+/// Whether a path is open to pages of any origin.
 pub(in crate::api) fn is_open(path: &str) -> bool {
     let token = path.strip_prefix("/answer/");
     path.starts_with(PATH)
@@ -24,7 +24,7 @@ pub(in crate::api) fn is_open(path: &str) -> bool {
         || token.is_some_and(|token| token.starts_with(QUESTION))
 }
 
-/// A request for such a path.
+/// A request for a path that is open to any origin.
 #[derive(Debug)]
 pub(in crate::api) struct AnyOrigin {
     /// The headers that a preflight request asks for. The clients of chats and the libraries of a page add their own.
@@ -32,7 +32,7 @@ pub(in crate::api) struct AnyOrigin {
 }
 
 impl AnyOrigin {
-    /// `None` for any other request.
+    /// Returns `None` unless the request's path is open to any origin.
     pub(in crate::api) fn of<B>(request: &Request<B>) -> Option<Self> {
         let asked = request
             .headers()

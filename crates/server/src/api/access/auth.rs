@@ -1,6 +1,6 @@
-//! Access control on everything but the health of the node: no pages of other origins (see
-//! [`Doors`]), and where there are tokens, `Authorization: Bearer TOKEN` with the role that the request
-//! needs (see [`roles`]).
+//! Authenticates and authorizes every request except health checks. It refuses requests from pages of other origins
+//! (see [`Doors`]). If tokens are configured, it also requires `Authorization: Bearer TOKEN` with the role that the
+//! request needs (see [`roles`]).
 
 use axum::body::Body;
 use axum::extract::MatchedPath;
@@ -31,9 +31,9 @@ pub(in crate::api) struct Access {
     tokens: Tokens,
 }
 
-/// How far a request has come that is not refused at once.
+/// The result of the first check, for a request that it did not refuse.
 pub(in crate::api) enum Checked {
-    /// It needs no token where others do.
+    /// The node uses tokens, but this route needs none.
     Anonymous,
     Admitted(Admitted),
     Unverified(Unverified),
@@ -42,12 +42,12 @@ pub(in crate::api) enum Checked {
 /// A caller who has the role that its request needs.
 pub(in crate::api) struct Admitted {
     caller: Principal,
-    /// If it is set, the request still has to pass the gate.
+    /// The tenant to which the caller is bound, if any. The request then still has to pass `bound::gate`.
     pub(in crate::api) bound: Option<Bound>,
     expiry: Option<Expiry>,
 }
 
-/// A token that an issuer may have signed.
+/// A token that an identity provider may have signed, and whose signature is not checked yet.
 pub(in crate::api) struct Unverified {
     token: Box<[u8]>,
     route: Route,
@@ -129,14 +129,15 @@ impl Access {
 }
 
 impl Unverified {
-    /// The rest of [`Access::check`].
+    /// Finishes [`Access::check`] by verifying the token, which may wait for its provider's keys.
     pub(in crate::api) async fn verify(self, issuers: &Issuers) -> Result<Admitted, ApiError> {
         let is_of_worker = matches!(
             self.route.need,
             Need::Role(Role::Work) | Need::RoleOrWork(_)
         );
         let verified = issuers.verify(&self.token).await.map_err(|error| {
-            // A worker exits if its first token is refused, so it waits for the verdict of the next fetch of keys.
+            // A worker exits if its first token is refused. Report `unavailable` instead, so that it waits for the next
+            // fetch of keys.
             let is_refusal = error.error_type == ErrorType::Unauthorized;
             match is_of_worker && is_refusal && error.retry_after.is_some() {
                 true => ApiError::new(ErrorType::Unavailable, error.detail.clone()),
@@ -158,7 +159,7 @@ impl Admitted {
     }
 
     fn of(known: &Known, expiry: Option<Expiry>, route: Route) -> Result<Self, ApiError> {
-        // Another role would not help.
+        // This is checked before the role, since another role would not help.
         if known.bound.is_some() && route.need == Need::Role(Role::Work) {
             let detail = "a token that is bound to a tenant cannot run a worker, which serves all tenants; give the worker a token of its own";
             return Err(ApiError::new(ErrorType::Forbidden, detail));
@@ -183,7 +184,7 @@ impl Admitted {
     }
 }
 
-/// The caller in the role in which it meets a need.
+/// Checks that the caller may use the route, and returns the caller in the role that allows it.
 fn permit(caller: &Principal, also_works: bool, route: Route) -> Result<Principal, ApiError> {
     let Route { need, is_of_inbox } = route;
     if caller.roles.approves && is_of_inbox {
@@ -236,7 +237,7 @@ pub(in crate::api) fn token_of(headers: &HeaderMap) -> Result<&[u8], &'static st
     bearer(value.as_bytes()).ok_or("it must be: Authorization: Bearer TOKEN")
 }
 
-/// The token of a header's value; the scheme is written in any case.
+/// Extracts the token from the value of an `Authorization` header. The scheme is case-insensitive.
 fn bearer(value: &[u8]) -> Option<&[u8]> {
     let (scheme, rest) = value.split_at_checked("Bearer ".len())?;
     scheme

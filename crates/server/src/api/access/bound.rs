@@ -1,4 +1,5 @@
-//! The gate for callers that are bound to a tenant.
+//! Isolates tenants in the API. A *bound* caller has a token that is tied to one tenant. After the check of its role,
+//! each of its requests passes this *gate*, which applies the route's `Reach` from the table of roles.
 //!
 //! ```text
 //!   role ──> gate ──> the last column of the table of roles
@@ -32,7 +33,7 @@ pub(in crate::api) use scope::Scope;
 pub(in crate::api) struct Passed(Reach);
 
 impl Passed {
-    /// The response of its handler, as the caller may see it.
+    /// Removes from the handler's response what a bound caller may not see.
     pub(in crate::api) fn show(self, response: Response) -> Response {
         match self.0 {
             Reach::OwnRun | Reach::ScopedRuns => load::hide(response),
@@ -61,7 +62,8 @@ pub(in crate::api) async fn gate(
                 "cannot make this request; it has only the runs, waits, files, threads and figures of its tenant",
             ));
         }
-        // The inbox checks the tenant itself. A refusal of its own here would tell which runs the tenant has.
+        // The approval routes (the *inbox*) check the tenant themselves. A different refusal here would reveal which
+        // runs the tenant has.
         Reach::OwnRun | Reach::OwnValue if only_approves => {}
         Reach::OwnRun | Reach::OwnValue => {
             let named = RawPathParams::from_request_parts(request, api).await.ok();

@@ -12,7 +12,7 @@ pub(in crate::api) fn layer(origins: &[String]) -> Option<CorsLayer> {
     let allowed = match origins {
         [] => return None,
         [any] if any == "*" => AllowOrigin::any(),
-        // The configuration has seen to it that they are values of a header.
+        // The configuration has already checked that the origins are valid header values.
         some => {
             let listed = Vec::from_iter(some.iter().filter_map(|o| HeaderValue::from_str(o).ok()));
             // This layer answers all preflight requests, also those for follow links and chats.

@@ -1,4 +1,5 @@
-//! The caller of a request that shows or decides approvals.
+//! `Decider`, the extractor for the caller of a request that lists or decides approvals. It has the caller's identity,
+//! groups and tenant.
 
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use crate::api::http::error::ApiError;
 use crate::api::state::Api;
 use crate::token::principal::Principal;
 
-/// All that is known of such a caller.
+/// A caller who views or decides approvals, with its scope if it is bound to a tenant.
 #[derive(Clone, Debug)]
 pub(in crate::api) struct Decider {
     pub(in crate::api) caller: Principal,
@@ -31,7 +32,7 @@ impl FromRequestParts<Api> for Decider {
 }
 
 impl Decider {
-    /// Whether it may learn nothing of runs but the approvals of its groups.
+    /// Whether the caller may see nothing of runs except the approvals of its groups.
     pub(in crate::api) fn only_approves(&self) -> bool {
         self.caller.roles.only_approves()
     }
@@ -40,7 +41,7 @@ impl Decider {
         self.caller.groups.as_deref().unwrap_or_default()
     }
 
-    /// What a run is told of it.
+    /// The caller's groups and identity, in the form that is sent to the run.
     pub(in crate::api) fn sender(&self) -> Sender {
         let sender = Sender {
             groups: self.groups().to_vec(),

@@ -1,4 +1,5 @@
-//! Refuses what pages of other origins make a browser send, and foreign names of this node.
+//! Protects against cross-site request forgery and DNS rebinding, by checking the origin and the `Host` of each
+//! request. `Doors` holds the origins and hosts that are allowed.
 //!
 //! A page may make its visitor's browser send requests to any address, also to a node that only
 //! that machine reaches. It cannot read the answers, but a changing request has done its work by
@@ -97,7 +98,7 @@ impl Doors {
 enum Given<'a> {
     Never,
     Once(&'a str),
-    /// Twice, or not as text.
+    /// The header was given more than once, or is not text.
     Otherwise,
 }
 
@@ -121,7 +122,7 @@ fn hosts<B>(request: &Request<B>) -> impl Iterator<Item = &str> {
         false => request.uri().authority().map(|given| given.as_str()),
     };
     let given = headers.get_all(header::HOST).iter();
-    // What is not text is the name of nothing.
+    // A header that is not text matches no host.
     given
         .map(|host| host.to_str().unwrap_or_default())
         .chain(authority)
@@ -172,7 +173,7 @@ fn is_at(origin: &str, host: &str) -> bool {
     same(name, own) && (port == own_port || (is_default(port) && is_default(own_port)))
 }
 
-/// Scheme, host and port of a URL, as browsers write an origin: without the scheme's own port.
+/// The scheme, host and port of a URL, as browsers write an origin: without the scheme's default port.
 fn origin_of(url: &str) -> String {
     let start = url.find("://").map_or(0, |at| at + 3);
     let end = url[start..].find('/').map_or(url.len(), |at| start + at);

@@ -10,13 +10,13 @@ use axum::response::Response;
 use hyper::body::Frame;
 use tokio::time::{Sleep, sleep};
 
-/// Lets a response last for the time that is `left`, if it is a stream of events.
+/// If the response is an event stream, ends it after the time that `left` returns.
 pub(in crate::api) fn limit(response: Response, left: impl FnOnce() -> Duration) -> Response {
     let headers = response.headers();
     let media_type = headers.get(CONTENT_TYPE);
     let is_stream =
         media_type.is_some_and(|given| given.as_bytes().starts_with(b"text/event-stream"));
-    // A file may have any type.
+    // A downloaded file may have any content type, even that of an event stream.
     if !is_stream || headers.contains_key(CONTENT_DISPOSITION) {
         return response;
     }
@@ -46,7 +46,7 @@ impl HttpBody for Expiring {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        // The time comes first, since a busy stream always has more.
+        // The expiry is checked first, since a busy stream always has more data ready.
         if self.last == *BETWEEN_EVENTS && self.expiry.as_mut().poll(cx).is_ready() {
             return Poll::Ready(None);
         }

@@ -45,11 +45,12 @@ pub(crate) struct Issuers {
     providers: Vec<Arc<Provider>>,
     clock: Clock,
     verified: Mutex<Cache>,
-    /// They fetch the keys, and end with this value.
+    /// The background tasks that fetch the keys. Dropping this value stops them.
     tasks: OnceLock<JoinSet<()>>,
 }
 
-/// Tokens by the end of their signatures. A hash of all their kilobytes would cost a tenth of a small request.
+/// Verified tokens, keyed by the end of their signatures. Hashing a whole token of several kilobytes would cost a tenth
+/// of a small request.
 type Cache = LruCache<[u8; 32], Arc<Verified>>;
 
 /// A token that a provider has signed and that has a role here.
@@ -73,7 +74,7 @@ impl Expiry {
 }
 
 impl Issuers {
-    /// Knows no key before [`Self::start`].
+    /// Creates the providers. They have no keys until [`Self::start`] is called.
     pub(crate) fn new(entries: &[Issuer], clock: Clock) -> Self {
         let mut providers: Vec<Arc<Provider>> = Vec::new();
         for entry in entries {
@@ -109,12 +110,12 @@ impl Issuers {
         }
     }
 
-    /// The time of day by which tokens expire.
+    /// The wall-clock time against which expiry is checked.
     pub(crate) fn now(&self) -> Timestamp {
         self.clock.now()
     }
 
-    /// Whether a token is worth [`Self::verify`].
+    /// A cheap test of whether a token is worth passing to [`Self::verify`].
     pub(crate) fn may_know(&self, token: &[u8]) -> bool {
         !self.providers.is_empty() && token.contains(&b'.')
     }
@@ -122,7 +123,7 @@ impl Issuers {
     /// The token, if it was verified before and still is valid.
     pub(crate) fn remembered(&self, token: &[u8]) -> Option<Arc<Verified>> {
         let verified = Arc::clone(self.cache().get(token.last_chunk::<32>()?)?);
-        // Only somebody who has the end of the signature gets this far, so the time of the comparison tells little.
+        // Only somebody who has the end of the signature gets this far, so the timing of the comparison leaks little.
         let is_valid = verified.token.reveal().as_bytes() == token
             && !verified.key.is_withdrawn()
             && self.now() < verified.expiry.deadline();
@@ -193,7 +194,7 @@ impl Issuers {
     }
 }
 
-/// The answer to a token that is not valid.
+/// The error for a token that is not valid.
 fn refuse(reason: impl Into<String>) -> ApiError {
     ApiError::new(ErrorType::Unauthorized, reason)
 }

@@ -27,7 +27,7 @@ use Reach::{Closed, Open, OwnRun, OwnValue, Scoped, ScopedRuns};
 /// What a request needs where there are tokens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::api) enum Need {
-    /// No token: a page without data, or a link that is a proof of its own.
+    /// No token: the route is a page without data, or a link that contains its own credential.
     Nothing,
     /// No token, but a chat pass. The handler checks that, also on a node without tokens.
     Pass,
@@ -41,18 +41,19 @@ pub(in crate::api) enum Need {
     Approver,
 }
 
-/// What a request is to a caller that is bound to a tenant, and has the role for it.
+/// How a route is confined for a caller that is bound to a tenant, and has the required role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::api) enum Reach {
-    /// It is refused. Where no token is needed, no caller is bound, so this has no effect.
+    /// The request is refused. This has no effect on routes that need no token, since their callers are never bound.
     Closed,
-    /// It has nothing of any tenant.
+    /// The request is allowed, since it involves no tenant's data.
     Open,
-    /// The first parameter of the route must be a run of the tenant. The response is freed of shared load.
+    /// The first parameter of the route must be a run of the tenant. The load of shared caps and workers is removed
+    /// from the response.
     OwnRun,
     /// The first parameter of the route must be a run of the tenant. The response shows no run, so it is left as it is.
     OwnValue,
-    /// The handler keeps to the tenant, by its [`Scope`](super::bound::Scope).
+    /// The handler confines itself to the tenant, using its [`Scope`](super::bound::Scope).
     Scoped,
     /// The handler keeps to the tenant. The response shows runs, so the load of shared caps and workers is removed from
     /// it.
@@ -97,11 +98,11 @@ const TABLE: &[(&str, &str, Need, Reach)] = &[
     ("POST", "/runs/{id}/follow", SUBMIT, OwnValue),
     ("POST", "/passes", SUBMIT, Scoped),
     ("PUT", "/runs/{id}/scores/{name}", SUBMIT, OwnValue),
-    // One that approves needs more: its handler checks that.
+    // A signal that approves something needs more than this role, which the handler checks.
     ("POST", "/runs/{id}/signals/{name}", SUBMIT, OwnRun),
     ("POST", "/runs/{id}/steps/{address}/answer", SUBMIT, OwnRun),
     ("POST", "/plans/{name}/run", SUBMIT, ScopedRuns),
-    // A run of one step could do the same.
+    // The caller could do the same by submitting a run with one step.
     ("POST", "/tools/{name}/test", SUBMIT, Closed),
     ("POST", "/mcp", SUBMIT, Scoped),
     ("POST", "/runs/{id}/mark-checked", OPERATE, OwnRun),
@@ -114,7 +115,7 @@ const TABLE: &[(&str, &str, Need, Reach)] = &[
     ("POST", "/threads/{name}/stop", OPERATE, Scoped),
     ("PUT", "/threads/{name}/state", OPERATE, ScopedRuns),
     ("POST", "/evals", OPERATE, Closed),
-    // It has all values of the run, also those that no view shows.
+    // The response has all values of the run, even those that no view shows.
     ("GET", "/runs/{id}/case", OPERATE, Closed),
     ("POST", "/plans/{name}/pause", OPERATE, Closed),
     ("POST", "/plans/{name}/resume", OPERATE, Closed),
@@ -132,7 +133,7 @@ const TABLE: &[(&str, &str, Need, Reach)] = &[
     ("POST", "/proxy/{token}/{parent}/{*route}", Need::Nothing, Closed),
     // Its handler limits the role `work` to the sessions of its token.
     ("DELETE", "/workers/{session}", WORK, Closed),
-    // It has the secrets of the task in clear.
+    // The response has the task's secrets in clear text.
     ("GET", "/work/{task}/input", WORK, Closed),
     ("PUT", "/work/{task}/output", WORK, Closed),
     ("POST", "/work/{task}/timeout", WORK, Closed),
@@ -162,7 +163,7 @@ const TABLE: &[(&str, &str, Need, Reach)] = &[
     ("GET", "/admin/backups", ADMIN, Closed),
     ("POST", "/cluster/members", ADMIN, Closed),
     ("DELETE", "/cluster/members/{name}", ADMIN, Closed),
-    // These have the need that they would have without a line.
+    // These routes are listed only for their `Reach`. Their role is the default one.
     ("GET", "/runs", READ, ScopedRuns),
     ("GET", "/runs/events", READ, ScopedRuns),
     ("GET", "/runs/{id}", READ, OwnRun),
@@ -223,14 +224,14 @@ pub(in crate::api) fn need(method: &Method, route: &str) -> Need {
     }
 }
 
-/// Whether a route takes requests without a token, be it with a pass, a link or nothing.
+/// Whether a route takes requests without a token: with a chat pass, with a link or with no credential at all.
 pub(in crate::api) fn is_public(route: &str) -> bool {
     TABLE.iter().any(|(_, pattern, need, _)| {
         matches!(need, Need::Nothing | Need::Pass) && is_same(pattern, without_base(route))
     })
 }
 
-/// What the same request is to a caller that is bound to a tenant.
+/// How a request is confined for a caller that is bound to a tenant.
 pub(in crate::api) fn reach(method: &Method, route: &str) -> Reach {
     line(method, route).map_or(Closed, |(_, reach)| reach)
 }
@@ -240,7 +241,7 @@ fn line(method: &Method, route: &str) -> Option<(Need, Reach)> {
     let name = if only_reads { "GET" } else { method.as_str() };
     let route = without_base(route);
     let line = TABLE.iter().find(|(known, pattern, need, _)| {
-        // A browser asks without the pass whether it may send one.
+        // A browser sends its preflight request without the pass.
         let is_preflight = *need == Need::Pass && method == Method::OPTIONS;
         (*known == name || is_preflight) && is_same(pattern, route)
     });

@@ -1,8 +1,9 @@
-//! No caller can take all connections: how many requests and streams those outside of the installation may have open.
+//! Limits the requests and streams that outside callers may have open, so that no caller can take all of a node's
+//! connections. A *guest* is a request with a chat pass, a link or a tenant-bound token, or one that needs no token.
 //!
-//! Two things are counted on each node. The listener counts the connections of all such [guests](crate::server::places)
-//! together, and keeps some for everybody else. The API counts the streams of each [`Owner`], so that no guest
-//! takes the room of the others either. A request that waits for a run counts as a stream.
+//! Two things are counted on each node. The listener counts the connections of all [guests](crate::server::places)
+//! together, and reserves some connections for everybody else. The API counts the streams of each [`Owner`], so that no
+//! guest crowds out the other guests either. A request that waits for a run counts as a stream.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -26,10 +27,10 @@ use crate::api::state::Api;
 use crate::server::ClientWatch;
 use crate::server::places::{Guest, Places};
 
-/// A bound caller's part of the node's connections, and of the streams of its tenant.
+/// The permits that a bound caller's request holds: one for the node's connections, and one for its tenant's streams.
 pub(in crate::api) type Counted = (Option<Guest>, Option<Slot>);
 
-/// The room for streams, as a request finds it.
+/// An extractor with which a handler reserves capacity (*room*) for a stream.
 #[derive(Debug)]
 pub(in crate::api) struct Room {
     open: OpenStreams,
@@ -55,7 +56,7 @@ impl Room {
         }
     }
 
-    /// Counts a stream of these owners.
+    /// Counts one stream against each of these owners, until the `Slot` is dropped.
     ///
     /// # Errors
     /// `too_many_requests` if one of them has its limit, or all guests together have theirs.
@@ -66,21 +67,21 @@ impl Room {
     }
 }
 
-/// The tenant of a pass or a run with these labels, if a bound caller has made it. Such a caller could otherwise get any
-/// number of streams from new passes and links.
+/// The tenant against which the streams of a pass or a run with these labels are counted, if a bound caller created it.
+/// Such a caller could otherwise get any number of streams by creating new passes and links.
 pub(in crate::api) fn bound_tenant(api: &Api, labels: &Labels) -> Option<Owner> {
     let name = labels.get(api.node.runtime().tenant_label()?)?;
     tenant::is_bound(labels).then(|| Owner::Tenant(name.clone()))
 }
 
-/// Notes that a request is one of the installation itself, so that its connection is not closed to make room.
+/// Marks a request as the installation's own, and not a guest's, so that its connection is not closed to make room.
 pub(in crate::api) fn note_own(request: &Extensions) {
     if let Some(client) = request.get::<ClientWatch>() {
         client.note_own();
     }
 }
 
-/// Counts a request as a guest of the listener; `None` if it has not come through one.
+/// Counts a request as a guest of the listener; `None` if the request did not come through Crane's listener.
 ///
 /// # Errors
 /// `too_many_requests` if only the kept connections are left.
@@ -112,7 +113,7 @@ fn crowded() -> ApiError {
 
 /// Whether a request of the API follows events or waits for a run.
 fn is_lasting(request: &Parts) -> bool {
-    // The request to the MCP server that it comes from is counted already.
+    // The MCP request that caused this internal request is already counted.
     if request.extensions.get::<OnBehalfOf>().is_some() {
         return false;
     }
@@ -125,8 +126,8 @@ fn is_lasting(request: &Parts) -> bool {
         || waits()
 }
 
-/// Keeps `counted` alive until the response has ended. One of a known length has ended as far as the listener is
-/// concerned, which cuts its connection if the client is slow.
+/// Keeps `counted` alive until a streamed response has ended. A response of known length releases it at once: the
+/// listener treats that response as finished, and closes its connection if the client is slow.
 pub(in crate::api) fn hold(response: Response, counted: impl Send + 'static) -> Response {
     if response.body().size_hint().exact().is_some() {
         return response;

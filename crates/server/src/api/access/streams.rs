@@ -1,4 +1,5 @@
-//! The open streams of each pass, thread, run's links and tenant on this node, and their limits.
+//! Counts and limits the event streams that are open on this node, for each chat pass, thread, tenant, and run with
+//! follow links. Each of these is an `Owner` of streams.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,23 +10,23 @@ use serde_json::json;
 
 use crate::api::http::error::ApiError;
 
-/// Whose streams are counted together. A stream may have several owners.
+/// What a stream is counted against. A stream may have several owners.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::api) enum Owner {
     /// The chat pass with this id.
     Pass(Arc<str>),
-    /// All passes of the thread with this line.
+    /// All chat passes of the thread with this id (the id of its *line* of runs).
     Thread(RunId),
     /// All follow links of this run.
     Links(RunId),
-    /// The callers that are bound to this tenant, with the passes that they make and the links to their runs.
+    /// The callers that are bound to this tenant, including the passes that they create and the links to their runs.
     Tenant(String),
 }
 
 impl Owner {
-    /// How many streams it may have on a node with room for so many.
+    /// How many streams this owner may have on a node that allows `room` streams in total.
     fn limit(&self, room: usize) -> usize {
-        // A page needs two.
+        // One page needs two streams.
         let share = (room / limits::STREAM_SHARES).max(2);
         match self {
             Self::Pass(_) => share.min(limits::PASS_STREAMS),
@@ -57,7 +58,7 @@ impl OpenStreams {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Counts a stream of these owners on a node with `room` for so many.
+    /// Counts one stream against each of these owners, on a node that allows `room` streams in total.
     ///
     /// # Errors
     /// `too_many_requests` if one of them has its limit.
@@ -77,7 +78,7 @@ impl OpenStreams {
     }
 }
 
-/// One stream in the counts of its owners, until it is dropped.
+/// Keeps one stream counted against its owners until it is dropped.
 #[derive(Debug)]
 #[must_use = "the stream counts only as long as this lives"]
 pub(in crate::api) struct Slot {

@@ -1,4 +1,4 @@
-//! Answers in JSON: made once, as bytes.
+//! Helpers for handlers: they build JSON responses, whole or streamed in parts, and extract the run that a path names.
 
 use std::collections::BTreeSet;
 
@@ -18,10 +18,10 @@ use super::body;
 use super::error::ApiError;
 use crate::api::state::Api;
 
-/// Bytes of an array that are collected before it is answered in parts.
+/// How many bytes of an array are collected before the response is streamed in parts.
 const ARRAY_PART: usize = 64 << 10;
 
-/// A value as JSON.
+/// Responds with a value as JSON.
 pub(in crate::api) fn json(
     status: StatusCode,
     value: &impl Serialize,
@@ -41,7 +41,7 @@ pub(in crate::api) fn name_missing(response: &mut Response, nodes: &BTreeSet<Nod
     }
 }
 
-/// Bytes that are JSON.
+/// Responds with bytes that are already JSON.
 pub(in crate::api) fn respond(status: StatusCode, bytes: impl Into<Body>) -> Response {
     let mut response = Response::new(bytes.into());
     *response.status_mut() = status;
@@ -50,24 +50,24 @@ pub(in crate::api) fn respond(status: StatusCode, bytes: impl Into<Body>) -> Res
     response
 }
 
-/// An array of the JSON texts that `items` gives. A short one is answered as a whole; a long one
-/// part by part as the client takes it, so that it never stands in memory at once. A failure after
-/// the first part can only break the connection.
+/// Responds with an array of the JSON texts from `items`. A short array is sent whole. A long one is streamed as the
+/// client reads it, so it is never in memory all at once. A failure after the first part can only be reported by
+/// breaking the connection.
 pub(in crate::api) async fn array(
     items: impl Stream<Item = Result<Bytes, ApiError>> + Send + 'static,
 ) -> Result<Response, ApiError> {
     in_parts(parts(items)).await
 }
 
-/// JSON text that comes in parts. A single part is answered with its length, and an error in place of the first as
-/// that error.
+/// Responds with JSON text that comes in parts. A single part is sent with its length. An error in place of the first
+/// part becomes an ordinary error response.
 pub(in crate::api) async fn in_parts(
     parts: impl Stream<Item = Result<Bytes, ApiError>> + Send + 'static,
 ) -> Result<Response, ApiError> {
     let mut parts = Box::pin(parts);
     let first = parts.next().await.transpose()?.unwrap_or_default();
     let mut second = None;
-    // Parts are counted only once the connection has them, so the pieces of a download are not read ahead.
+    // A part counts against the node's memory only once the connection has it, so do not read ahead in a download.
     if first.len() != crane_core::limits::DOWNLOAD_PIECE_BYTES {
         second = parts.next().await;
         if second.is_none() {
@@ -152,7 +152,7 @@ impl FromRequestParts<Api> for NamedInRun {
 
 /// The run with the id that a path has.
 pub(in crate::api) fn run_id(text: &str) -> Result<RunId, ApiError> {
-    // Other spellings of a UUID than the one that is answered are not taken.
+    // Only the canonical spelling of a UUID, which responses use, is accepted.
     let id = text.parse().ok().filter(|_| text.len() == 36);
     id.ok_or_else(|| ApiError::run_not_found(text))
 }

@@ -1,4 +1,4 @@
-//! From the body of a request to one document, strictly.
+//! Reads the body of a request and parses it strictly as one JSON or YAML document.
 //!
 //! ```text
 //!   content-type ──> 415      length ──> 413      UTF-8, grammar, keys, depth ──> 400
@@ -28,7 +28,8 @@ pub(in crate::api) const JSON: &str = "application/json";
 pub(in crate::api) const YAML: &str = "application/yaml";
 const REQUEST_BYTES: &str = "limits.request_bytes";
 
-/// The most bytes of a body, and the setting that they come from. A plain number is `limits.request_bytes`.
+/// The maximum size of a body in bytes, and the setting that it comes from. A plain number stands for
+/// `limits.request_bytes`.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::api) struct BodyLimit {
     bytes: usize,
@@ -36,13 +37,13 @@ pub(in crate::api) struct BodyLimit {
 }
 
 impl BodyLimit {
-    /// One that follows `limits.payload_bytes`.
+    /// A limit that follows from `limits.payload_bytes`.
     pub(in crate::api) fn of_payload(bytes: usize) -> Self {
         let setting = Some("limits.payload_bytes");
         Self { bytes, setting }
     }
 
-    /// One that no setting changes.
+    /// A limit that no setting changes.
     pub(in crate::api) fn fixed(bytes: usize) -> Self {
         let setting = None;
         Self { bytes, setting }
@@ -110,7 +111,7 @@ pub(in crate::api) async fn read_options<T: DeserializeOwned + Default>(
         let path = String::new();
         ApiError::invalid(&[Finding { path, message }])
     };
-    // Lists would do for objects otherwise.
+    // serde would otherwise accept a list in place of an object.
     if !document.is_object() {
         return Err(refuse(format!(
             "must be an object, not {}",
@@ -217,7 +218,7 @@ fn media_type(grammar: Grammar) -> &'static str {
     }
 }
 
-/// The one document in these bytes.
+/// Parses the bytes as exactly one document.
 pub(in crate::api) fn parse(
     grammar: Grammar,
     bytes: &[u8],

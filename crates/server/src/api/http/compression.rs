@@ -19,12 +19,13 @@ pub(in crate::api) fn layer() -> CompressionLayer<impl Predicate + Send + Sync> 
         .compress_when(is_worth_it)
 }
 
-/// Most files are compressed already, and a download should show its length.
+/// Excludes file downloads from compression. Most files are compressed already, and a download should show its length.
 fn is_no_file(_: StatusCode, _: Version, headers: &HeaderMap, _: &Extensions) -> bool {
     !headers.contains_key(CONTENT_DISPOSITION)
 }
 
-/// Ignores that a client refuses plain responses. The layer would report 406 after the request has had its effect.
+/// Rewrites `Accept-Encoding` so that an uncompressed response is always acceptable. The layer would otherwise report
+/// 406 after the request has had its effect.
 pub(in crate::api) fn accept_plain(mut request: Request) -> Request {
     if crate::api::routes::proxy::address(request.uri().path()).is_some() {
         request.headers_mut().remove(ACCEPT_ENCODING);

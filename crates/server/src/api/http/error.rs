@@ -1,7 +1,7 @@
-//! The one form in which the API refuses or fails.
+//! `ApiError`, the single format of all error responses of the API.
 //!
-//! Architecture Invariant: every text of an error is cut here, so no handler has to know which parts of a message repeat
-//! a name from the request.
+//! Architecture Invariant: every text of an error is truncated here, so no handler has to know which parts of a message
+//! repeat a name from the request.
 
 use std::ops::Deref;
 
@@ -76,7 +76,7 @@ impl ApiError {
             .with(json!({ "header": name }))
     }
 
-    /// The error with what programs need to know, a JSON object.
+    /// Adds machine-readable details, which are a JSON object.
     #[must_use]
     pub fn with(mut self, mut details: Value) -> Self {
         foreign::rewrite_texts(&mut details, &refusal::cut);
@@ -93,12 +93,12 @@ impl ApiError {
         self
     }
 
-    /// The request is well-formed and not valid; `findings` are all that is wrong with it.
+    /// The request is well-formed but invalid. `findings` lists everything that is wrong with it.
     pub fn invalid(findings: &[Finding]) -> Self {
         RouteError::invalid(findings).into()
     }
 
-    /// The node is on its way down.
+    /// The node is shutting down.
     pub fn stopping() -> Self {
         RouteError::stopping().into()
     }
@@ -151,7 +151,7 @@ impl From<RouteError> for ApiError {
     }
 }
 
-/// The beginning of a text that somebody else wrote.
+/// Truncates a text that came from outside, so that an error can quote it.
 pub(in crate::api) fn shorten(text: &str) -> String {
     const CHARS: usize = 80;
     let mut shown: String = text.chars().take(CHARS).collect();

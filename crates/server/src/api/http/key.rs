@@ -1,4 +1,4 @@
-//! Keys by which a repeated request is recognized.
+//! Reads idempotency keys, by which a repeated request is recognized, from request headers.
 
 use axum::http::HeaderMap;
 use crane_core::limits;

@@ -1,8 +1,8 @@
-//! Counts every request and measures it, by route.
+//! Records the count and the latency of HTTP requests, by route.
 //!
-//! The route is the pattern that matched, such as `/api/v1/runs/{id}`, and `other` where none did,
-//! so that no path from outside becomes a label. The time is that until the answer begins: for a
-//! stream of events, and for `?wait=`, that is how long it took to begin and to end.
+//! The route is the pattern that matched, such as `/api/v1/runs/{id}`, or `other` if none did, so that no path from
+//! outside becomes a label. Latency is the time until the response begins: for an event stream that is its start, and
+//! for `?wait=` the end of the wait.
 
 use std::sync::{PoisonError, RwLock};
 use std::time::Duration;
@@ -20,9 +20,9 @@ const SECONDS: &str = "crane_http_request_seconds";
 /// Readers of event streams.
 pub(in crate::api) const SUBSCRIBERS: &str = "crane_event_stream_subscribers";
 
-/// The label of what matched no route.
+/// The label of requests that matched no route.
 const OTHER: &str = "other";
-/// What answers no route decides about.
+/// The status codes whose counters are created in advance for requests that match no route.
 const OTHER_CODES: [u16; 2] = [401, 404];
 
 /// The metrics of one route.
@@ -34,13 +34,13 @@ pub(in crate::api) struct RouteMetrics {
 }
 
 impl RouteMetrics {
-    /// Of a route, with each code that the document names: these exist before the first request, so
-    /// that a rate is right from the first one on. Others come when they occur.
+    /// The metrics of a route. A counter for each status code in the OpenAPI document exists before the first request,
+    /// so that rates are right from the start. Other codes are added when they occur.
     pub(in crate::api) fn of(path: &str, item: &PathItem) -> Self {
         Self::new(path, codes(item))
     }
 
-    /// Of all requests that match no route.
+    /// The metrics of all requests that match no route.
     pub(in crate::api) fn unmatched() -> Self {
         Self::new(OTHER, OTHER_CODES)
     }

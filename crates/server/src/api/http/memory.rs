@@ -1,8 +1,8 @@
-//! Large bodies of requests in the node's memory.
+//! Applies the node's memory budget to large request bodies.
 //!
-//! A request is read only as far as there is room for it and its parsed form. Neither that wait nor the time that its
-//! client takes is part of its time limit; the listener cuts off a client that is too slow. Responses are counted in
-//! `outgoing`.
+//! A body is read only as far as memory (*room*) is reserved for it and for its parsed form. Neither the wait for
+//! memory nor the time that the client takes to send counts toward the request's time limit; the listener cuts off a
+//! client that is too slow. Responses are counted in `outgoing`.
 
 use std::time::Duration;
 
@@ -22,9 +22,10 @@ use tokio::time::{Instant, timeout};
 use super::error::ApiError;
 use super::time_limit::{self, InTime};
 
-/// How many times its size a body takes when it is parsed; small records take about that much.
+/// How many times its own size a body takes in memory when it is parsed. JSON made of small records takes about that
+/// much.
 const PARSED_COPIES: usize = 16;
-/// The time for which a complete body keeps its room is counted in such pauses.
+/// A complete body keeps its reservation for a short time, which is counted in sleeps of this length.
 const HANDOVER_PAUSE: Duration = Duration::from_millis(10);
 
 /// Whether a body may be large.
@@ -85,8 +86,9 @@ where
             return ApiError::new(ErrorType::Unavailable, detail).into_response();
         }
         let end = Instant::now() + allowed;
-        // By then a run has taken the value over. The handler may wait for that run, and the run for room.
-        // Short pauses stretch on a busy node as the handler's own steps do, so bodies do not pile up there.
+        // After this time a run has taken the value over, so the reservation is released. Keeping it could deadlock:
+        // the handler may wait for that run, and the run for memory. Many short sleeps slow down on a busy node just as
+        // the handler does, so bodies do not pile up there.
         let pauses = async {
             for _ in 0..limits::MEMORY_TURN.as_millis() / HANDOVER_PAUSE.as_millis() {
                 tokio::time::sleep(HANDOVER_PAUSE).await;
@@ -106,25 +108,26 @@ where
     })
 }
 
-/// The body of a request. It reserves room once it has proved to be large, and not for what it only announces.
+/// A request body that reserves memory as it is read. It does so only once enough bytes have arrived to prove it large,
+/// and not on the announced length alone.
 struct Admitted {
     body: BodyDataStream,
     memory: Memory,
     hold: Hold,
     copies: usize,
-    /// How long it may keep the room for its copies from other work while it waits for its client.
+    /// How long the body may keep its full reservation from other work while it waits for its client.
     allowed: Duration,
     announced: Option<usize>,
     received: usize,
-    /// The size for which it has room.
+    /// The body size that the reservation covers.
     expected: usize,
-    /// Since when it has had the room for its copies.
+    /// When the full reservation, which includes the parsed copies, was made.
     reserved_at: Option<Instant>,
-    /// What it has in place of that while it arrives slowly.
+    /// The smaller reservation that replaces the full one while the body arrives slowly.
     slow: Option<Transfer>,
     /// Dropped when the handler begins to read.
     begun: Option<oneshot::Sender<()>>,
-    /// Refuses the request. It is dropped with the body otherwise.
+    /// Signals that the request is refused for lack of memory. Otherwise it is dropped with the body.
     crowded: Option<oneshot::Sender<()>>,
 }
 
@@ -148,7 +151,7 @@ impl Admitted {
         piece
     }
 
-    /// A slow body keeps only the room for its own bytes until it is complete, so that it holds up no other work.
+    /// Shrinks the reservation of a slow body to its own bytes until it is complete, so that it holds up no other work.
     fn make_way(&mut self) {
         let kept = self.reserved_at.map_or(Duration::ZERO, |at| at.elapsed());
         if kept < limits::MEMORY_TURN {

@@ -1,4 +1,4 @@
-//! The parameter `node` of requests that another node can be asked for.
+//! Resolves the query parameter `node`, with which a request names another member of the cluster.
 
 use crane_api_types::ErrorType;
 use crane_core::NodeName;

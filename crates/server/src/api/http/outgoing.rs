@@ -1,4 +1,4 @@
-//! The body of a response that is large or comes in parts, on its way to the connection.
+//! Counts large or streamed response bodies against the node's memory budget until the connection has sent them.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -32,14 +32,14 @@ pub(in crate::api) fn prepare(response: Response, runtime: Option<&Runtime>) -> 
     })
 }
 
-/// A body whose large parts count in the node's memory until the connection has taken them.
+/// A body whose large parts count against the node's memory until the connection has taken them.
 ///
-/// It also keeps reporting its end. The layer that compresses polls a body again to look for trailers, and most
-/// streams panic when that happens.
+/// It is also fused. The compression layer polls a body again after its end to look for trailers, and most streams
+/// panic when that happens.
 struct Outgoing {
     rest: Option<Body>,
     memory: Option<Memory>,
-    /// Counts a body that is ready until the connection asks for it.
+    /// The memory charge for a body that is already complete, held until the connection asks for it.
     whole: Option<Transfer>,
 }
 

@@ -21,7 +21,7 @@ const LIMIT: usize = 10;
 pub(in crate::api) struct Parameters(Vec<(Method, BTreeSet<String>)>);
 
 impl Parameters {
-    /// As the document describes them.
+    /// The parameters that the OpenAPI document lists for this path.
     pub(in crate::api) fn of(item: &PathItem) -> Self {
         let methods = operations(item).map(|(method, operation)| {
             let parameters = operation.parameters.iter().flatten();

@@ -10,7 +10,7 @@ pub(in crate::api) const HEADER: HeaderName = HeaderName::from_static("x-request
 /// Longest id that is taken over from a client, in bytes.
 const LONGEST: usize = 128;
 
-/// The id that the client gave, if it is one, or a new one.
+/// The client's request id if it is valid, and otherwise a new one.
 pub(in crate::api) fn of(headers: &HeaderMap) -> HeaderValue {
     let given = headers.get(HEADER).filter(|id| is_id(id));
     given.cloned().unwrap_or_else(new)
@@ -29,7 +29,7 @@ fn new() -> HeaderValue {
     let start = START.get_or_init(|| {
         let mut random = [0; 8];
         if getrandom::fill(&mut random).is_err() {
-            // Ids of two processes may then be the same; nothing depends on it.
+            // Two processes may then generate the same ids, but nothing depends on their being unique.
             random = u64::from(std::process::id()).to_be_bytes();
         }
         digits(u64::from_be_bytes(random))

@@ -1,4 +1,4 @@
-//! Routes with their descriptions.
+//! Registers routes together with their OpenAPI descriptions.
 //!
 //! The schemas of all bodies take longer to build than the rest of a node's start, and only the OpenAPI document needs
 //! them. So a route keeps the functions that describe it, where the router of `utoipa_axum` would call them at once.
@@ -96,7 +96,8 @@ impl Routes {
         self.at_root(handlers)
     }
 
-    /// Adds a pattern that an OpenAPI document cannot express, and so describes as another one.
+    /// Adds a pattern that an OpenAPI document cannot express, and that the document therefore lists under another
+    /// path.
     pub(in crate::api) fn described_as(
         mut self,
         pattern: &str,

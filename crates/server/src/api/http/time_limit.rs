@@ -1,4 +1,4 @@
-//! How long a request may take until its response begins; a stream may last as long as its run.
+//! Limits how long a request may take until its response begins. A stream may then last as long as its run.
 //!
 //! When the time is over the handler is dropped; a run that it had submitted continues, and the same
 //! Idempotency-Key finds it.
@@ -47,7 +47,7 @@ where
         Poll::Ready(match ready!(this.handler.poll(cx)) {
             Ok(Ok(Ok(response))) => response,
             Ok(Ok(Err(never))) => match never {},
-            // The panic is a log line of its own.
+            // The panic was already logged separately.
             Ok(Err(_)) => ApiError::internal("the handler panicked").into_response(),
             Err(_) => too_late(*this.allowed),
         })

@@ -1,4 +1,4 @@
-//! The open approvals of a run as one caller sees them, with the people who may not decide them.
+//! Shows the open approvals of a run as one caller may see them, including who is excluded from deciding them.
 
 pub(in crate::api) mod asked;
 pub(super) mod inbox;
@@ -26,7 +26,8 @@ use crate::api::http::query;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::state::Api;
 
-/// The members of a wait that the role `approve` sees. One that is added to waits is thus hidden from it.
+/// The members of a wait that the role `approve` sees. This is an allowlist, so a member that is added later is hidden
+/// by default.
 const FOR_APPROVERS: [&str; 10] = [
     "run_id",
     "step",
@@ -100,8 +101,8 @@ async fn whole_entries(
     Ok(entries)
 }
 
-/// Gives listed approvals the names of their arguments if an earlier release has recorded only the beginning of the input.
-/// No other entry of a list costs a payload.
+/// Adds the names of the arguments to listed approvals for which an earlier release recorded only the beginning of the
+/// input. No other entry of a list requires reading a payload.
 pub(super) async fn name_arguments(api: &Api, waits: &mut [Box<RawValue>]) -> Result<(), ApiError> {
     for text in waits {
         if !text.get().contains(r#""arguments":{"input":"{"#) {
@@ -124,7 +125,8 @@ pub(super) async fn name_arguments(api: &Api, waits: &mut [Box<RawValue>]) -> Re
     Ok(())
 }
 
-/// A run, unless it is not of the caller's tenant. For the role `approve`, a damaged one does not exist.
+/// Loads a run; `None` if it belongs to another tenant than the caller. For the role `approve`, a damaged run counts as
+/// missing.
 async fn read(api: &Api, decider: &Decider, id: RunId) -> Result<Option<Run>, ApiError> {
     if let Some(scope) = &decider.scope
         && !scope.owns(id).await?
@@ -154,7 +156,7 @@ fn open(run: &Run, decider: &Decider) -> impl Iterator<Item = StepIndex> {
     })
 }
 
-/// Such an approval as lists show it, or with its `whole` call.
+/// Renders an open approval as lists show it, or with its `whole` call.
 fn entry(
     run: &Run,
     step: StepIndex,
@@ -195,7 +197,7 @@ pub(super) async fn name_excluded(
         };
         let people = match by_run.remove(&id) {
             Some(people) => people,
-            // A parent that cannot be read hides no wait. A decision would report it.
+            // An unreadable parent must not hide the wait. A decision would report the error.
             None => api.node.runtime().people(id).await.ok().flatten(),
         };
         if let Some(people) = by_run.entry(id).or_insert(people) {

@@ -1,4 +1,5 @@
-//! `GET /audit`, and the entries for orders that concern no run. Orders to runs are recorded from their events.
+//! `GET /audit`, and the recording of audit entries for commands (*orders*) that concern no run. Commands to runs are
+//! recorded from the runs' events.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -88,7 +89,7 @@ async fn get_audit(
 ) -> Result<Response, ApiError> {
     let mut query = read(query.as_deref())?;
     let limit = query.limit;
-    // One more than the page has shows whether another one follows.
+    // One extra entry shows whether another page follows.
     query.limit += 1;
     let gathered = api.node.router().reports().audit(query.clone()).await;
     if gathered.reports.is_empty() {
@@ -98,7 +99,7 @@ async fn get_audit(
         ));
     }
     let records = query.select(gathered.reports.into_values().flatten().collect());
-    // The entries of a node outlive its membership.
+    // A node's entries outlive its membership, so an unknown name is an error only if there are none.
     if let Some(node) = query.node.filter(|_| records.is_empty()) {
         nodes::find(&api, node.as_str())?;
     }

@@ -1,5 +1,5 @@
-//! Backups of the store. One may take longer than any request, so it runs in the background, and a list has
-//! its outcome.
+//! The routes for backups of the store. A backup may take longer than any request, so it runs in the background, and
+//! the list of backups shows its outcome.
 
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
@@ -24,7 +24,7 @@ use crate::backup::check_target;
 use crate::life::Phase;
 use crate::node::Node;
 
-/// Backups that the list keeps.
+/// How many backups the list keeps.
 const KEPT: usize = 16;
 
 pub(super) fn routes() -> Routes {

@@ -27,9 +27,9 @@ use serde::{Deserializer, Serialize, forward_to_deserialize_any};
 use serde_json::{Error, Map, Value, json};
 use utoipa::{PartialSchema, ToSchema};
 
-/// Puts the schemas of all bodies in the places of those of their released types.
+/// Replaces the schemas of the released types with those of the extended bodies.
 ///
-/// A schema to which only a new member refers needs a line in the head of the document.
+/// A schema that only a new member refers to must be listed explicitly in the head of the OpenAPI document.
 pub(super) fn describe(schemas: &mut Value) {
     let bodies = [
         named::<identity::Identity>,

@@ -1,4 +1,4 @@
-//! Caps: put, list, show and delete them.
+//! The routes that put, list, show and delete *caps*, which are cluster-wide limits.
 
 use axum::extract::{Request, State};
 use axum::http::StatusCode;

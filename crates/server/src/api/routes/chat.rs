@@ -1,4 +1,6 @@
-//! `/chat/`: the routes through which a page with a pass talks to one thread.
+//! `/chat/`: the routes through which a web page chats with one thread. The page authenticates with a *pass*, an
+//! encrypted token that also says what it may see. Each run of the thread is a *turn*, and the thread's queue of turns
+//! is its *line*.
 //!
 //! ```text
 //!   page ─pass─> access ──> send, stop ──> the thread's line, the signals of its runs

@@ -1,4 +1,4 @@
-//! The cluster as this node sees it.
+//! `GET /cluster`: the cluster as this node sees it.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ pub(in crate::api) fn routes() -> Routes {
     Routes::default().under_base(handlers!(get_cluster))
 }
 
-/// What it means for a run, by mode.
+/// The texts that explain, for each mode of the node, what it means for runs.
 const ALONE: &str = "This node is alone: its runs are in its own data directory.";
 const SHARED: &str =
     "The nodes share a database: a run continues on another node when its own node ends.";
@@ -51,7 +51,7 @@ async fn get_cluster(
     };
     if let Some(store) = api.node.replicated() {
         let replication = replication::view(store.status());
-        // Gossip lists a node for an hour after its end, also one that was removed for good.
+        // Gossip lists a node for an hour after it stopped, even one that was removed for good.
         let has_copy = |node: &str| replication.members.iter().any(|one| one.node == node);
         let is_listed = |one: &Member| one.state != "down" || has_copy(&one.node);
         cluster.members.retain(is_listed);
@@ -163,7 +163,7 @@ impl From<Status> for Cluster {
 impl From<MemberStatus> for Member {
     fn from(member: MemberStatus) -> Self {
         let info = member.info;
-        // What such a node reported last no longer holds.
+        // The last report of a node that is down is out of date.
         let is_down = member.liveness == Liveness::Down;
         let phase = match member.phase.as_str() {
             "left" => "left",

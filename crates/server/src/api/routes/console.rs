@@ -13,8 +13,9 @@ use crate::api::state::Api;
 /// The path and content of each file.
 const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/console.rs"));
 
-/// Only the node's own files and API. Without a policy for Trusted Types, no string can become markup. Images of runs
-/// need the token, so the console reads them itself and shows them as blobs.
+/// The content security policy, which allows only the node's own files and API. No Trusted Types policy is allowed, so
+/// no string can become markup. Images of runs need the token, so the console fetches them itself and shows them as
+/// blobs.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
                       img-src 'self' blob:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
                       require-trusted-types-for 'script'; trusted-types 'none'";

@@ -8,7 +8,7 @@ use crate::api::http::routing::{Routes, handlers};
 
 const PAGE: &str = include_str!("docs/page.html");
 
-/// Nothing but what is in the page, and calls of the node itself.
+/// The content security policy, which allows only what is inline in the page, and calls to the node itself.
 const POLICY: &str = "default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; \
                       connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; \
                       frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
@@ -17,7 +17,7 @@ pub(super) fn routes() -> Routes {
     Routes::default().under_base(handlers!(get_docs))
 }
 
-/// Where people look first.
+/// The route at the root of the server, where people look first.
 pub(super) fn root_routes() -> Routes {
     Routes::default().at_root(handlers!(get_root_docs))
 }

@@ -101,7 +101,7 @@ async fn get_events(
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
     if tail.seen() < after {
-        // A 400 would end the reader, although another node has sent it these events.
+        // This node may be behind the one that sent the reader these events, and a 400 would stop the reader for good.
         if api.node.store().lease_left() == Some(Duration::ZERO) {
             return Err(ApiError::new(
                 ErrorType::Unavailable,
@@ -162,7 +162,7 @@ fn window(query: Option<&str>, seen: Seq) -> Result<Option<EventWindow>, ApiErro
     }))
 }
 
-/// The events so far.
+/// Responds with the events so far, as a JSON array.
 async fn list(tail: Tail) -> Result<Response, ApiError> {
     let pieces = futures_util::stream::unfold(Some(tail), |tail| async move {
         let mut tail = tail?;
@@ -216,7 +216,7 @@ fn members(list: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Whether a list is asked for rather than a stream; what admits neither, or both alike, gets the
+/// Whether `Accept` asks for a list rather than a stream. A request that accepts neither, or both equally, gets the
 /// stream.
 fn wants_list(headers: &HeaderMap) -> bool {
     let accepted: Vec<&str> = headers
@@ -228,7 +228,7 @@ fn wants_list(headers: &HeaderMap) -> bool {
     quality(&accepted, "application", "json") > quality(&accepted, "text", "event-stream")
 }
 
-/// How welcome a media type is (RFC 9110, 12.5.1): the most specific range that fits decides.
+/// The quality value that `Accept` gives a media type (RFC 9110, 12.5.1). The most specific matching range decides.
 fn quality(accepted: &[&str], class: &str, name: &str) -> f32 {
     let mut best = (0, 0.0);
     for range in accepted {

@@ -184,7 +184,7 @@ pub(super) async fn respond(
     response::of(&files, record, request).await
 }
 
-/// The tenant of the files of a bound caller. A task would put that of its run in its place.
+/// The tenant that owns a bound caller's files. A `task` is refused, since its run's tenant would replace the caller's.
 fn bound_owner(scope: &Scope, task: Option<&str>, named: Option<&str>) -> Result<String, ApiError> {
     match task {
         Some(_) => Err(scope.refuse("has no tasks; leave the parameter task out")),
@@ -244,7 +244,7 @@ async fn permit_task(
     if api.node.runtime().files().is_named_by(file, run).await? {
         return Ok(());
     }
-    // A dry run has no events, and a pure step may be ahead of those of its run.
+    // Also check the task's input: a dry run has no events, and a pure step may run ahead of its run's events.
     let input = api.node.router().frontend().input(task).await?;
     if input.is_some_and(|input| files_in(input.as_str()).contains(&file)) {
         return Ok(());

@@ -1,7 +1,8 @@
-//! Follow links: `POST /runs/{id}/follow` makes one, and `GET /follow/{token}` is its stream.
+//! Follow links, which let a browser watch one run without an API token. `POST /runs/{id}/follow` makes one, and `GET
+//! /follow/{token}` is its event stream.
 //!
-//! An `EventSource` connects again after a stream has ended, but never after a status other than 200. So a failure that
-//! may pass is a stream without messages, and only what is final has another status.
+//! An `EventSource` reconnects after a stream has ended, but never after a status other than 200. So a temporary
+//! failure is reported as a stream without messages, and only a permanent one gets another status.
 
 mod stream;
 mod viewer;
@@ -130,7 +131,7 @@ async fn get_follow(
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let seen = events::last_event_id(&headers)?;
-    // The time limit of requests would answer with 503.
+    // Give up before the time limit of requests, which would respond with 503.
     let patience = api.config.request_timeout / 2;
     match tokio::time::timeout(patience, Box::pin(open(&api, &room, &token, seen))).await {
         Ok(Err(error)) if error.error_type == ErrorType::Unavailable => {}
@@ -143,7 +144,7 @@ async fn get_follow(
     Ok(events::respond(Body::from(stream::opening())))
 }
 
-/// A stream without messages for a reader for whom there is no room. It has the reason as a comment.
+/// The response to a reader that exceeds a limit on streams: a stream without messages, with the reason as a comment.
 pub(in crate::api) fn put_off(reason: &ApiError) -> Response {
     let text = format!("{}: {}\n\n", stream::opening(), reason.detail);
     events::respond(Body::from(text))

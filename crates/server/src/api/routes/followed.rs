@@ -41,7 +41,8 @@ impl Followed {
         }
     }
 
-    /// Folds the events up to the next piece of text, and returns that; `None` when all frames are read.
+    /// Applies events to the run up to the next piece of streamed text, and returns that text; `None` when all frames
+    /// are read.
     pub(super) async fn fold(
         &mut self,
         frames: &mut Frames<'_>,
@@ -61,7 +62,8 @@ impl Followed {
         Ok(None)
     }
 
-    /// Folds an event. The store has what the event lacks, such as a result that is too large for the stream.
+    /// Applies one event to the run. If the event lacks something, such as a result that is too large for the stream,
+    /// the run is loaded from the store.
     async fn apply(&mut self, seq: Seq, event: &str) -> Result<(), RouteError> {
         if seq <= self.run.seq {
             return Ok(());
@@ -86,7 +88,7 @@ impl Followed {
     /// The event with a reference in place of a value that the reader does not need. `None` if the stream has left out a
     /// value that it does need.
     fn without_large_value(&self, mut record: Record) -> Option<Record> {
-        // The fold itself reads an addition.
+        // The value of an addition is always needed, since it encodes an event that the fold itself reads.
         let is_needed = (self.needs)(&self.run, &record) || record.event.added_event().is_some();
         match record.event.value_mut() {
             Some(value) if is_needed && is_left_out(value) => return None,

@@ -1,4 +1,4 @@
-//! Whether the node is alive, whether it should be given work, and how it is.
+//! The liveness, readiness and health checks of a node.
 //!
 //! ```text
 //!   life        is it serving, or going down?            ─┐
@@ -185,7 +185,8 @@ fn apart(cluster: &Cluster) -> Option<String> {
     apart.or_else(|| cluster.obstacle())
 }
 
-/// Gossip and requests for runs may reach a node through a third one, but workers and reports cannot.
+/// A warning if this node has no direct connection to some others. Gossip and requests for runs may reach a node
+/// through a third one, but workers and reports cannot.
 fn unconnected(cluster: &Cluster) -> Option<String> {
     let count = cluster.status().unconnected();
     (count > 0).then(|| {

@@ -197,7 +197,7 @@ async fn post_sample(
         receive(&api, hook, headers, bytes).await
     };
     let received = Box::pin(received).await.map_err(|Refused(reason, error)| {
-        // This caller may know what is wrong with the secrets.
+        // Unlike the sender of a real webhook, this caller may learn what is wrong with the secrets.
         match error
             .cause
             .as_ref()
@@ -268,7 +268,7 @@ async fn receive(
     Ok((acceptance, response))
 }
 
-/// Gets the run accepted, unless another copy of the webhook is faster.
+/// Submits the run, unless a duplicate of the webhook did so first.
 async fn submit_once(
     api: &Api,
     id: RunId,
@@ -278,7 +278,7 @@ async fn submit_once(
     match api.node.router().route_submit(request, None).await {
         Ok(accepted) if accepted.created => Ok(Acceptance::Started),
         Ok(_) => Ok(Acceptance::Duplicate),
-        // That copy had another body.
+        // A duplicate with a different body created the run.
         Err(error) if error.kind == ErrorKind::Conflict && error.details["run_id"] == json!(id) => {
             Ok(Acceptance::Duplicate)
         }

@@ -1,4 +1,4 @@
-//! The caller as this node knows it.
+//! `GET /me`: who the caller is, as this node knows it.
 
 use axum::extract::State;
 use axum::{Extension, Json};

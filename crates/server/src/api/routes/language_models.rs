@@ -1,4 +1,4 @@
-//! Language models: which there are, a try and checks outside any run, and their breakers.
+//! The routes for language models: list them, try and check one outside of any run, and reset its circuit breaker.
 
 use axum::extract::{Request, State};
 use axum::http::StatusCode;

@@ -1,4 +1,5 @@
-//! Links under which people and services answer a run: a page for those who open one, and what they send.
+//! Answer links, through which people and services answer a waiting run. `GET` shows a page with the question, and
+//! `POST` takes the answer.
 //!
 //! ```text
 //!   GET   ──> a page with the question               changes nothing: mail scanners and chats open links
@@ -66,7 +67,7 @@ impl FromRequestParts<Api> for Token {
 
     async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, Infallible> {
         let token = Path::<String>::from_request_parts(parts, api).await;
-        // What is not UTF-8 leads nowhere, as an empty token does.
+        // A token that is not UTF-8 is treated as an empty one, which matches no link.
         Ok(Self(
             token.map_or_else(|_| String::new(), |Path(token)| token),
         ))
@@ -179,7 +180,7 @@ async fn post_link(State(api): State<Api>, Token(token): Token, request: Request
     }
 }
 
-/// Sends an answer, and returns the run and what the link leads to then.
+/// Sends an answer, and returns the run and what the link shows afterward.
 async fn send(api: &Api, token: &str, answer: LinkAnswer) -> Result<(RunId, LinkView), ApiError> {
     if token.starts_with(QUESTION) {
         return question_link::answer(api, token, answer).await;
@@ -255,7 +256,7 @@ async fn read(api: &Api, token: &str, request: Request) -> Result<Sent, ApiError
     }
 }
 
-/// The answer of a form. That of a page names the wait that the page shows.
+/// Builds the answer from a posted form. The form of a link's own page also names the wait that the page showed.
 fn filled_in(
     sent: Sent,
     view: LinkView,
@@ -282,7 +283,7 @@ fn filled_in(
     Sent { answer, form }
 }
 
-/// What a link leads to.
+/// What a link shows at the moment.
 async fn view(api: &Api, token: &str) -> Result<LinkView, ApiError> {
     if token.starts_with(QUESTION) {
         return Box::pin(question_link::view(api, token)).await;
@@ -291,7 +292,7 @@ async fn view(api: &Api, token: &str) -> Result<LinkView, ApiError> {
     view.map_err(refusal)?.ok_or_else(unknown)
 }
 
-/// What a link leads to, together with the calls that wait there for their approval.
+/// What a link shows, together with the calls that wait there for approval.
 async fn view_with_calls(api: &Api, token: &str) -> Result<(LinkView, Calls), ApiError> {
     let view = view(api, token).await?;
     let calls = arguments::calls(api, token, &view).await?;
@@ -310,7 +311,7 @@ fn chosen<'v>(view: &'v LinkView, step: Option<&str>) -> Option<&'v OpenWait> {
     })
 }
 
-/// What is asked for, and in which form.
+/// The kind of the chosen wait, and the schema of its answer.
 fn asked<'v>(view: &'v LinkView, step: Option<&str>) -> (WaitKind, Option<&'v Value>) {
     match chosen(view, step) {
         Some(wait) => (wait.kind, wait.schema.as_ref()),
@@ -332,14 +333,14 @@ fn accepts_pages(headers: &HeaderMap) -> bool {
     accepted.any(|value| value.contains("text/html"))
 }
 
-/// What its sender names a request by.
+/// The idempotency key in the request's headers, if any.
 fn key(headers: &HeaderMap) -> Option<Vec<u8>> {
     let mut given = KEY_HEADERS.iter().filter_map(|name| headers.get(*name));
     given.next().map(|key| key.as_bytes().to_vec())
 }
 
-/// The hash of a key, for this link alone. Without a key it is one that no other request has, so that the
-/// request can be repeated on its way to the run.
+/// Hashes an idempotency key together with this link's token. Without a key the result is random, so that the router
+/// can still safely repeat the request on its way to the run.
 fn hash(token: &str, key: Option<impl AsRef<[u8]>>) -> u128 {
     let mut bytes = [0; 16];
     let Some(key) = key else {
@@ -354,7 +355,7 @@ fn hash(token: &str, key: Option<impl AsRef<[u8]>>) -> u128 {
     u128::from_be_bytes(bytes)
 }
 
-/// The error of a run for those who have only a link to it.
+/// Converts an error into one for a caller who has only a link to the run.
 fn refusal(error: RouteError) -> ApiError {
     match error.kind {
         ErrorKind::NotFound => {

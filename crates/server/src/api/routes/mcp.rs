@@ -56,8 +56,8 @@ struct LocalApi {
     trace: Option<TraceContext>,
 }
 
-/// Whether a call reads a plan or a workflow that the caller may start. Those routes are closed to it, but the server
-/// takes only the description and the parameters from them.
+/// Whether a call reads a plan or a workflow that a bound caller may start. Those routes are closed to such a caller,
+/// but the MCP server may use them, since it takes only the description and the parameters.
 fn describes_start(call: &ApiCall, bound: &Bound) -> bool {
     let mut routes = ["/plans/", "/tools/"].into_iter();
     let name = routes.find_map(|route| call.path.strip_prefix(route));
@@ -67,7 +67,7 @@ fn describes_start(call: &ApiCall, bound: &Bound) -> bool {
 impl CraneApi for LocalApi {
     fn send(&self, call: ApiCall) -> BoxFuture<'_, Result<ApiReply, String>> {
         Box::pin(async move {
-            // Ends waits, which would keep their connections open.
+            // This ends waits, which would otherwise keep their connections open during shutdown.
             if self.life.phase() == Phase::Closing {
                 return Err("the node is stopping; try again".to_owned());
             }

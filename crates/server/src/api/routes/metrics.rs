@@ -20,12 +20,12 @@ use crate::api::http::routing::{Routes, handlers};
 use crate::api::state::Api;
 use crate::metrics;
 
-/// Under the base of the API.
+/// The routes under the base path of the API.
 pub(super) fn routes() -> Routes {
     Routes::default().under_base(handlers!(get_summary))
 }
 
-/// At the root.
+/// The routes at the root of the server.
 pub(super) fn root_routes() -> Routes {
     Routes::default().at_root(handlers!(get_prometheus))
 }

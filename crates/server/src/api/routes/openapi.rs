@@ -81,7 +81,7 @@ pub(super) fn routes() -> Routes {
 )]
 struct Head;
 
-/// What the annotations say.
+/// The document as the annotations of the handlers describe it.
 fn annotated() -> OpenApi {
     let (mut document, routes) = (Head::openapi(), super::documented());
     document.paths = routes.paths();
@@ -178,7 +178,7 @@ fn complete(path: &str, operation: &mut Value, need: Option<Need>) {
         possible.push("403");
     }
     if let Some(roles) = need.filter(|_| !is_health).and_then(roles_of) {
-        // The keys for a token may be out of reach.
+        // The identity provider's keys may be unreachable, which is a 503.
         possible.extend(["401", "503"]);
         operation.insert("security".to_owned(), json!([{ "token": roles }]));
     }
@@ -217,7 +217,7 @@ fn complete(path: &str, operation: &mut Value, need: Option<Need>) {
         .into_iter()
         .flatten()
     {
-        // One that may be left out cannot be `null` for that.
+        // An optional parameter may be left out, but cannot be `null`.
         shapes::not_null(&mut parameter["schema"]);
     }
     if let Some(Value::Object(responses)) = operation.get_mut("responses") {

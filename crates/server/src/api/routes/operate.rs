@@ -1,4 +1,4 @@
-//! What an operator may order: another log filter, and going down.
+//! The routes with which an operator changes the log filter, or shuts a node down.
 
 use axum::Json;
 use axum::body::Body;
@@ -150,7 +150,7 @@ async fn no_body(body: Body) -> Result<(), ApiError> {
     ))
 }
 
-/// Has another node go down.
+/// Tells another node to shut down.
 async fn pass_on(api: &Api, node: String) -> Result<(), ApiError> {
     let unknown = || {
         let shown = shorten(&node);

@@ -1,4 +1,4 @@
-//! `POST /passes`: a backend makes the pass with which its page uses [`super::chat`].
+//! `POST /passes`: a backend creates a *pass*, the encrypted token with which its web page uses [`super::chat`].
 
 use axum::Extension;
 use axum::extract::{Request, State};

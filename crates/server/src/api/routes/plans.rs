@@ -1,4 +1,4 @@
-//! Stored plans: kept under a name, to start runs with them.
+//! The routes for stored plans, which are saved under a name so that runs can be started from them.
 
 use std::convert::Infallible;
 

@@ -1,6 +1,6 @@
-//! The model proxy: requests in the providers' own formats, and the list of those providers.
+//! The routes of the model proxy, which takes requests in the providers' own formats, and the list of those providers.
 //!
-//! The address of a request is its only proof, so nothing here or around it may show that address.
+//! The URL of a request contains its only credential, so nothing here or around it may show that URL.
 
 mod response;
 
@@ -120,7 +120,7 @@ async fn post_request(State(api): State<Api>, request: Request) -> Response {
     }
 }
 
-/// Reads the body only for a task that this store has given out.
+/// Reads a proxied request. Its body is read only if the token belongs to a task that this store issued.
 async fn read(
     api: &Api,
     (token, parent, route): (&str, &str, &str),
@@ -193,7 +193,8 @@ async fn read(
     })
 }
 
-/// Only the owner of the run chooses the entry, so it gets the headers that any entry forwards.
+/// Adds the headers to forward. Only the run's owner chooses the model entry, so it gets the headers that any entry
+/// forwards.
 fn with_headers(
     api: &Api,
     sender: ProxySender,

@@ -118,7 +118,7 @@ pub(super) fn view(status: replicated::Replication) -> Replication {
         node: member.node.to_string(),
         address: member.address,
         voter: member.is_voter,
-        // Both come from the leader, so without one they are out of date.
+        // Lag and reachability both come from the leader, so without a leader they are out of date.
         lag: member.lag.filter(|_| leader.is_some()),
         reachable: leader.is_some().then_some(member.is_reachable),
     };

@@ -1,4 +1,5 @@
-//! The rewind of the store: its marks, its runs, and clearing it.
+//! The routes for a *rewound* store, which lost acknowledged writes, for example in the restore of a backup. They show
+//! its rewind marks and the affected runs, and clear the mark.
 
 use axum::extract::{RawQuery, State};
 use axum::http::{HeaderValue, StatusCode};

@@ -1,4 +1,5 @@
-//! `GET /stats`: figures over time, added up over all nodes, and those of a selection of stored runs.
+//! `GET /stats`: statistics (*figures*) over time, summed over all nodes, and the statistics of a selection of stored
+//! runs.
 
 mod selection;
 
@@ -66,7 +67,7 @@ async fn get_stats(
     let range = range(window.as_deref(), step.as_deref(), longest, now)?;
     let reports = api.node.router().reports();
     let asked = match node {
-        // The figures of a node are those of all tenants.
+        // A node's statistics cover all tenants, so a bound caller gets none of them.
         _ if scope.is_some() => [].into(),
         Some(name) => [nodes::find(&api, &name)?].into(),
         None => reports.nodes(),
@@ -102,7 +103,7 @@ fn range(
     now: Timestamp,
 ) -> Result<StatsRange, ApiError> {
     let window = seconds("window", window.unwrap_or("1h"), longest)?;
-    // Each day of a long window makes a point a minute longer.
+    // By default, a point covers one minute for each day of the window.
     let usual = window.min(60) * ((window - 1) / limits::STATS_SECONDS + 1);
     let step = step.map_or(Ok(usual), |step| seconds("step", step, longest))?;
     let points = (window + step - 1) / step;

@@ -1,4 +1,4 @@
-//! Tenants: their load and costs over all nodes, and their weights.
+//! The routes for tenants: their load and costs over all nodes, and their weights.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

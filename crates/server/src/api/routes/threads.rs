@@ -321,7 +321,8 @@ async fn post_erase(
     let [turn] = query::values(query, ["turn"])?;
     let turn = turn.map(|id| id.parse::<RunId>()).transpose();
     let turn = turn.map_err(|_| ApiError::parameter("turn", "must be the run id of a turn"))?;
-    // `stop` has its `turn` in the body. Here that mistake would erase the whole thread.
+    // Refuse any field in the body. `stop` takes its `turn` there, and ignoring the same mistake here would erase the
+    // whole thread.
     let fields: Map<String, Value> = body::read_options(request, api.limits.request_bytes).await?;
     if let Some(field) = fields.keys().next() {
         let message = "unknown field; to erase one turn, use ?turn=".to_owned();

@@ -1,4 +1,4 @@
-//! Tools: what steps can call, a try outside any run, and the breakers.
+//! The routes for tools: list what steps can call, try a tool outside of any run, and control the circuit breakers.
 
 use axum::Extension;
 use axum::extract::{FromRequestParts, Path, RawQuery, Request, State};

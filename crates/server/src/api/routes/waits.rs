@@ -1,4 +1,4 @@
-//! `GET /waits`: what the runs of all nodes wait for and somebody can send.
+//! `GET /waits`: the open waits of all runs that can be answered from outside, such as signals and approvals.
 
 use axum::extract::{RawQuery, State};
 use axum::http::{HeaderValue, StatusCode};

@@ -1,4 +1,5 @@
-//! Workers: one request for tasks, results and heartbeats; large inputs and outputs; who is there.
+//! The routes for workers: the single poll that carries tasks, results and heartbeats, the transfer of large inputs and
+//! outputs, and the list of workers.
 
 mod calls;
 mod declare;
@@ -73,7 +74,7 @@ async fn post_work(
     let code = request::CodeHeaders::of(request.headers());
     let sent: Option<Json> = body::read_text(request, api.limits.request_bytes).await?;
     let (update, ends) = request::read(&api, &caller, request::parse(sent.as_ref())?, code)?;
-    // It would be answered at once, again and again.
+    // A draining node would answer a long poll at once, and the worker would repeat it in a tight loop.
     if update.wait.is_some() && ends.is_empty() && api.life.phase() >= Phase::Draining {
         return Err(ApiError::stopping());
     }
@@ -311,7 +312,7 @@ fn thread(given: GivenThread) -> TaskThread {
     (thread.name, thread.key) = (given.name.to_string(), given.key.to_string());
     thread.state = given.state;
     thread.interrupted = given.interrupted.or_else(|| Some(Json::from_trusted("[]")));
-    // Functions put this list into prompts, and what agents had is only for the node.
+    // Workflows put this list into prompts, so remove the member `agents`, which is only for the node.
     let may_have_agents = |list: &&mut Json| list.as_str().contains(r#""agents":"#);
     if let Some(list) = thread.interrupted.as_mut().filter(may_have_agents) {
         let mut items = list.to_value();

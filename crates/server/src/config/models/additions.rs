@@ -1,4 +1,4 @@
-//! `body`, `headers`, `forward_headers` and `key_header` of a model.
+//! Reads the settings with which a model adds to its requests: `body`, `headers`, `forward_headers` and `key_header`.
 
 use crane_mcp::client::secret_names;
 use crane_models::{Additions, Wire};
@@ -7,7 +7,7 @@ use serde_json::{Map, Value as Json};
 use super::super::reader::Reader;
 use super::super::value::Value;
 
-/// Reads what a model of this wire adds to the form of its requests.
+/// Reads what a model adds to its requests. `wire` is the provider's API format.
 pub(super) fn read(reader: &mut Reader, name: &str, wire: Option<Wire>) -> Additions {
     let place = format!("models.{name}");
     let table = reader.json(&["models", name, "body"]);
@@ -16,7 +16,7 @@ pub(super) fn read(reader: &mut Reader, name: &str, wire: Option<Wire>) -> Addit
         "body",
         Map::new(),
         |value| body(value, table, wire),
-        // As a string of JSON, which reads back as the same.
+        // The setting is shown as a JSON string, which parses back to the same value.
         |body| Json::from((!body.is_empty()).then(|| Json::from(body.clone()).to_string())),
     );
     let key_header = section.optional("key_header", Additions::header_name, String::clone);
@@ -70,7 +70,7 @@ pub(super) fn headers(reader: &mut Reader, place: &str) -> Vec<(String, String)>
         }
         None => Ok(text.to_owned()),
     };
-    // A value without a reference may be a credential itself.
+    // A value that refers to no secret may itself be a credential, so it is masked.
     let show = |text: &String| secret_names(text).next().map_or("***", |_| text).to_owned();
     let (table, mut headers) = (format!("{place}.headers"), Vec::new());
     for key in reader.keys(&table) {

@@ -14,9 +14,10 @@ use super::{ConfiguredModel, ConfiguredModels};
 
 /// Sets the default of `from_env`. The SDKs give it to the nodes that they start.
 const DEFAULT_VARIABLE: &str = "CRANE_MODELS_FROM_ENV";
-/// What such a node leaves in its data directory.
+/// The folder that a node started by an SDK leaves in its data directory.
 const SDK_FOLDER: &str = "attach";
-/// A shorter key is a placeholder such as `test` or `ollama`. As a secret, that word would vanish from all outputs.
+/// The shortest key that is treated as a secret. A shorter one is a placeholder such as `test` or `ollama`, and hiding
+/// it would remove that word from all outputs.
 const SHORTEST_KEY: usize = 12;
 
 /// The variables that the clients of a provider read.
@@ -24,19 +25,19 @@ struct Known {
     wire: Wire,
     /// The usual variable of the key.
     key: &'static str,
-    /// The variables that count if the usual one is not set, the strongest first.
+    /// The variables that are used if the usual one is not set, in order of precedence.
     other_keys: &'static [OtherKey],
     urls: &'static [&'static str],
-    /// What the SDK adds to such a URL.
+    /// The version path that the provider's SDK appends to a base URL.
     version: &'static str,
 }
 
 /// A further variable in which some client looks for its key.
 struct OtherKey {
     name: &'static str,
-    /// The header in which that client sends it, unless that is the wire's own.
+    /// The header in which that client sends the key, unless it is the provider's usual one.
     header: Option<&'static str>,
-    /// A client that takes it even if the usual variable is set.
+    /// The name of a client that prefers this variable even if the usual one is set.
     preferred_by: Option<&'static str>,
 }
 
@@ -101,11 +102,11 @@ pub(in crate::config) fn add(
 ) -> Vec<String> {
     let default = match value(variables, DEFAULT_VARIABLE) {
         Some(given) => given == "true",
-        // A command that continues the runs of an SDK's node needs its models, or their requests would go past the
-        // record and the budget.
+        // A command that continues the runs of an SDK's node needs the same models. Otherwise their requests would
+        // bypass the record and the budget.
         None => purpose == Purpose::Work && config.node.data.join(SDK_FOLDER).is_dir(),
     };
-    // A table of that name is a model.
+    // A table `[models.from_env]` defines a model of that name, and is not this setting.
     if reader
         .tables("models")
         .iter()
@@ -129,7 +130,8 @@ pub(in crate::config) fn add(
             }
         };
         let mut others = models.values().map(|other| &other.provider);
-        // Another variable may be meant for another service, so it takes no request away from an entry of the file.
+        // A key from one of the other variables may be meant for another service, so it must take no requests away from
+        // an entry of the file.
         let is_rival = |other: &Provider| match found.variable == known.key {
             true => other.is_same_service(&provider),
             false => other.wire.family() == known.wire,

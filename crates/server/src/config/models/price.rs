@@ -102,7 +102,8 @@ fn tier(table: &Map<String, Json>, base_rates: &[&str]) -> Result<PriceTier, Str
         output: rate("output")?.ok_or_else(|| missing("output"))?,
         cache_write: rate("cache_write")?,
     };
-    // Neither the base rate nor the tier's rate of input would be what the provider charges.
+    // A missing rate has no safe default: neither the base rate nor the tier's input rate would be what the provider
+    // charges.
     match base_rates.iter().find(|rate| !table.contains_key(**rate)) {
         Some(rate) => Err(format!(
             "missing {rate}; a tier needs each rate that the price itself has"

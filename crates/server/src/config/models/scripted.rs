@@ -1,4 +1,5 @@
-//! `testing.models`, which only the node of a testing kit has: the address at which the kit answers for all models.
+//! Reads `testing.models`, which redirects all model calls to the scripted answers of an SDK's testing kit. Only a node
+//! that such a kit starts has this setting.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +14,8 @@ use super::{ConfiguredModel, ConfiguredModels, ModelsConfig};
 
 /// The model of a step that names none, unless the file has one for that.
 const DEFAULT: &str = "scripted";
-/// What a million tokens of any kind cost with a model that the file does not have, so that budgets of money work.
+/// The price of a million tokens of any kind for a model that is not in the file, so that budgets in dollars work in
+/// tests.
 const DOLLAR: Usd = Usd(1_000_000_000);
 
 /// Reads the setting. With it, the entries that were `configured` in the file lose their addresses and credentials,

@@ -1,4 +1,5 @@
-//! Random runs that pay at the [bank]: by steps, tools, undos and children, between sleeps and questions.
+//! Generates random runs for the `restores` workload. They pay at the [bank] through steps, tools, undos and child
+//! runs, with sleeps and questions in between.
 
 use serde_json::{Value, json};
 
@@ -16,12 +17,12 @@ pub(super) struct Case {
     number: usize,
     /// The inputs of its payments.
     pub(super) claims: Vec<Value>,
-    /// Whether all of them have look-ups. Only then may a lost run be sent again.
+    /// Whether all payments have look-ups. Only then may a lost run be submitted again.
     pub(super) may_be_resent: bool,
 }
 
 impl Case {
-    /// A case, and the request for its run.
+    /// Draws a random case, and returns it with the request that starts its run.
     pub(super) fn draw(number: usize) -> (Self, Value) {
         let mut case = Self {
             number,

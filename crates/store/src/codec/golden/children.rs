@@ -54,7 +54,7 @@ pub(super) fn events() -> [Event; 8] {
     ]
 }
 
-/// Older events with the fields of undos.
+/// Events that predate undos, with the fields that undos added.
 pub(super) fn grown() -> [Event; 2] {
     [
         Event::RunReopened {

@@ -31,7 +31,7 @@ pub(super) fn events() -> [Event; 3] {
     ]
 }
 
-/// Older events with the fields of slices.
+/// Older kinds of events, with the fields that were added later for the items of loops.
 pub(super) fn grown() -> [Event; 2] {
     let run = RunId::from_bytes(*b"0123456789abcdef");
     let items = RememberedItems {

@@ -27,7 +27,7 @@ pub(super) fn events() -> [Event; 5] {
     ]
 }
 
-/// Earlier events with a last field that is stored only if it is set.
+/// Older kinds of events, with a new last field that is stored only if it is set.
 pub(super) fn grown() -> [(&'static str, Event); 5] {
     let held = |unmet| {
         let divergence = Divergence {

@@ -82,7 +82,7 @@ pub(super) fn events() -> [Event; 11] {
     ]
 }
 
-/// A call of each kind that [`events`] has none of.
+/// One call of each kind that [`events`] does not cover.
 pub(super) fn other_calls() -> impl Iterator<Item = (String, Event)> {
     let kinds = [
         ("workflow", CallKind::Workflow),

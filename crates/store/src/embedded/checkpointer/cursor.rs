@@ -1,4 +1,5 @@
-//! The cursor: the place from which on the journal is needed. Moving it on gives segments back.
+//! Takes checkpoints. The *cursor* is the journal position from which startup has to replay. A checkpoint saves
+//! everything before a new position and then moves the cursor there, so that older journal segments can be reused.
 
 use crane_core::RunId;
 
@@ -9,8 +10,8 @@ use crate::embedded::snapshots::Cursor;
 use crate::embedded::{export, lock};
 
 impl Checkpointer {
-    /// Makes the journal before segment `target`, whose first record is `lsn`, unnecessary. With
-    /// `everything`, writes what the segments behind it hold as well.
+    /// Saves everything in the journal before segment `target`, whose first record is `lsn`, and moves the cursor
+    /// there. With `everything`, it also saves what the later segments hold.
     pub(super) fn checkpoint(
         &mut self,
         target: u32,
@@ -18,7 +19,7 @@ impl Checkpointer {
         everything: bool,
     ) -> Result<(), Error> {
         let begun = self.shared.now();
-        // A write of rows below this number is applied, so the journal is known to reach it.
+        // Writes of rows up to this number were applied, so the journal is known to reach at least this far.
         let reaches = lock(&self.shared.rows).lsn;
         let mut runs = std::mem::take(&mut self.backlog.passive);
         let bound = if everything { u32::MAX } else { target };
@@ -31,7 +32,8 @@ impl Checkpointer {
         self.snapshot(runs)?;
         self.save_large(true)?;
         self.segments = match everything {
-            // What is still needed was noted again, under its segment, by the snapshots.
+            // Taking the snapshots entered each run again under the segment that it still needs. Keep only those
+            // entries.
             true => std::mem::take(&mut self.segments)
                 .into_iter()
                 .map(|(segment, runs)| (segment, self.still_needed(segment, runs)))

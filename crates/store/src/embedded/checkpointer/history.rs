@@ -1,4 +1,6 @@
-//! The checkpointer's dealings with history: ended runs go in, retention takes them out.
+//! The checkpointer's work on *history*, the append-only files of ended runs. It writes ended runs there, and applies
+//! retention, which removes (*retires*) the oldest segments. On a replica, runs are removed only when the replicated
+//! log moves the *horizon*, retention's cutoff time.
 
 use std::collections::HashSet;
 use std::sync::{Arc, mpsc};
@@ -20,8 +22,8 @@ use crate::{Encoded, Error, Summary};
 
 /// Ended runs written to history at once.
 const ENDED_ROWS: usize = 256;
-/// Bytes of ended runs that are held together while they are written to history. Their payloads count too: a
-/// segment that they fill is sealed only between two such writes.
+/// The most bytes of ended runs in one write to history. Payloads count too, since a segment that they fill can be
+/// sealed only between two writes.
 const ENDED_BYTES: u64 = 4 << 20;
 /// History is synced at least after this many bytes, so that a sync never takes long.
 const SYNC_BYTES: u64 = 8 << 20;
@@ -73,11 +75,11 @@ impl Checkpointer {
         Ok(())
     }
 
-    /// The next ended runs with their events, and how many of the backlog they take care of.
+    /// The next batch of ended runs with their events, and how many entries of the backlog it covers.
     fn gather_ended(&self) -> Result<(Vec<Ended>, usize), Error> {
         let mut batch = Vec::new();
         let (mut taken, mut bytes) = (0, 0);
-        // One that has ended twice meanwhile is written once.
+        // A run that ended twice since the last turn is written once.
         let mut seen = HashSet::new();
         for run in &self.backlog.ended {
             if batch.len() >= ENDED_ROWS || bytes >= ENDED_BYTES {
@@ -87,7 +89,7 @@ impl Checkpointer {
             let Some(live) = self.shared.live.get(*run) else {
                 continue;
             };
-            // Reopened, or brought back from history and not reopened yet.
+            // Skip a run that was reopened, or was loaded from history to be reopened.
             let has_ended = live.summary.status.is_ended() && !is_merely_thawed(&live);
             if !has_ended || !seen.insert(*run) {
                 continue;
@@ -116,7 +118,7 @@ impl Checkpointer {
                 .at("cannot sync", &shared.dirs.history)
         };
         hit("checkpoint.history_sync")?;
-        // Even for want of space: after a failed sync nobody knows what the kernel still holds.
+        // A failed sync is fatal even if the disk was only full: nobody knows what the kernel still holds.
         self.history.sync().map_err(|error| match error {
             Error::Io { .. } => Error::Fatal(error.to_string().into()),
             other => other,
@@ -132,7 +134,7 @@ impl Checkpointer {
             return Ok(());
         }
         if !self.outdated.is_empty() {
-            // Else the snapshot of a run that is gone from history would bring it back to life.
+            // Remove outdated snapshots first. Otherwise one would revive a run that retention removes from history.
             self.snapshot(Vec::new())?;
         }
         let shared = Arc::clone(&self.shared);
@@ -142,7 +144,7 @@ impl Checkpointer {
             .at("cannot retire", &shared.dirs.history)?;
         match &shared.behind {
             Some(behind) => self.follow_horizon(behind, asked)?,
-            // A segment at a time: only its removal shows how many bytes of payloads go with it.
+            // Remove one segment at a time, since only its removal shows how many bytes of payloads it frees.
             None => {
                 while self.retire_oldest()? {
                     self.release_payloads()?;
@@ -156,7 +158,8 @@ impl Checkpointer {
         Ok(())
     }
 
-    /// Removes the segments of a replica whose runs are gone, and asks for a later horizon if more is due.
+    /// Retention on a replica: removes the segments whose runs are all gone, and requests a later horizon if more runs
+    /// are due.
     fn follow_horizon(&mut self, behind: &Behind, with_marks: bool) -> Result<(), Error> {
         let shared = Arc::clone(&self.shared);
         let (now, bytes) = (shared.now(), self.ended_payload_bytes());
@@ -194,7 +197,7 @@ impl Checkpointer {
             .due_behind(horizon, now)
             .filter(|_| !spared.is_empty());
         let mut before = due.max(next).max(for_marks).unwrap_or(horizon::NONE);
-        // Only a move of the horizon lets a spared run go.
+        // A run that is no longer spared is removed only when the horizon moves, so move it by a microsecond at least.
         let least = Timestamp(horizon.0.saturating_add(1));
         let unchecked = self.unchecked_runs(before.max(least))?;
         if spared.iter().any(|run| !unchecked.contains_key(run)) {
@@ -252,8 +255,8 @@ impl Checkpointer {
             let Some(removed) = self.history.retire_oldest(now, bytes, standing)? else {
                 return Ok(false);
             };
-            // Their ids may be used again once they are out of the catalog: a later start must know
-            // then that what the journal has of them is of the old runs.
+            // Journal the removal first. Once the runs leave the catalog their ids may be reused, and a later startup
+            // must know that the earlier journal records belong to the old runs.
             for runs in removed.chunks(RETIRED_AT_ONCE) {
                 if !self.write_retired(runs)? {
                     return Ok(false);
@@ -277,8 +280,8 @@ impl Checkpointer {
         Ok(true)
     }
 
-    /// Writes to the journal that runs are gone, and waits until that is durable; false when the
-    /// store is being closed, after which no id is used again before the next start.
+    /// Writes to the journal that runs are gone, and waits until that is durable. Returns false if the store is
+    /// closing, in which case no id is reused before the next startup.
     fn write_retired(&self, runs: &[RunId]) -> Result<bool, Error> {
         let (sender, outcome) = mpsc::sync_channel(1);
         self.shared.queue.push(Job {
@@ -295,7 +298,7 @@ impl Checkpointer {
     }
 }
 
-/// What the record of `run` at `place` means to the store.
+/// Whether the history record of `run` at `place` is current, superseded, or still needed by a reopened run.
 fn standing(shared: &Shared, run: RunId, place: Place) -> Standing {
     if shared.live.oldest(run) == Some(FROM_HISTORY) {
         return Standing::Needed;

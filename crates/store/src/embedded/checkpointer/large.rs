@@ -1,10 +1,12 @@
-//! The checkpointer's dealings with the large table.
+//! The checkpointer's work on the *large table*, which holds the rows of threads: it saves changed rows to sorted
+//! files, and merges those files.
 
 use super::Checkpointer;
 use crate::Error;
 
 impl Checkpointer {
-    /// Writes the changed rows to a file if they are worth one, or if `all` must be durable without the journal.
+    /// Writes the changed rows to a file if there are enough of them, or if `all` asks to make them durable without the
+    /// journal.
     pub(super) fn save_large(&mut self, all: bool) -> Result<(), Error> {
         if !all && self.merger.is_behind() {
             return Ok(());

@@ -1,4 +1,5 @@
-//! Retention of the marks of erased runs.
+//! Removes old tombstones. Erasing a run leaves a tombstone (*mark*) that blocks its id, and retention removes it
+//! later.
 
 use std::sync::mpsc;
 
@@ -28,7 +29,8 @@ impl Checkpointer {
         Ok(())
     }
 
-    /// The horizon that would remove the marks of a replica which are older than the retention age, if it has any.
+    /// On a replica: the retention cutoff (*horizon*) that would remove all marks older than the retention age, or
+    /// `None` if there are none.
     pub(super) fn horizon_for_marks(&self) -> Option<Timestamp> {
         let marks = self.shared.marks_before(self.expiry());
         marks.iter().map(|(_, at)| Timestamp(at.0 + 1)).max()

@@ -1,5 +1,5 @@
-//! The checkpointer's dealings with sled: snapshots of runs and rows of tables go in, outdated
-//! snapshots go out.
+//! The checkpointer's work on sled: it writes snapshots of unfinished runs and the changed rows of tables, and deletes
+//! outdated snapshots.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ const BATCH_ROWS: usize = 512;
 const BATCH_BYTES: usize = 8 << 20;
 
 impl Checkpointer {
-    /// All of a run: what sled has of it, and what came after.
+    /// Assembles all events of a run from its snapshot in sled and the later events in memory.
     pub(super) fn assemble(&self, run: RunId, live: Live) -> Result<(Summary, Encoded), Error> {
         let snapshot = match live.base {
             Seq(0) => None,
@@ -33,14 +33,14 @@ impl Checkpointer {
         })
     }
 
-    /// Makes snapshots of `runs`, of changed rows, and removes outdated snapshots; durable on
+    /// Writes snapshots of `runs` and all changed rows, and removes outdated snapshots. Everything is durable on
     /// return.
     pub(super) fn snapshot(&mut self, mut runs: Vec<RunId>) -> Result<(), Error> {
         // An outdated snapshot may go only when the history record that outdates it is durable.
         self.sync_history()?;
         let mut seen = HashSet::with_capacity(runs.len());
         runs.retain(|run| seen.insert(*run));
-        // The cursor that may follow relies on the journal, also if nothing is written here.
+        // Flush a replica's journal even if nothing is written here, since the caller may move the cursor next.
         self.shared.flush_ahead()?;
         let (dirty, rows_lsn) = {
             let mut rows = lock(&self.shared.rows);
@@ -91,7 +91,7 @@ impl Checkpointer {
                 shared.live.remove_ended(*run, live.summary.seq);
                 continue;
             }
-            // Also one that has ended since the backlog was taken: the cursor may pass it.
+            // Include a run that ended since the backlog was taken, because the cursor may pass its events.
             let (summary, events) = self.assemble(*run, live)?;
             let labels = read(&shared.catalog).labels(*run);
             batch.put_run(
@@ -113,7 +113,7 @@ impl Checkpointer {
         }
         hit("checkpoint.rows")?;
         self.apply(&mut batch)?;
-        // One batch, so that rows and the number up to which they are complete go together.
+        // Use one batch, so that the rows and the journal position up to which they are complete are stored atomically.
         for (key, value) in dirty {
             batch.row(key, value.as_deref());
         }
@@ -136,7 +136,7 @@ impl Checkpointer {
         self.sled()?.apply(batch)
     }
 
-    /// Sled, unless it waits for space to be opened again.
+    /// The sled database, or an error while it is closed because the disk was full.
     pub(super) fn sled(&self) -> Result<&Snapshots, Error> {
         self.snapshots.as_ref().ok_or_else(|| Error::Io {
             context: format!("cannot open {}", self.shared.dirs.snapshots.display()),
@@ -144,8 +144,8 @@ impl Checkpointer {
         })
     }
 
-    /// After a write to sled has failed for want of space, sled refuses everything: open it anew.
-    /// What had not been flushed is written again by the next checkpoint.
+    /// Reopens sled, which refuses all operations after a write failed on a full disk. The next checkpoint rewrites
+    /// whatever was not flushed.
     pub(super) fn reopen(&mut self) {
         let mut readers = lock(&self.shared.snapshots);
         *readers = None;

@@ -1,5 +1,6 @@
-//! Spares the runs that are [unchecked](crate::erasure::unchecked). Segments of history go whole and in order, so the
-//! records of these runs are written again at the end, and hold no other run back.
+//! Keeps retention from removing [unchecked](crate::erasure::unchecked) runs, which ended with an unknown outcome or
+//! with undos left that nobody has looked at. Retention removes the segments of history whole and in order, so these
+//! runs are copied to the end of history, where they do not delay the removal of others.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,8 +14,8 @@ use crate::history::{Finished, Place, Standing};
 use crate::{Error, Filter, Page, Summary};
 
 impl Checkpointer {
-    /// The runs that ended before this time and are to be spared, with their ends. While history is too large, those of
-    /// its oldest segment are not.
+    /// The unchecked runs that ended before `before` and are to be spared, with their end times. While history is too
+    /// large, the runs of its oldest segment are not spared.
     pub(super) fn unchecked_runs(
         &mut self,
         before: Timestamp,
@@ -39,7 +40,7 @@ impl Checkpointer {
         Ok(spared)
     }
 
-    /// Whether a run is unchecked. It is read only if it has changed since the verdicts that are `known`.
+    /// Whether a run is unchecked. The run is read only if it changed since its cached verdict in `known`.
     fn judge(&mut self, run: RunId, summary: &Summary, known: &Verdicts) -> Result<bool, Error> {
         let writes = Vec::from_iter(lock(&self.shared.rows).data.receipts_of(run));
         let key = (run, summary.seq, writes.len());
@@ -64,8 +65,8 @@ impl Checkpointer {
         place.is_some_and(|place| self.history.is_in_oldest(place))
     }
 
-    /// Moves the records of `spared` runs to the end of history, where they keep others that ended before `before`.
-    /// `standing` returns `None` for these records.
+    /// Moves the records of `spared` runs to the end of history, if they block the removal of other runs that ended
+    /// before `before`. `standing` must return `None` for the spared records.
     pub(super) fn move_spared<'a>(
         &mut self,
         mut spared: impl Iterator<Item = &'a RunId>,
@@ -105,7 +106,7 @@ impl Checkpointer {
     }
 }
 
-/// A damaged record must not stop retention.
+/// Treats a damaged record as missing, so that it does not stop retention.
 fn unless_damaged<T>(read: Result<Option<T>, Error>) -> Result<Option<T>, Error> {
     match read {
         Err(Error::Corrupt { .. }) => Ok(None),

@@ -1,4 +1,5 @@
-//! The files of a directory as a sequence of chunks, in rounds: a later round sends only what has changed.
+//! Streams the files of a directory as a sequence of chunks, to transfer a copy of a store. A transfer can have several
+//! *rounds*, of which the later ones send only what changed.
 //!
 //! ```text
 //!   chunk:   (kind u8 | name block | bytes block)* | crc32c u32
@@ -22,14 +23,15 @@ const CONTINUE: u8 = 2;
 /// A file is as it was in the round before.
 const KEEP: u8 = 3;
 const CHUNK_BYTES: usize = 1 << 20;
-/// Bytes between two syncs. Longer ones would hold up the log on the same disk.
+/// The bytes that are written between two syncs. Larger syncs would delay the replicated log on the same disk.
 const SYNC_BYTES: usize = 4 << 20;
 
 /// Reads directories into chunks.
 #[derive(Debug, Default)]
 pub(crate) struct Sender {
     dir: PathBuf,
-    /// The files that this round has not begun, the last one first, and whether the receiver has them.
+    /// The files that this round has not started to send, in reverse order, each with whether the receiver already has
+    /// it.
     unsent: Vec<(PathBuf, bool)>,
     open: Option<(PathBuf, File)>,
     /// The inode of each file of this round.

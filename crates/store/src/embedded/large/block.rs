@@ -1,4 +1,4 @@
-//! Blocks: entries in the order of their keys.
+//! The format of a block in the large table's sorted files: a list of entries, sorted by key.
 //!
 //! ```text
 //!   entry:   key block | 0                deleted
@@ -13,13 +13,13 @@ const DELETED: u8 = 0;
 const TEXT: u8 = 1;
 const AT: u8 = 2;
 
-/// Where a piece of a file is.
+/// The location of a block or a long text in a file.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Extent {
     pub(super) offset: u64,
-    /// Its bytes in the file.
+    /// The size in the file.
     pub(super) stored: u32,
-    /// Its bytes when it is unpacked.
+    /// The size after decompression.
     pub(super) bytes: u32,
 }
 
@@ -67,7 +67,7 @@ impl Value<'_> {
 }
 
 impl Block {
-    /// `None` if the bytes are malformed.
+    /// Parses a block; `None` if the bytes are malformed.
     pub(super) fn parse(bytes: Vec<u8>) -> Option<Self> {
         let (mut fields, mut starts) = (Fields(&bytes), Vec::new());
         while !fields.0.is_empty() {

@@ -1,4 +1,4 @@
-//! A position in a sorted file.
+//! A cursor that finds a key in one of the large table's sorted files, and iterates from there.
 
 use std::sync::Arc;
 
@@ -8,10 +8,10 @@ use super::block::{Block, Value};
 use super::file::{Reading, SortedFile};
 use crate::Error;
 
-/// An entry of a file, or its end.
+/// Points at an entry of a file, or at its end.
 pub(super) struct Cursor {
     pub(super) file: Arc<SortedFile>,
-    /// Each block from the root to the entry, with the number of an entry in it. Empty at the end.
+    /// The blocks from the root down to the entry, each with the index of the current entry in it. Empty at the end.
     path: Vec<(Arc<Block>, usize)>,
 }
 

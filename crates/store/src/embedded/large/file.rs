@@ -1,4 +1,4 @@
-//! Reading a sorted file, which is a tree of blocks.
+//! Reads one of the large table's sorted files, which is a tree of compressed blocks, through a block cache.
 //!
 //! ```text
 //!   file:    piece* | footer
@@ -24,14 +24,14 @@ use crate::embedded::lock;
 const MAGIC: &[u8; 8] = b"CRANROW1";
 const FOOTER_BYTES: u32 = 37;
 
-/// How far a read may go for a block.
+/// Whether a read may use the disk, and whether it fills the cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reach {
-    /// It never waits for the disk, and fails with an error that [`is_uncached`] instead.
+    /// Uses only the cache. On a miss it fails with an error for which [`is_uncached`] is true.
     Cache,
-    /// It reads the disk, and keeps the block in the cache.
+    /// Reads the disk on a miss, and keeps the block in the cache.
     Disk,
-    /// It reads the disk, for a pass over a whole file.
+    /// Reads the disk without filling the cache, for a pass over a whole file.
     Once,
 }
 
@@ -47,7 +47,7 @@ pub(super) struct Reading<'a> {
     pub(super) reach: Reach,
 }
 
-/// The blocks that were used last.
+/// An LRU cache of blocks.
 #[derive(Debug)]
 pub(super) struct Cache(Mutex<Cached>);
 
@@ -94,9 +94,10 @@ impl Cache {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Footer {
     pub(super) root: Extent,
-    /// Blocks from the root to a row.
+    /// The number of blocks on the path from the root to a row.
     pub(super) height: u8,
-    /// The bytes of its keys and texts, and of the texts in older files that it deletes.
+    /// The size that decides when to merge: the bytes of the file's keys and texts, and of the texts in older files
+    /// that it deletes.
     pub(super) weight: u64,
 }
 
@@ -123,7 +124,7 @@ impl Footer {
 /// An open file. It stays readable after a merge has removed it.
 #[derive(Debug)]
 pub(super) struct SortedFile {
-    /// A newer file has a higher one.
+    /// The file's number. Newer files have higher numbers.
     pub(super) number: u64,
     pub(super) path: PathBuf,
     pub(super) bytes: u64,
@@ -184,7 +185,7 @@ impl SortedFile {
         json.map(Some).ok_or_else(|| self.malformed(0))
     }
 
-    /// A piece as zstd has packed it.
+    /// Reads a piece without decompressing it.
     pub(super) fn packed(&self, extent: Extent) -> Result<Vec<u8>, Error> {
         read_checked(&self.file, &self.path, extent.offset, extent.stored)
     }
@@ -218,7 +219,7 @@ pub(super) fn damaged(path: &Path, offset: u64, detail: &str) -> Error {
     }
 }
 
-/// Reads so many bytes, and returns them without the checksum at their end.
+/// Reads `count` bytes and verifies the checksum at their end. Returns them without the checksum.
 fn read_checked(file: &File, path: &Path, offset: u64, count: u32) -> Result<Vec<u8>, Error> {
     let mut bytes = vec![0; count as usize];
     match file.read_exact_at(&mut bytes, offset) {

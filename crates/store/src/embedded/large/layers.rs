@@ -1,4 +1,5 @@
-//! Changes and files as one sequence of keys, in which a newer entry hides the older ones.
+//! A merging iterator over the *layers* of the large table, which are its changes in memory and its sorted files. It
+//! yields each key once, from the newest layer that has it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -58,15 +59,15 @@ impl Layer {
 
 /// Layers that are read together.
 pub(super) struct Layers {
-    /// The layers that have an entry left, each with its age. The last has the lowest key, and is the newest with that
-    /// key.
+    /// The layers that have entries left, each with its age. The last one has the lowest key, and is the newest with
+    /// that key.
     layers: Vec<(Layer, usize)>,
     /// The key that was passed last.
     passed: Vec<u8>,
 }
 
 impl Layers {
-    /// The layers of `newer`, and below them the files from a key on; the newest first.
+    /// Merges the layers of `newer` with the older `files`, which are read from a key on. Both are given newest first.
     pub(super) fn new(
         newer: impl IntoIterator<Item = Layer>,
         files: &[Arc<SortedFile>],
@@ -92,7 +93,7 @@ impl Layers {
         Some((layer, layer.key()?))
     }
 
-    /// Passes that key in all layers.
+    /// Advances all layers past the lowest key.
     pub(super) fn advance(&mut self, reading: Reading<'_>) -> Result<(), Error> {
         if let Some(key) = self.layers.last().and_then(|(layer, _)| layer.key()) {
             key.clone_into(&mut self.passed);

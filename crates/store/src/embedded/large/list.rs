@@ -1,4 +1,5 @@
-//! The file `LIST`, which says what the large table consists of. A change of the table counts once this is replaced.
+//! The file `LIST`, the manifest that names the large table's sorted files. A new or merged file takes effect only when
+//! this list is replaced.
 //!
 //! ```text
 //!   lsn  number of each file, the newest first  crc32c
@@ -15,7 +16,7 @@ use crate::embedded::layout::{At, LARGE, large_list, remove_all, replace_file};
 
 #[derive(Debug, Default)]
 pub(super) struct List {
-    /// The files have the records of the journal below this number.
+    /// The files include all journal records below this number.
     pub(super) lsn: u64,
     pub(super) files: Vec<u64>,
 }
@@ -39,7 +40,7 @@ impl List {
         let mut numbers = text.split(' ').map_while(|number| number.parse().ok());
         let list = Self {
             lsn: numbers.next().unwrap_or_default(),
-            // The checksum is no number, because of the line break behind it.
+            // Parsing stops at the checksum, which the line break after it keeps from parsing as a number.
             files: numbers.collect(),
         };
         match list.line() == text {
@@ -52,7 +53,7 @@ impl List {
         replace_file(&large_list(root), &self.line())
     }
 
-    /// Removes the files that neither this list, which is durable, nor `unfinished` has.
+    /// Removes the sorted files that are neither in this list, which must be durable, nor in `unfinished`.
     pub(super) fn remove_others(&self, root: &Path, unfinished: &[u64]) -> Result<(), Error> {
         let dir = root.join(LARGE);
         for entry in fs::read_dir(&dir).at("cannot list", &dir)? {

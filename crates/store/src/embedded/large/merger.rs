@@ -1,8 +1,9 @@
-//! How the checkpointer saves changes to files, and merges files.
+//! Flushing and compaction of the large table: the checkpointer saves changed rows to sorted files, and merges those
+//! files.
 //!
-//! A file is merged with all newer ones once those weigh a fixed share of it. So the number of files, and of the times
-//! that a row is rewritten, grows with the logarithm of the table, and outdated rows take a fixed share at most. A long
-//! merge is done in steps, between which newer files are saved and merged.
+//! A file is merged with all newer ones once their size (*weight*) reaches a fixed share of its own. So the number of
+//! files, and the number of times that a row is rewritten, grow with the logarithm of the table's size, and outdated
+//! rows take a fixed share at most. A long merge is done in steps, between which newer files are saved and merged.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,19 +20,19 @@ use crate::Error;
 use crate::embedded::layout::{LARGE, has_large_table};
 use crate::embedded::lock;
 
-/// A file that weighs less than this part of a full set of changes is rewritten with the next changes.
+/// If the newest file is smaller than `full_bytes` divided by this, it is rewritten together with the next changes.
 const SMALL_PART: usize = 4;
 
 /// The merges in progress.
 #[derive(Default)]
 pub(crate) struct Merger {
-    /// Each has only files that are newer than those of the one before.
+    /// A stack of merges. Each has only files that are newer than those of the merge before it.
     merges: Vec<Merge>,
     /// The highest number that a file was given.
     last: u64,
-    /// A merge has met damage in a file up to this number. Those stay as they are.
+    /// A merge found damage in a file with this number or a lower one. Those files are no longer merged.
     damaged: u64,
-    /// Steps of merging that the last saved changes may cost.
+    /// How many merge steps should be done before more changes are saved.
     owed: usize,
 }
 
@@ -58,7 +59,7 @@ impl Merger {
         let bytes: usize = frozen.iter().map(size).sum();
         // A row is rewritten about as often as there are files.
         self.owed = bytes.div_ceil(table.full_bytes) * (table.files().len() + 1);
-        // At most twice: after damage, without a file.
+        // This runs at most twice. If the small file is damaged, the second pass leaves it out.
         loop {
             let mut small = self.free_files(table);
             small.truncate(1);
@@ -142,7 +143,8 @@ impl Merger {
         Merge::new(table, changes, files, output)
     }
 
-    /// Replaces the inputs of a complete merge by its file, and with `lsn` the frozen changes too.
+    /// Replaces the inputs of a complete merge with its output file. If `lsn` is given, the output also replaces the
+    /// frozen changes.
     fn finish(&self, table: &LargeTable, merge: Merge, lsn: Option<u64>) -> Result<(), Error> {
         let mut files = table.files().to_vec();
         files.retain(|file| !merge.inputs.contains(&file.number));
@@ -154,7 +156,7 @@ impl Merger {
         list.write(&table.root)?;
         let mut state = lock(&table.state);
         (state.files, state.saved) = (files.into(), saved);
-        // Freeing them takes a while, during which nobody needs to wait for the lock.
+        // Free the frozen changes outside the lock, since that takes a while.
         let frozen = lsn.map(|_| std::mem::take(&mut state.frozen));
         drop(state);
         drop(frozen);
@@ -163,7 +165,8 @@ impl Merger {
         list.remove_others(&table.root, &unfinished)
     }
 
-    /// Leaves the present files alone after damage, so that it concerns only those who read the damaged rows.
+    /// After damage, excludes the current files from merging, so that only reads of the damaged rows fail. Other errors
+    /// are returned.
     fn survive(&mut self, error: Error) -> Result<(), Error> {
         if !matches!(error, Error::Corrupt { .. }) {
             return Err(error);
@@ -188,7 +191,7 @@ impl Merge {
         })
     }
 
-    /// Passes entries of about so many bytes. Returns whether none is left.
+    /// Merges about `bytes` bytes of entries. Returns whether the merge is complete.
     fn work(&mut self, table: &LargeTable, bytes: u64) -> Result<bool, Error> {
         let mut older = table.files().to_vec();
         older.retain(|file| self.inputs.iter().all(|input| file.number < *input));
@@ -205,7 +208,7 @@ impl Merge {
                 (Value::At(extent), Layer::File(cursor)) => {
                     self.output.copy(key, &cursor.file, extent)?;
                 }
-                // It is kept only while it hides something, or may do so in a block that cannot be read.
+                // Keep a tombstone only if it hides a row of an older file, or might hide one in an unreadable block.
                 (Value::Deleted | Value::At(_), _) => {
                     if let Some(hidden) = table.size_in(&older, key, Reach::Disk).unwrap_or(Some(0))
                     {

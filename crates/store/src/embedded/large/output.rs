@@ -1,4 +1,4 @@
-//! Writing a sorted file from its first key to its last, with one open block for each level of its tree.
+//! Writes one of the large table's sorted files in key order, with one open block for each level of its tree.
 
 use std::fs::{self, File};
 use std::io::{BufWriter, Write as _};
@@ -20,7 +20,7 @@ const INLINE_BYTES: usize = 4 << 10;
 /// The level of zstd.
 const COMPRESSION: i32 = 1;
 
-/// A file that is being written. It is removed with this value, unless it was finished.
+/// A file that is being written. Dropping this value removes the file, unless it was finished.
 pub(super) struct Output {
     pub(super) number: u64,
     /// See [`Footer::weight`].
@@ -75,7 +75,7 @@ impl Output {
         self.put(0, key, Value::At(extent))
     }
 
-    /// Hides a row of an older file, whose text has so many bytes.
+    /// Adds a tombstone, which hides a row of an older file. `bytes` is the size of that row's text.
     pub(super) fn delete(&mut self, key: &[u8], bytes: u64) -> Result<(), Error> {
         self.weight += key.len() as u64 + bytes;
         self.put(0, key, Value::Deleted)
@@ -160,7 +160,7 @@ impl Output {
 impl Drop for Output {
     fn drop(&mut self) {
         if !self.is_finished {
-            // It may have filled the disk. The next change of the list removes a file that stays.
+            // The file may have filled the disk. If this fails, the next change of the list removes it.
             let _ = fs::remove_file(&self.path);
         }
     }

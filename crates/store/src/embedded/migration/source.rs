@@ -1,8 +1,8 @@
-//! Reading a directory of format 1 without changing it. Its files have the layout of today; only the values in them
-//! differ.
+//! Reads a data directory of format 1, the first release's format, for migration, without changing it. Its files have
+//! the current layout, and only the values in them differ.
 //!
-//! The events of a run begin in history, in sled or in the journal, and may continue in the journal. A first pass
-//! finds out where, by the rules of recovery, and a second one hands out one run after the other.
+//! The events of a run begin in history, in sled or in the journal, and may continue in the journal. A first pass finds
+//! out where, by the same rules as recovery. A second pass yields the runs one by one.
 
 use std::path::Path;
 
@@ -26,26 +26,26 @@ enum Base {
     Journal,
 }
 
-/// A run of which history does not have all events.
+/// A run whose events are not all in history.
 struct Live {
     base: Base,
     summary: Summary,
-    /// Its events in the journal, behind those of its base.
+    /// The run's events in the journal, which follow those of its `Base`.
     tail: Vec<u8>,
 }
 
 /// The runs of a directory.
 pub(super) struct Source<'a> {
     options: &'a Options,
-    /// A copy, since opening sled changes its files.
+    /// A copy of the sled database, since opening sled changes its files.
     snapshots: Snapshots,
-    /// For each run in history: which record is its last, counted over all records, and its last event.
+    /// For each run in history: the index of its last record among all records, and its last sequence number.
     history: RunMap<(u64, Seq)>,
     live: RunMap<Live>,
 }
 
 impl<'a> Source<'a> {
-    /// Finds the runs in the directory of `options`, and reads the data of its tools. `work` takes copies.
+    /// Finds the runs in the directory of `options`, and reads the data of its tools. Temporary copies go into `work`.
     pub(super) fn read(options: &'a Options, work: &Path) -> Result<(Self, Tools), Error> {
         let (snapshots, cursor) = open_snapshots(options, &work.join("snapshots"))?;
         let (mut ended, mut number) = (RunMap::default(), 0);
@@ -104,7 +104,8 @@ impl<'a> Source<'a> {
         let dir = self.options.dir.join("journal");
         let mut ids = segments::list(&dir)?;
         ids.retain(|id| *id >= cursor.segment);
-        // Runs whose beginning is nowhere; with an error unless they have ended, since retention removes those.
+        // Runs whose first events cannot be found. That is an error unless they ended, in which case retention removed
+        // them.
         let mut orphans = RunMap::<Option<Error>>::default();
         let mut found = scan::scan(&dir, &ids, Some(cursor.lsn), |segment, offset, frame| {
             let corrupt = |detail| Error::Corrupt {
@@ -234,8 +235,8 @@ fn accept(options: &Options, damage: Error) -> Result<(), Error> {
     Ok(())
 }
 
-/// Opens a copy of sled in `copy`, or builds one from the last export if sled is damaged. Returns the place from which
-/// the journal is needed as well.
+/// Opens a copy of sled in `copy`, or builds one from the last export if sled is damaged. Also returns the position
+/// from which the journal must be read.
 fn open_snapshots(options: &Options, copy: &Path) -> Result<(Snapshots, Cursor), Error> {
     let opened = copy_dir(&options.dir.join("snapshots"), copy).and_then(|()| {
         let snapshots = Snapshots::open(copy)?;

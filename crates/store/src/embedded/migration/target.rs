@@ -1,4 +1,4 @@
-//! Writing the runs and rows of a migration into a new store.
+//! Writes the runs and rows that a migration from format 1 has read into a new embedded store.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -19,7 +19,7 @@ const APPEND_BYTES: usize = 1 << 20;
 const QUEUED_WRITES: usize = 4_096;
 /// Bytes of events after which the runs are moved out of memory.
 const HELD_BYTES: usize = 32 << 20;
-/// Bytes of the plans whose compiled form is kept for further runs.
+/// The most bytes of plan text whose compiled form is cached for later runs.
 const PLAN_BYTES: usize = 1 << 20;
 
 /// The new store.
@@ -63,7 +63,7 @@ impl Target {
         let mut folding = records.iter();
         let folded =
             folding.try_for_each(|record| run.apply_with(record, |text| self.plans.get(text)));
-        // The labels and the summary, as this version derives them.
+        // Derive the labels and the summary as the current version does.
         let mut head = Append::new(
             self.store.shared.epoch,
             &run,
@@ -114,7 +114,7 @@ impl Target {
 
     fn submit(&mut self, write: Write) -> Result<(), Error> {
         let (ack, outcome) = oneshot::channel();
-        // Nobody listens any more after an earlier write has failed.
+        // If an earlier write failed, the receiver is gone.
         self.store
             .submit(write, Box::new(|result| drop(ack.send(result))));
         self.queued.push(outcome);

@@ -1,4 +1,5 @@
-//! The rows and remembered results of stateful tools in a directory of format 1.
+//! Collects, for a migration, what stateful tools stored in a directory of format 1: their rows, and their *receipts*
+//! (idempotency keys with their results).
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -10,13 +11,13 @@ use crate::{Error, Receipt, RowWrite, Table, format1};
 /// A table, and the key of a row or a receipt in it.
 type Key = (Table, String);
 
-/// What sled has of tools, and the writes of the journal behind that.
+/// The tools' rows and receipts from sled, with the later writes of the journal applied.
 #[derive(Default)]
 pub(super) struct Tools {
-    /// Writes below this number are in sled.
+    /// Writes whose journal record is below this number are already in sled.
     pub(super) lsn: u64,
     rows: BTreeMap<Key, Option<Json>>,
-    /// Each with its place in the order in which they were recorded.
+    /// The receipts, each with its position in the order in which they were recorded.
     receipts: HashMap<Key, (u64, Receipt)>,
     by_run: RunMap<Vec<Key>>,
     next_order: u64,

@@ -1,7 +1,10 @@
-//! Finds what the store lacks of the payloads of an append, and keeps the rest from being removed.
+//! Deduplicates the payloads of an append. It splits (*cuts*) each into a *recipe* of shared chunks where that saves
+//! space, and works out which files the store still lacks. It also counts the references, so that existing files are
+//! not removed meanwhile.
 //!
-//! Architecture Invariant: a payload has at most one recipe for as long as it is counted. Only the writer that counts it
-//! first plans one. Any other follows that recipe, or brings the payload whole if it cannot read one.
+//! Architecture Invariant: a payload has at most one recipe for as long as it has references. Only the writer that adds
+//! the first reference plans one. Any other writer follows that recipe, or stores the payload whole if it cannot read
+//! the recipe.
 
 use std::borrow::Cow;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,13 +16,13 @@ use crate::chunks::{Part, SMALLEST_VALUE, Seen};
 use crate::embedded::{EmbeddedStore, Shared, layout, lock};
 use crate::{Append, Error};
 
-/// What a store remembers for cutting.
+/// The state for deduplication: recently seen content, and whether chunks may be used.
 #[derive(Debug, Default)]
 pub(super) struct Cutter {
     seen: Seen,
-    /// Whether older releases are known to be locked out.
+    /// Whether the directory is known to be marked as chunked, which locks older releases out.
     is_marked: AtomicBool,
-    /// Whether a replica has last stored a value whole because they are not.
+    /// Whether the last value that could have shared chunks was stored whole because the mark is missing.
     wants_mark: AtomicBool,
 }
 
@@ -46,13 +49,14 @@ impl EmbeddedStore {
     }
 }
 
-/// Whether forms may be written that older releases cannot read. A replica gets the mark only from its log.
+/// Whether the store may write forms that older releases cannot read. A standalone store marks its directory for that
+/// here, while a replica gets the mark only from the replicated log.
 fn may_share(shared: &Shared) -> bool {
     let (cutter, root) = (&shared.payloads.cutter, &shared.dirs.root);
     let is_marked = cutter.is_marked.load(Ordering::Acquire)
         || match shared.behind {
             Some(_) => layout::is_chunked(root),
-            // On a full disk, for example, the old forms still do.
+            // If marking fails, for example on a full disk, the old forms still work.
             None => layout::mark_chunked(root).is_ok(),
         };
     cutter.is_marked.fetch_or(is_marked, Ordering::AcqRel);
@@ -96,7 +100,7 @@ pub(super) fn cut<'a>(shared: &Shared, append: &'a Append) -> Batch<'a> {
 fn parts_of(shared: &Shared, hash: PayloadHash, value: &[u8], is_first: bool) -> Option<Vec<Part>> {
     let payloads = &shared.payloads;
     let (seen, contents) = (&payloads.cutter.seen, payloads.contents());
-    // A script may start the store anew for each turn of a chat.
+    // Learn from the payloads that startup found, since a script may restart the store for each turn of a chat.
     let recent = std::mem::take(&mut lock(&payloads.unsaved).recent);
     for earlier in recent {
         if let Ok(Some(earlier)) = contents.read(earlier, &(0..usize::MAX)) {
@@ -107,7 +111,7 @@ fn parts_of(shared: &Shared, hash: PayloadHash, value: &[u8], is_first: bool) ->
         return seen.plan(value).filter(|_| may_share(shared));
     }
     seen.note(value);
-    // A whole file is what gets read, so that is what must be checked.
+    // Readers prefer a whole file to a recipe, so if one exists, that is the file to check.
     let is_unsaved = lock(&payloads.unsaved).get(Key::Whole(hash)).is_some();
     if is_unsaved || payloads.dir.content(hash).exists() {
         return None;
@@ -116,10 +120,11 @@ fn parts_of(shared: &Shared, hash: PayloadHash, value: &[u8], is_first: bool) ->
     (parts.last()?.range.end == value.len()).then_some(parts)
 }
 
-/// Takes from a batch the files that are durable and undamaged. It keeps a damaged one, which repairs that for all runs.
+/// Drops from a batch the files that are already durable and undamaged. A damaged file stays in the batch, so writing
+/// it repairs it for all runs.
 pub(super) fn drop_stored(shared: &Shared, batch: &mut Batch<'_>) {
     let payloads = &shared.payloads;
-    // These are not worth locking older releases out.
+    // Skipping such small values is not worth locking older releases out.
     if batch
         .references
         .values()
@@ -129,7 +134,7 @@ pub(super) fn drop_stored(shared: &Shared, batch: &mut Batch<'_>) {
     }
     batch.files.retain(|key, bytes| {
         let is_in_journal = lock(&payloads.unsaved).get(*key).is_some();
-        // In this order: a writer notes a file as unsynced before the file gets its name.
+        // Check in this order, since a writer records a file as unsynced before the file gets its final name.
         let is_stored = is_in_journal
             || (file::has(&payloads.dir.path(*key), key.hash(), bytes)
                 && !lock(&payloads.references).unsynced.contains(key));

@@ -21,7 +21,7 @@ const MAGIC: [u8; 8] = *b"CRANEPL1";
 const HEADER: usize = 16;
 const CHECKSUM: usize = 4;
 
-/// Writes the file of bytes that are read under `hash`, and returns it unsynced.
+/// Writes a file with `bytes`, whose checksums also cover `hash`, and returns it without syncing.
 pub(crate) fn write_bytes(path: &Path, hash: &PayloadHash, bytes: &[u8]) -> io::Result<File> {
     let mut out = BufWriter::with_capacity(BLOCK_BYTES, File::create(path)?);
     out.write_all(&MAGIC)?;
@@ -95,7 +95,7 @@ fn each_block(
     Ok(true)
 }
 
-/// The bytes of the payload, which must agree with the size of its file.
+/// Reads the payload's size from the header, and checks it against the size of the file.
 fn read_header(file: &File, path: &Path) -> Result<usize, Error> {
     let size = file.metadata().at("cannot read", path)?.len();
     let mut header = [0; HEADER];

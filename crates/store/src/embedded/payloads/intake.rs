@@ -1,7 +1,9 @@
-//! The queue in front of the payload threads: appends with payloads, and those of the same runs behind them.
+//! The queue for the threads that write payloads. It holds appends that have payloads, and any later appends of the
+//! same runs.
 //!
-//! One thread at a time works for a run, so that its appends reach the journal in order. The queue is bounded by
-//! its callers, as that of the journal is. Each lane has threads of its own, so small payloads never wait for large ones.
+//! Only one thread at a time works for a run, so that its appends reach the journal in order. Like the journal's queue,
+//! this one is bounded by its callers. It has two *lanes*, for small and for large payloads, each with its own threads,
+//! so small payloads never wait for large ones.
 
 use std::collections::VecDeque;
 use std::collections::hash_map::Entry;
@@ -22,17 +24,17 @@ pub(crate) const LANES: usize = 2;
 pub(crate) struct QueuedAppend {
     pub(crate) append: Append,
     pub(crate) waiter: Waiter,
-    /// It came after the store was closed.
+    /// Whether the append came after the store was closed.
     pub(crate) is_late: bool,
 }
 
 #[derive(Default)]
 struct Inner {
-    /// A run is here until its last append was passed on.
+    /// The queued appends of each run. A run keeps its entry until its last append was passed to the journal.
     queued: RunMap<VecDeque<QueuedAppend>>,
     /// The queued runs for which no thread works, by the lane of their next append.
     ready: [VecDeque<RunId>; LANES],
-    /// Appends that a thread has taken and whose outcome is unknown.
+    /// For each run, the number of appends that a thread took and whose outcome is not known yet.
     in_progress: RunMap<usize>,
     closing: bool,
     ended: bool,
@@ -42,7 +44,7 @@ struct Inner {
 #[derive(Default)]
 pub(crate) struct Intake {
     inner: Mutex<Inner>,
-    /// Whether any run is queued; saves all other appends the lock.
+    /// Whether any run is queued. While none is, other appends need not take the lock.
     is_busy: AtomicBool,
     /// The most bytes of payloads in the first lane.
     small_bytes: usize,
@@ -51,7 +53,7 @@ pub(crate) struct Intake {
 }
 
 impl Intake {
-    /// An empty queue, whose first lane takes appends with up to so many bytes of payloads.
+    /// An empty queue, whose first lane takes appends with up to `small_bytes` of payloads.
     pub(crate) fn new(small_bytes: usize) -> Self {
         Self {
             small_bytes,
@@ -91,7 +93,7 @@ impl Intake {
         let is_idle = |inner: &mut Inner| inner.ready[lane].is_empty() && !inner.ended;
         let woken = self.wake[lane].wait_while(lock(&self.inner), is_idle);
         let mut inner = woken.unwrap_or_else(PoisonError::into_inner);
-        // When the store is gone, the threads of the other lane may have left.
+        // After the store is dropped, the other lane's threads may have exited, so take their work too.
         let own = inner.ready[lane].pop_front();
         let run = own.or_else(|| inner.ready.iter_mut().find_map(VecDeque::pop_front))?;
         *inner.in_progress.entry(run).or_default() += 1;
@@ -103,7 +105,7 @@ impl Intake {
     /// Gives the journal the append that was taken, unless it was refused, and lets the run's next one follow.
     pub(crate) fn pass_on(&self, run: RunId, mut job: Option<Job>, journal: &Queue) {
         let inner = &mut *lock(&self.inner);
-        // Nobody takes it from the queue of a store that is gone; dropping it answers its caller.
+        // After the store is dropped, nobody reads the journal's queue. Dropping the job answers its caller instead.
         if let Some(job) = job.take_if(|_| !inner.ended) {
             journal.push(job);
         }
@@ -130,7 +132,7 @@ impl Intake {
         }
     }
 
-    /// Whether the journal may still get, or has perhaps got, an append that relies on the run's references.
+    /// Whether an append that relies on the run's references is on its way to the journal, or may already be in it.
     pub(crate) fn is_in_progress(&self, run: RunId) -> bool {
         lock(&self.inner).in_progress.contains_key(&run)
     }

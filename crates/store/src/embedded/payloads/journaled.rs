@@ -1,13 +1,13 @@
-//! What is new in the payloads of an append goes into the journal with it if it is small, so that one sync makes both
-//! durable.
+//! The fast path for small payloads. If an append brings little new payload data, that data goes into the journal with
+//! it, so that one sync makes both durable. It is read from memory until the checkpointer writes its files.
 //!
 //! ```text
 //!   payload thread ──> journal: batch, append ──> memory, where it is read ──> checkpointer: files ──> out of memory
 //!   a start ──> what the journal has and the directory lacks ──> memory
 //! ```
 //!
-//! Architecture Invariant: the cursor passes a record of payloads only when each of its files and references is durable
-//! or unused. A file may outlive the run that has brought it, since later records rely on it.
+//! Architecture Invariant: a checkpoint moves past a journal record of payloads only when each of its files and
+//! references is durable or unused. A file may outlive the run that brought it, since later records rely on it.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
@@ -24,22 +24,22 @@ use crate::embedded::queue::Waiter;
 use crate::embedded::{Shared, lock};
 use crate::{Append, Error};
 
-/// The payloads of one append take at most this part of a segment.
+/// The payloads of one append may take at most a journal segment's size divided by this.
 const SEGMENT_PARTS: u64 = 16;
 
-/// The files and references that are durable in the journal, and not written yet.
+/// The files and references that are durable in the journal, but not yet written to the payload directory.
 #[derive(Debug, Default)]
 pub(crate) struct Unsaved {
     pub(super) references: BTreeMap<(RunId, PayloadHash), u64>,
     files: BTreeMap<Key, Arc<Vec<u8>>>,
-    /// Their bytes, and those of the files that are on their way to the journal.
+    /// The bytes of these files, plus those reserved for files on their way to the journal.
     bytes: usize,
-    /// The last payloads that a start has met, until the first value is cut.
+    /// The latest payloads that startup found in the journal. Deduplication learns from them once, for its first value.
     pub(super) recent: VecDeque<PayloadHash>,
 }
 
 impl Unsaved {
-    /// Takes from a record of the journal what may be missing in `dir`.
+    /// Replays a journal record, and keeps in memory whatever may be missing in `dir`.
     pub(crate) fn replay(&mut self, dir: &PayloadDir, mut batch: Batch<'_>) {
         let sizes = SMALLEST_VALUE as u64..=limits::RECENT_PAYLOAD_BYTES as u64;
         for ((_, hash), _) in batch
@@ -53,7 +53,8 @@ impl Unsaved {
         batch
             .references
             .retain(|(run, hash), bytes| !dir.reference(*hash, *run, *bytes).exists());
-        // References are written last. Until then, the record may have been meant to repair a file.
+        // References are written last. If one is missing, an existing file may be a damaged one that this record was to
+        // repair.
         let was_saved = batch.references.is_empty();
         batch.files.retain(|key, bytes| match key {
             Key::Whole(hash) => !(was_saved && dir.content(*hash).exists()),
@@ -62,8 +63,8 @@ impl Unsaved {
         self.add(batch);
     }
 
-    /// Ends a replay. A payload that was removed and came again may have one recipe in the journal and another in its
-    /// file, and either may be the old one, whose chunks are gone. The file counts if all its chunks are there.
+    /// Finishes the replay. A payload that was removed and stored again may have one recipe in the journal and another
+    /// in its file. Either may be the old one, whose chunks are gone, so the file is used only if all its chunks exist.
     pub(crate) fn choose_recipes(&mut self, dir: &PayloadDir) {
         for key in self.keys() {
             let exists =
@@ -104,7 +105,7 @@ impl Unsaved {
             .for_each(drop);
     }
 
-    /// Forgets those of all runs that are gone.
+    /// Forgets the references of all runs for which `is_gone` is true.
     pub(crate) fn forget_all(&mut self, is_gone: impl Fn(RunId) -> bool) {
         self.references.retain(|(run, _), _| !is_gone(*run));
     }
@@ -130,8 +131,8 @@ pub(super) fn limit(segment_bytes: u64) -> usize {
     part.min(limits::JOURNALED_PAYLOAD_BYTES)
 }
 
-/// Keeps room in memory for a batch until the outcome of its append is known. The waiter comes back as the error if the
-/// batch needs its files first.
+/// Reserves memory for a batch until the outcome of its append is known. If the batch does not fit, this returns the
+/// waiter as the error, and the caller must write the files first.
 pub(super) fn reserve(
     shared: &Arc<Shared>,
     batch: &Batch<'_>,
@@ -152,7 +153,7 @@ pub(super) fn reserve(
     })))
 }
 
-/// Makes a batch readable once its frame is durable, before its append is.
+/// Makes a batch readable. This happens after its frame is durable, and before its append becomes visible.
 pub(crate) fn publish(shared: &Shared, append: &Append, batch: Batch<'_>) {
     lock(&shared.payloads.unsaved).add(batch);
     saver::count_saved(shared, append);

@@ -1,4 +1,5 @@
-//! The stored form of a payload that shares [chunks](crate::chunks) with others, and the reading of any payload.
+//! The format of a *recipe*, which stores a payload as a list of literal bytes and of [chunks](crate::chunks) that it
+//! shares with other payloads. This file also reads payloads, with or without a recipe.
 //!
 //! ```text
 //!   recipe:  table block | the bytes of all literal parts
@@ -36,7 +37,7 @@ pub(crate) fn encode(parts: &[Part], value: &[u8]) -> Vec<u8> {
 /// The table of a recipe, which always lies in its first block.
 pub(super) struct Recipe {
     pub(super) parts: Vec<Part>,
-    /// Where the recipe has its literal bytes.
+    /// The range of the literal bytes within the recipe.
     pub(super) literals: Range<usize>,
 }
 
@@ -65,7 +66,7 @@ impl Recipe {
         Self::decode(&head.ok()??)
     }
 
-    /// Where the recipe has the first literal byte from this place of the value on.
+    /// The offset in the recipe of the first literal byte at or after the offset `place` of the value.
     fn literal_at(&self, place: usize) -> usize {
         let literals = self.parts.iter().filter(|part| part.chunk.is_none());
         let before = literals.map(|part| blocks::clamp(&part.range, place).len());
@@ -73,7 +74,7 @@ impl Recipe {
     }
 }
 
-/// The files of payloads, and those that are still only in the journal.
+/// Reads payloads, both from their files and from those that are still only in the journal.
 #[derive(Debug)]
 pub(crate) struct Contents<'a>(pub(crate) &'a PayloadDir, pub(crate) &'a Mutex<Unsaved>);
 
@@ -91,7 +92,7 @@ impl Contents<'_> {
             return Ok(None);
         };
         let read = self.assemble(hash, &recipe, range);
-        // Meanwhile the payload may have gone, and even have come again with other parts.
+        // Meanwhile the payload may have been removed, and even stored again with other parts.
         match self.recipe(hash)? {
             Some(still) if still.parts == recipe.parts => read.map(Some),
             Some(_) | None => Ok(None),
@@ -146,7 +147,7 @@ impl Contents<'_> {
     }
 
     fn file(&self, key: Key, range: &Range<usize>) -> Result<Option<Vec<u8>>, Error> {
-        // Memory first: a file leaves it only when it is on disk.
+        // Look in memory first, since a file leaves memory only once it is on disk.
         let unsaved = lock(self.1).get(key);
         match unsaved {
             Some(bytes) => Ok(Some(bytes[blocks::clamp(range, bytes.len())].to_vec())),

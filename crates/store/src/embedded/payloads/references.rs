@@ -1,5 +1,5 @@
-//! Which runs name which payloads, which payloads name which chunks, and how many bytes these take. Nothing here touches
-//! a file.
+//! The reference counts of payloads, in memory: which runs use (*name*) which payloads, which payloads use which shared
+//! chunks, and how many bytes they take. Nothing here touches a file.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::RangeInclusive;
@@ -11,32 +11,33 @@ use crane_core::payload::PayloadHash;
 use super::Key;
 use crate::chunks::Part;
 
-/// What is counted of a payload or a chunk.
+/// The counts and sizes of one payload or chunk.
 #[derive(Debug, Default)]
 struct Counted {
-    /// Bytes of a payload's value, which are in the names of its references.
+    /// The size of a payload's value, which is part of the file names of its references.
     size: u64,
     /// Bytes of its own file.
     bytes: u64,
-    /// The runs that name a payload, or the payloads that name a chunk.
+    /// How many runs name this payload, or how many payloads name this chunk.
     owners: u32,
     /// How many of the owners have become part of the history.
     ended: u32,
-    /// The chunks of its recipe, each once. All recipes share the memory of a name.
+    /// The distinct chunks of a payload's recipe. All recipes share one allocation for each hash.
     chunks: Box<[Arc<PayloadHash>]>,
 }
 
 /// All references of a store.
 #[derive(Debug, Default)]
 pub(crate) struct References {
-    /// Each reference, and whether its run has come into history with it.
+    /// Each reference, and whether its run was already moved to history.
     named: BTreeMap<(RunId, PayloadHash), bool>,
     counted: HashMap<Arc<PayloadHash>, Counted>,
     /// Files whose name may be visible before it is durable.
     pub(super) unsynced: HashSet<Key>,
     /// Bytes of all payloads, recipes and chunks.
     pub(crate) bytes: u64,
-    /// Bytes of those that ended runs name. Only they count for retention: removing history frees no others.
+    /// The bytes of the files that ended runs name. Only these count for retention, since removing history frees no
+    /// others.
     pub(crate) ended_bytes: u64,
 }
 
@@ -53,7 +54,8 @@ impl References {
         is_first
     }
 
-    /// Counts the file of a payload that has a reference, and the chunks among its parts unless it has some already.
+    /// Records the size of a referenced payload's file, and counts the chunks among `parts` unless its chunks are
+    /// already counted.
     pub(super) fn store(&mut self, hash: PayloadHash, bytes: u64, parts: &[Part]) {
         self.change(hash, |payload| payload.bytes = payload.bytes.max(bytes));
         let Some(payload) = self
@@ -109,7 +111,7 @@ impl References {
         }
     }
 
-    /// Changes the counts of a payload or a chunk, and makes the sums and its chunks follow.
+    /// Changes the counts of a payload or a chunk, and updates the totals and its chunks to match.
     fn change(&mut self, hash: PayloadHash, change: impl FnOnce(&mut Counted)) {
         let Some(counted) = self.counted.get_mut(&hash) else {
             return;
@@ -138,7 +140,7 @@ impl References {
         });
     }
 
-    /// The files that go with one reference to a payload, those of the payload itself first.
+    /// The files that removing one reference to this payload would free, beginning with the payload's own.
     pub(super) fn freed_by(&self, hash: PayloadHash) -> Vec<Key> {
         let last = |hash: PayloadHash| {
             self.counted

@@ -1,7 +1,8 @@
-//! A payload thread: passes an append on to the journal with what is new in its payloads, or makes that durable first.
+//! The loop of a payload thread, which handles appends that have large values. Small new data goes to the journal
+//! together with the append. Larger data is first written to files and synced.
 //!
-//! A full disk means what it means to the journal: a new run is refused, and an accepted one waits. Any other error
-//! stops the store.
+//! A full disk is handled as in the journal: a new run is refused, and an accepted one waits. Any other error stops the
+//! store.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -18,7 +19,7 @@ use crate::embedded::{Shared, lock, read};
 use crate::metrics::Trouble;
 use crate::{Append, Error, Write};
 
-/// Works in a lane until the store is gone.
+/// Processes the appends of one lane of the intake queue until the store is dropped.
 pub(crate) fn run(shared: &Arc<Shared>, lane: usize) {
     let intake = &shared.payloads.intake;
     while let Some(QueuedAppend {
@@ -43,13 +44,13 @@ pub(crate) fn run(shared: &Arc<Shared>, lane: usize) {
     }
 }
 
-/// What the journal has to write for an append, and who waits for that.
+/// Prepares an append's payloads. Returns the task for the journal, and the waiter for its outcome.
 fn prepare(
     shared: &Arc<Shared>,
     mut append: Append,
     waiter: Waiter,
 ) -> (Result<Task, Error>, Waiter) {
-    // The journal refuses another epoch.
+    // Write no payloads for another epoch, since the journal will refuse that append.
     if append.payloads.is_empty() || append.fence.epoch != shared.epoch {
         return (Ok(Task::Write(Write::Append(append))), waiter);
     }
@@ -72,12 +73,13 @@ fn prepare(
     }
 }
 
-/// A waiter that ends the protection of the run's references before it reports the outcome.
+/// Wraps a waiter so that it first marks the append as no longer in progress. Until then, the run's references cannot
+/// be removed.
 fn settling(shared: Arc<Shared>, run: RunId, waiter: Waiter) -> Waiter {
     Waiter::new(Box::new(move |outcome| {
         match &outcome {
             Ok(()) => shared.payloads.intake.settle(run),
-            // The batch may be on disk: the next start decides.
+            // The batch may have reached the disk, so keep the references and let the next startup decide.
             Err(Error::Fatal(_)) => {}
             Err(_) => {
                 shared.payloads.intake.settle(run);
@@ -117,8 +119,8 @@ fn save_when_there_is_space(
     Err(shared.stopped())
 }
 
-/// Makes a batch durable, all of which is counted. May be repeated after an error. `writer` is in the names of
-/// unfinished files, and only one thread at a time may use it.
+/// Makes a batch durable, whose references must already be counted. It may be called again after an error. `writer`
+/// goes into the names of unfinished files, so only one thread at a time may use each value.
 pub(super) fn save(shared: &Shared, writer: RunId, batch: &Batch<'_>) -> Result<(), Error> {
     let (dir, references) = (&shared.payloads.dir, &shared.payloads.references);
     // A damaged file is replaced: this run must not rely on it, and the others get their payload back.
@@ -132,7 +134,7 @@ pub(super) fn save(shared: &Shared, writer: RunId, batch: &Batch<'_>) -> Result<
         let written = write_files(shared, writer, some);
         if written.as_ref().is_err_and(is_no_space) {
             for (key, _) in some {
-                // The journal needs this space more. What stays is removed by the next start.
+                // Free this space, which the journal needs more. The next startup removes any leftovers.
                 let _ = remove_all(&dir.unfinished(*key, writer));
             }
         }
@@ -155,7 +157,8 @@ pub(super) fn save(shared: &Shared, writer: RunId, batch: &Batch<'_>) -> Result<
         let all = named.chain(batch.files.keys().copied().map(Key::hash));
         let folders: BTreeSet<_> = all.map(|hash| dir.folder_of(hash)).collect();
         for folder in folders {
-            // Even for want of space: a second sync may succeed without writing anything.
+            // A failed sync is fatal even if the disk was only full: a second sync may succeed without writing
+            // anything.
             sync_dir(&folder).map_err(|error| Error::Fatal(error.to_string().into()))?;
         }
         shared
@@ -182,7 +185,7 @@ pub(crate) fn write_unsynced(shared: &Shared, append: &Append) -> Result<Vec<Pat
             file::write_bytes(&path, &hash, &bytes).at("cannot write", &path)?;
             fs::rename(&path, &content).at("cannot rename", &path)?;
         }
-        // Also a file that was there: a process that was killed may have left it without a sync.
+        // Sync even a file that already existed, since a killed process may have left it unsynced.
         unsynced.extend([content, dir.folder_of(hash)]);
     }
     for ((_, hash), bytes) in batch.references {

@@ -1,4 +1,6 @@
-//! The records of history that lie before the [horizon](crate::embedded::horizon), during a start.
+//! During the startup of a replica, sets aside the history records of runs that ended before the
+//! [horizon](crate::embedded::horizon), retention's cutoff time. Those runs count as removed, although their records
+//! are still on disk.
 
 use crane_core::{RunId, Seq};
 
@@ -21,7 +23,8 @@ impl Expired {
         }
     }
 
-    /// Puts the next record of history here or into the catalog. It replaces earlier ones of its run.
+    /// Puts the next record of history into the catalog, or here if it is expired. It replaces earlier records of its
+    /// run.
     pub(super) fn sort(&mut self, entry: HistoryEntry, catalog: &mut Catalog) {
         if self
             .horizon
@@ -44,7 +47,8 @@ impl Expired {
         entry.inspect(|entry| insert(catalog, entry)).is_some()
     }
 
-    /// Forgets a run that the journal retires. Without a horizon, its record was removed before that.
+    /// Forgets a run whose removal the journal records. In a store without a horizon, its history record was already
+    /// removed by then.
     pub(super) fn retire(&mut self, run: RunId, catalog: &mut Catalog) {
         if self.horizon.is_some() {
             self.records.remove(&run);

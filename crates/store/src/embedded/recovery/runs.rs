@@ -1,5 +1,5 @@
-//! How the live runs of a start come into the catalog: oldest first, so that each goes to the end of its lists. In
-//! any other order a million runs take seconds.
+//! Adds the live runs to the catalog during startup. They are added oldest first, so that each goes to the end of its
+//! lists. In any other order, a million runs take seconds.
 
 use crane_core::RunId;
 
@@ -19,7 +19,7 @@ impl Replay {
                     self.outdated.push(head.run);
                     return false;
                 }
-                // Its place in history is needed as long as the journal may retire the snapshot.
+                // Keep the run's location in history for now, since the journal may still discard the snapshot.
                 Some(_) => {}
                 None => self
                     .catalog

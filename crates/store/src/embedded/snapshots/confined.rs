@@ -6,7 +6,8 @@
 
 use std::{io, thread};
 
-/// Calls `work` on such a thread, or on an ordinary one where the system has no filters. The inner error is a panic.
+/// Calls `work` on a thread that cannot execute programs, or on an ordinary one if the system has no seccomp filters.
+/// The inner error is a panic.
 pub(super) fn run<T: Send>(work: impl FnOnce() -> T + Send) -> io::Result<thread::Result<T>> {
     thread::scope(|scope| {
         let builder = thread::Builder::new().name("crane-open".to_owned());

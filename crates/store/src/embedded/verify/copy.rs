@@ -1,4 +1,4 @@
-//! A temporary copy of a directory, for what cannot be read without being changed.
+//! Makes a temporary copy of a directory, so that verification can open sled, which changes its files when it opens.
 
 use std::fs;
 use std::os::unix::fs::DirBuilderExt as _;

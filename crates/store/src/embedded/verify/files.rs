@@ -1,4 +1,4 @@
-//! Verifying that every file has all of its chunks.
+//! Verifies that every uploaded file has all of its chunks.
 
 use std::collections::BTreeMap;
 
@@ -11,11 +11,11 @@ use crate::files::{self, FileRecord};
 use crate::rows::RowData;
 use crate::{Error, RowWrite};
 
-/// The files of a store: those of its snapshots, as the journal changes them.
+/// The uploaded files of a store: those in the snapshots, updated by the writes in the journal.
 #[derive(Default)]
 pub(super) struct KnownFiles(BTreeMap<FileId, FileRecord>);
 
-/// The rows in the snapshots. The check of those reports what cannot be read.
+/// The rows in the snapshots. Unreadable rows are reported by the check of the snapshots.
 pub(super) fn rows_of(snapshots: &Snapshots) -> RowData {
     let mut rows = RowData::default();
     for (key, value) in snapshots.contents().unwrap_or_default().rows {

@@ -1,4 +1,5 @@
-//! The data, the leases and the owners of shards that all nodes share.
+//! The simulation's in-memory database, which holds the runs, leases and shard owners that all nodes share. A *life* is
+//! one start of a node, and has its own lease.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -26,10 +27,10 @@ pub struct Database {
     clock: Clock,
     contents: MemoryStore,
     ownership: Mutex<Ownership>,
-    /// The lease of each life, from its beginning to its end.
+    /// The period of each life's lease, by the life's number.
     terms: Mutex<BTreeMap<u64, std::ops::Range<Duration>>>,
     is_unfenced: AtomicBool,
-    /// The writes that it has taken.
+    /// All writes that the database accepted, from which backups are made.
     log: Mutex<Vec<Write>>,
 }
 
@@ -60,7 +61,7 @@ impl Database {
         &self.contents
     }
 
-    /// From now on a former owner can append to a run. This is a negative control.
+    /// Turns fencing off, so that a former owner can append to a run. This is a negative control.
     pub fn unfence(&self) {
         self.is_unfenced.store(true, Ordering::Relaxed);
     }
@@ -77,7 +78,8 @@ impl Database {
         }
     }
 
-    /// Goes back to the runs and rows of a backup. As a mark does on PostgreSQL, it ends all leases and raises all epochs.
+    /// Restores the runs and rows of a backup. Like marking a rewind on PostgreSQL, it ends all leases and raises all
+    /// epochs.
     ///
     /// # Errors
     /// If a write of the backup needs the removal of a run.
@@ -138,7 +140,7 @@ impl Database {
     pub(super) fn join(&self, node: &str) -> Generation {
         let mut ownership = lock(&self.ownership);
         let (mut terms, now) = (lock(&self.terms), boot_time());
-        // Each life is a member of its own, so that it ends no earlier one.
+        // Each life joins as a separate member, so that joining does not end an earlier life.
         let life = ownership.join(node, terms.len() as u64, 0);
         terms.insert(life.0, now..now + self.ttl);
         life
@@ -161,7 +163,8 @@ impl Database {
         !lock(&self.ownership).is_alive(generation)
     }
 
-    /// Takes the shards that have no living owner. For one lease, a new life leaves other nodes time to come back.
+    /// Takes the shards that have no living owner. During its first lease, a new life declares no other node dead, to
+    /// give it time to come back.
     pub(super) fn acquire(&self, me: &Owner, shards: &[ShardId]) -> Vec<Fence> {
         let (by, rows) = (me.generation.0, lock(&self.ownership).rows());
         let is_settled = lock(&self.terms)[&by].start + self.ttl <= boot_time();
@@ -200,7 +203,7 @@ impl Database {
         self.change(&Change::Leave { by });
     }
 
-    /// Makes a write of the life `by`.
+    /// Executes a write for the life `by`, unless it is fenced.
     pub(super) fn write(
         &self,
         write: &Write,
@@ -235,7 +238,7 @@ impl Database {
     fn remember(&self, write: &Write) {
         let mut write = write.clone();
         if let Write::Append(append) = &mut write {
-            // A clone would count against the node's memory.
+            // Copy the payloads, since a clone would count against the node's memory.
             for payload in &mut append.payloads {
                 payload.value = Json::from_trusted(payload.value.as_str());
             }

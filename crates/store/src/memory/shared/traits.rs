@@ -1,4 +1,4 @@
-//! `SharedStore` as the rest of Crane sees it.
+//! Implements the store's traits for `SharedStore`, the simulation's in-memory store.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -164,7 +164,7 @@ impl RunStore for SharedStore {
         Box::pin(async move {
             let queued = self.probe();
             self.is_closed.store(true, Ordering::Relaxed);
-            // A lease that is not given back runs out.
+            // If the lease is not given back, it simply expires.
             let _ = queued.await;
             if let Some(Owner { generation, .. }) = self.lease.give_back() {
                 let _ = self

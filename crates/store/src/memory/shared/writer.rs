@@ -1,4 +1,5 @@
-//! Writes in groups, in the order of the writers on PostgreSQL: the claims on files, the appends, and the other rows.
+//! The writers of the simulation's store. Like those on PostgreSQL, they send queued writes in groups, in this order:
+//! references to uploaded files, appends, and other rows.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
@@ -15,14 +16,14 @@ use crate::embedded::lock;
 use crate::{Ack, Error, Write, files};
 
 struct Job {
-    /// `None` for a probe.
+    /// The write; `None` for a probe.
     write: Option<Write>,
     ack: Ack,
     is_after_close: bool,
 }
 
 impl Job {
-    /// The statement of its group that carries it.
+    /// The index of the statement that carries this job within its group.
     fn stage(&self) -> u8 {
         match &self.write {
             _ if self.is_after_close => 4,

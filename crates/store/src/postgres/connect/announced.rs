@@ -1,8 +1,8 @@
-//! The id of the process that a server announces at the login. A pooler makes one up, so the true one shows that
-//! there is none.
+//! Extracts the backend's process id that a server announces at login. A pooler invents that id, so if it equals the
+//! real one, the connection has no pooler.
 //!
-//! tokio-postgres keeps that id only for requests to cancel a statement. So such a request is written to memory here,
-//! and sent nowhere.
+//! tokio-postgres keeps the id only for requests to cancel a statement. So such a request is written to memory here,
+//! and never sent.
 
 use std::convert::Infallible;
 use std::future::{Ready, ready};
@@ -25,10 +25,10 @@ pub(super) async fn process(client: &Client) -> Option<i32> {
     before_key.last_chunk().copied().map(i32::from_be_bytes)
 }
 
-/// Stands for a server that agrees to TLS, and keeps what it gets.
+/// A fake server that agrees to TLS, and records the bytes that it gets.
 struct Recorder<'a>(&'a mut Vec<u8>);
 
-/// Stands for the handshake of TLS.
+/// A fake TLS handshake that does nothing.
 struct Unencrypted;
 
 impl<'a> TlsConnect<Recorder<'a>> for Unencrypted {

@@ -1,4 +1,4 @@
-//! The task that moves the bytes of one connection, and the reasons for which it ends.
+//! The background task that drives the socket of one PostgreSQL connection, and decides when to close it.
 
 use std::future::poll_fn;
 use std::time::Duration;
@@ -9,7 +9,8 @@ use tokio_postgres::{AsyncMessage, Connection, Socket};
 
 use crate::postgres::tls::Stream;
 
-/// The function of the server that warns when a commit ends without its standby. Its text depends on the language.
+/// The server function that warns when a commit stops waiting for its standby. The warning is recognized by this name,
+/// since its text depends on the language.
 const WAIT_FOR_STANDBY: &str = "SyncRepWaitForLSN";
 
 /// Drives a connection until it breaks, `dropped` resolves, or `cut` passes the time at which it was `made`. The
@@ -22,7 +23,8 @@ pub(super) async fn drive(
 ) {
     let driven = async {
         while let Some(Ok(message)) = poll_fn(|context| connection.poll_message(context)).await {
-            // The server goes on to report success, which nobody may hear: a failover could lose that commit.
+            // The server would report success next. Close the connection first, since a failover could lose that
+            // commit.
             if let AsyncMessage::Notice(notice) = message
                 && notice.routine() == Some(WAIT_FOR_STANDBY)
             {
@@ -35,7 +37,7 @@ pub(super) async fn drive(
     };
     let abandoned = async {
         let _ = dropped.await;
-        // An idle connection says goodbye in this time. One with an open statement might wait for ever.
+        // Give an idle connection time to close cleanly. One with an open statement might wait forever.
         tokio::time::sleep(limits::STORE_PAUSE).await;
     };
     let is_cut = async { cut.wait_for(|before| made < *before).await.is_ok() };

@@ -1,13 +1,13 @@
-//! Finding a pooler in transaction or statement mode, before a connection changes anything.
+//! Detects a connection pooler in transaction or statement mode, before a connection changes any setting.
 //!
-//! Such a pooler would hand Crane's settings and prepared statements to its other clients. It does not tell its mode,
-//! but two things never happen to a connection that has a session of its own:
+//! Such a pooler would hand Crane's settings and prepared statements to its other clients. It does not reveal its mode,
+//! but two things never happen to a connection that has its own session:
 //!
-//! * Its backend changes. That shows a pool which is busy, or takes its backends in turn.
+//! * Its backend (server process) changes. That shows a pool which is busy, or rotates its backends.
 //! * Another open connection gets the same backend. That shows a pool which is idle, or has only one.
 //!
-//! So a few more connections, the witnesses, log in at the same address, and all ask for their backends in turn. A
-//! refusal always rests on one of these two proofs, and the questions leave nothing behind.
+//! So a few more connections, the *witnesses*, log in at the same address, and all ask for their backends in turn. A
+//! refusal always rests on one of these two proofs, and the queries change nothing on the server.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -25,22 +25,23 @@ use crate::Error;
 use crate::postgres::problem::Problem;
 use crate::postgres::url;
 
-/// How many witnesses there are. With up to as many poolers behind one address, two of the connections meet in one.
+/// The number of witnesses. With up to this many poolers behind one address, at least two connections share a pooler.
 const WITNESSES: usize = 3;
 
-/// How often the turns go through all connections and back. On a busy pool, each answer can be the same by chance.
+/// How often to go through all connections and back. On a busy pool, a connection can get the same backend by chance.
 const SWEEPS: usize = 2;
 
-/// How long the next question waits for a witness, which gets no backend if a pool of sessions is full. A later answer
-/// counts in the witness's next turn.
+/// How long to wait for a witness's answer before going on. A witness gets no backend if a pool in session mode is
+/// full. A late answer counts in the witness's next turn.
 const TURN: Duration = Duration::from_millis(25);
 
-/// A backend. One address may lead to several servers, whose processes can have the same ids.
+/// The query that identifies a backend. It includes the server's start time, since one address may lead to several
+/// servers whose processes have the same ids.
 const BACKEND: &str =
     "SELECT concat(pg_backend_pid(), ' ', extract(epoch FROM pg_postmaster_start_time()))";
 
-/// Amazon's RDS Proxy shares backends only until a client changes a setting, so it is safe. A statement of more than
-/// this length ends the sharing too, and changes nothing.
+/// Amazon's RDS Proxy is safe, since it stops sharing a backend once its client changes a setting. A statement longer
+/// than this also stops the sharing, without changing anything.
 const PINNING_BYTES: usize = 16 * 1024;
 
 /// What a user can do about such a pooler.
@@ -49,7 +50,7 @@ pub(in crate::postgres) const REMEDY: &str = "connect to the database directly, 
 
 /// An address at which each connection was found to have a backend of its own.
 pub(super) struct Cleared {
-    /// With its port.
+    /// The host, with its port.
     host: String,
     address: Vec<IpAddr>,
     /// The time since boot at which the check ended.
@@ -68,21 +69,21 @@ impl Connector {
     ) -> Result<(), Problem> {
         let (host, address) = (url::hosts(config), config.get_hostaddrs().to_vec());
         let mut cleared = self.cleared.lock().await;
-        // An earlier check does not count, since the pooler may have restarted in another mode.
+        // A check from before this login does not count, since the pooler may have restarted in another mode.
         if let Some(last) = &*cleared
             && last.at > logged_in
             && (&last.host, &last.address) == (&host, &address)
         {
             return Ok(());
         }
-        // This option takes a statement, for which a witness would wait in a full pool of sessions.
+        // `target_session_attrs` runs a statement, for which a witness would wait if a pool in session mode is full.
         let mut config = config.clone();
         config.target_session_attrs(TargetSessionAttrs::Any);
         let mut logins = Vec::new();
         for _ in 0..WITNESSES {
             logins.push(self.log_in(source, &config, limit));
         }
-        // A pooler in session mode may have no room for them.
+        // Ignore failed logins, since a pooler in session mode may have no room for witnesses.
         let witnesses = Vec::from_iter(join_all(logins).await.into_iter().flatten());
         check(conn, &witnesses, limit, &url::describe(&config)).await?;
         let at = boot_time();
@@ -115,7 +116,7 @@ async fn check(
         if let Some(backend) = backend
             && !seen.admits(asker, backend)
         {
-            // A pool of sessions passes on the backend of a connection that has ended.
+            // A pool in session mode may reuse the backend of a closed connection, which proves nothing.
             if conn.is_closed() || witnesses.iter().any(Conn::is_closed) {
                 return Err(Problem::Lost("the connection ended after the login".into()));
             }
@@ -129,8 +130,8 @@ async fn check(
     Ok(())
 }
 
-/// The order in which the connections ask. It turns back, since in a circle each could always get the same backend
-/// from a pool that goes in a circle too.
+/// The order in which the connections ask. It goes back and forth, since with a fixed rotation each could always get
+/// the same backend from a pool that also rotates.
 fn turns(connections: usize) -> Vec<usize> {
     let there_and_back = (0..connections).chain((0..connections).rev());
     Vec::from_iter(there_and_back).repeat(SWEEPS)
@@ -141,7 +142,8 @@ fn turns(connections: usize) -> Vec<usize> {
 struct Seen(HashMap<String, usize>);
 
 impl Seen {
-    /// Notes an answer. Returns whether each connection can still have one backend of its own.
+    /// Records an answer. Returns whether all answers so far are consistent with each connection having its own
+    /// backend.
     fn admits(&mut self, asker: usize, backend: String) -> bool {
         if let Some(served) = self.0.get(&backend) {
             return *served == asker;
@@ -152,7 +154,7 @@ impl Seen {
     }
 }
 
-/// The backend of a connection, asked anew for each item. A question stays open when its caller stops waiting.
+/// A stream that queries a connection's backend for each item. If the caller stops waiting, the query stays pending.
 fn backends(conn: &Conn) -> BoxStream<'_, Result<String, Problem>> {
     let first = format!("{BACKEND} /*{}*/", " ".repeat(PINNING_BYTES));
     let questions = stream::iter([first]).chain(stream::repeat(BACKEND.to_owned()));

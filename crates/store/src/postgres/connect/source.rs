@@ -1,4 +1,5 @@
-//! The connection string with the files that it names, and the addresses to which it leads.
+//! Turns the connection string, and the files that it names, into the hosts and addresses to connect to. The files can
+//! be read again, to pick up new credentials.
 
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
@@ -18,10 +19,10 @@ pub(super) struct Source {
     url: String,
     /// A configuration for each host, in the order in which they are tried.
     pub(super) hosts: Vec<Config>,
-    /// The mode of a second attempt.
+    /// The TLS mode for a second attempt, if there is one.
     pub(super) fallback: Option<SslMode>,
     pub(super) tls: Tls,
-    /// Where it leads, for messages.
+    /// A description of the database, for messages.
     pub(super) place: Arc<str>,
 }
 
@@ -30,7 +31,7 @@ impl Source {
         let mut target = url::parse(url)?;
         target.tls.ca = options.ca.clone().or(target.tls.ca);
         let password = password(&target)?;
-        // A peer that is gone without a word is noticed within a lease.
+        // Detect a peer that vanished silently within one lease.
         let lease = options.ttl.max(Duration::from_secs(1));
         for config in &mut target.hosts {
             if let Some(password) = &password {
@@ -80,7 +81,7 @@ impl Source {
                 database,
             )
         };
-        // It may lead to a copy, or to another store.
+        // Refuse a changed address, since it may lead to a copy or to another store.
         if store(&url::parse(&text)?.config) != store(&url::parse(&self.url)?.config) {
             let text = "it names other hosts or another database, which takes a restart";
             return Err(Error::Unsuitable(text.into()));
@@ -100,7 +101,8 @@ fn password(target: &url::Target) -> Result<Option<Vec<u8>>, Error> {
     })
 }
 
-/// A configuration for each address of a host, so that each has a time limit of its own. `first` leads if it is one.
+/// A configuration for each address of a host, so that each has its own time limit. The address `first` comes first if
+/// the host has it.
 pub(super) async fn addresses(host: &Config, first: &[IpAddr]) -> Result<Vec<Config>, Problem> {
     let ([Host::Tcp(name)], []) = (host.get_hosts(), host.get_hostaddrs()) else {
         return Ok(vec![host.clone()]);

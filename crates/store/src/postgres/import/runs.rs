@@ -1,4 +1,5 @@
-//! Copies runs with their payloads and scores. Many are on their way at once, so that they share statements.
+//! Copies runs with their payloads and scores from an embedded store into PostgreSQL. Many runs are copied
+//! concurrently, so that their writes share statements.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -20,7 +21,7 @@ use crate::{
 struct Batch {
     events: Range<usize>,
     count: u32,
-    /// Each with its bytes.
+    /// The payloads that the events refer to, each with its size in bytes.
     payloads: Vec<(PayloadHash, usize)>,
     payload_bytes: usize,
 }
@@ -110,7 +111,7 @@ async fn copy_run(copier: &Copier<'_>, image: &RunImage, batches: &[Batch]) -> R
         }
         expected = seq;
     }
-    // PostgreSQL does not return these two.
+    // PostgreSQL does not return these two fields, so they are left out of the comparison.
     let summary = Summary {
         usage: Default::default(),
         code_version: None,
@@ -139,7 +140,7 @@ async fn copy_scores(copier: &Copier<'_>, run: RunId) -> Result<(), Error> {
     let Some(scored) = all.get(&run) else {
         return Ok(());
     };
-    // They are set as often as before, since the number of changes has a limit.
+    // Write as many changes as the source recorded, since a run's number of score changes is limited.
     for (changes, (name, score)) in (0..scored.changes).zip(scored.scores.iter().cycle()) {
         copier.target.put_score(run, changes, name, score).await?;
     }

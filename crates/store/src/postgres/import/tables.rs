@@ -1,4 +1,5 @@
-//! Copies the rows and receipts of every table that the source has, and the files that those describe.
+//! Copies every key-value table of an embedded store into PostgreSQL: its rows, its *receipts* (the saved results of
+//! idempotent writes), and the contents of the files that its rows describe.
 
 use std::collections::BTreeMap;
 
@@ -13,22 +14,23 @@ use crate::postgres::types::{Time, Uuid};
 use crate::tables::{ERASED, FILES, REPLICA, THREADS};
 use crate::{Error, Receipt, Row, RowQuery, RowWrite, RunStore as _, Table, Write, commit};
 
-/// A store sets the mark of an erased run only while it erases the run, so marks have a statement of their own.
+/// Inserts the tombstones (*marks*) of erased runs. They need their own statement, because a store otherwise writes one
+/// only while it erases the run.
 const PUT_MARKS: &str = "INSERT INTO erased_runs SELECT * FROM unnest($1::uuid[], $2::timestamptz[]) \
      ON CONFLICT (run_id) DO UPDATE SET erased_at = excluded.erased_at RETURNING 1";
 
-/// What a table is to the copy.
+/// How the copy treats a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
-    /// It has the same form in every store.
+    /// The table has the same form in every store, and is copied as it is.
     Plain,
-    /// Its rows are the marks of erased runs, and some of its receipts are scores.
+    /// The table's rows are the tombstones of erased runs, and some of its receipts are scores.
     Erased,
-    /// It describes the source itself, and stays behind.
+    /// The table describes the source store itself, and is not copied.
     Local,
 }
 
-/// The kind of a table; `None` for an unknown one of the store itself, which may have another form in PostgreSQL.
+/// The kind of a table; `None` for an unknown internal table, which may have another form in PostgreSQL.
 fn kind_of(name: &str) -> Option<Kind> {
     match name {
         ERASED => Some(Kind::Erased),
@@ -93,7 +95,8 @@ async fn read_page(copier: &Copier<'_>, mut next: RowQuery) -> Result<Vec<Row>, 
     Ok(rows)
 }
 
-/// An empty write. It has a fence even for a shared table, so that no write of a killed attempt arrives in the next one.
+/// An empty write to `table`. It is fenced even for a shared table, so that a delayed write of a killed attempt cannot
+/// land in the next attempt.
 fn write_to(copier: &Copier<'_>, table: &Table) -> Result<RowWrite, Error> {
     Ok(RowWrite {
         fence: Some(copier.fence(table.shard.unwrap_or_default())?),

@@ -1,7 +1,8 @@
-//! The schema that a copy fills, and the gate that keeps nodes out of it until then.
+//! Prepares the PostgreSQL schema that `crane store copy` fills, and keeps nodes out of it until the copy is complete.
 //!
-//! The gate is a row of `migrations`, for which older releases refuse the schema too. It has the name of the attempt and
-//! a checksum of the source's path. When it is removed, the name stays as the comment of that table.
+//! Nodes are kept out by the *gate*, a row of `migrations` that makes older releases refuse the schema too. The row
+//! holds the name of the copy attempt and a checksum of the source's path. When the row is removed, the name is kept as
+//! the comment of that table.
 
 use std::path::Path;
 
@@ -29,7 +30,8 @@ const FILLED: &str = "runs, journal, payloads, payload_blocks, payload_reference
 const ANY_TABLE: &str = "SELECT relname::text FROM pg_class WHERE relnamespace = to_regnamespace($1) \
      AND relkind IN ('r', 'p', 'v', 'm', 'f') AND (relname <> 'migrations' OR age(xmin) <> 0) ORDER BY 1 LIMIT 1";
 
-/// Refuses a schema with a gate to all but the attempt that is filling it, whose node has the gate's name.
+/// Fails if the schema has a gate, unless the caller is the attempt that set it. That attempt's node has the name in
+/// the gate.
 pub(in crate::postgres) async fn admit(
     client: &Client,
     connector: &Connector,
@@ -65,7 +67,7 @@ fn refusal(problem: String) -> Problem {
     Error::Unsuitable(problem.into()).into()
 }
 
-/// The way to the schema.
+/// Connects to the target schema.
 pub(super) struct Target(Connector);
 
 impl Target {
@@ -73,7 +75,7 @@ impl Target {
         Connector::new(options, engine).map(Self)
     }
 
-    /// Where it is, without the password.
+    /// The schema and its database, for messages, without the password.
     pub(super) fn place(&self) -> String {
         place(&self.0)
     }
@@ -104,8 +106,8 @@ impl Target {
         .await
     }
 
-    /// Removes what an earlier attempt has left, and fences it. Epochs continue above the source's `epoch`, since rows
-    /// of threads and notifications compare theirs with that of their shard.
+    /// Removes the data of an earlier attempt, and fences that attempt out. Epochs continue above the source's `epoch`,
+    /// since the rows of threads and notifications hold epochs that are compared with their shard's.
     pub(super) async fn reset(&self, epoch: Epoch, attempt: &str) -> Result<(), Error> {
         self.change(async |client: &Client| {
             if !has_gate_of(client, attempt).await? {
@@ -124,7 +126,7 @@ impl Target {
         .await
     }
 
-    /// Counts what the schema has in the end, and gives the planner its statistics.
+    /// Verifies the final counts of runs and rows, and runs `ANALYZE` for the planner.
     pub(super) async fn complete(&self, imported: Imported) -> Result<(), Error> {
         self.change(async |client: &Client| {
             let sql = "SELECT (SELECT count(*) FROM runs) = $1 AND (SELECT count(*) FROM table_rows) \
@@ -162,7 +164,8 @@ impl Target {
         .await
     }
 
-    /// Does `work` in a transaction that no starting node overlaps. An error takes all of it back.
+    /// Runs `work` in a transaction under the migration lock, so that no starting node overlaps with it. An error rolls
+    /// everything back.
     async fn change(
         &self,
         work: impl AsyncFnOnce(&Client) -> Result<(), Problem>,

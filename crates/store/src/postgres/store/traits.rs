@@ -1,4 +1,5 @@
-//! `PostgresStore` as the rest of Crane sees it. Everything here hands the work to those who do it.
+//! Implements the store traits for `PostgresStore`. The methods delegate to the other modules of the PostgreSQL store,
+//! on the store's own threads.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -46,7 +47,7 @@ impl PostgresStore {
 
     /// Whether every node with a lease knows [`ClusterFeature::Additions`].
     fn nodes_keep_additions(&self) -> BoxFuture<'_, Result<bool, Error>> {
-        // The answer is kept only for a moment, since an upgrade may be taken back.
+        // The answer is cached for at most a second, since an upgrade may be rolled back.
         let second = crane_system::boot_time().as_secs();
         if self.shared.additions_kept_at.load(Ordering::Relaxed) == second {
             return Box::pin(std::future::ready(Ok(true)));
@@ -212,7 +213,7 @@ impl RunStore for PostgresStore {
     }
 
     fn passivate(&self, _run: RunId) {
-        // Nothing of a run is in memory.
+        // This store keeps nothing of a run in memory.
     }
 
     fn receipt(&self, table: &Table, key: &str) -> BoxFuture<'_, Result<Option<Json>, Error>> {
@@ -276,7 +277,7 @@ impl RunStore for PostgresStore {
             .iter()
             .map(|queue| {
                 let (answer, outcome) = oneshot::channel();
-                // The caller may have lost retries.
+                // The caller may have stopped waiting.
                 let ack = Box::new(move |result| drop(answer.send(result)));
                 self.queue(queue, Task::Probe, ack);
                 outcome

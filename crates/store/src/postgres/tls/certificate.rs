@@ -1,4 +1,5 @@
-//! Two facts of a certificate that rustls does not tell: the hash of its signature, and its common name.
+//! Extracts two things from a DER certificate that rustls does not expose: its hash for channel binding, and its common
+//! name.
 //!
 //! Both are read only from certificates that rustls has parsed before.
 

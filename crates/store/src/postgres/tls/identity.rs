@@ -20,7 +20,7 @@ pub(super) struct Identity {
     cert: PathBuf,
     key: PathBuf,
     provider: Arc<CryptoProvider>,
-    /// Serves while the files are being replaced.
+    /// The last pair that was read successfully, which is used while the files are being replaced.
     last: Mutex<Arc<CertifiedKey>>,
 }
 

@@ -1,4 +1,4 @@
-//! The two forms of a connection string, a URL and `key=value`, as one list of options.
+//! Splits a connection string, either a URL or `key=value` pairs, into a list of options.
 //!
 //! No error repeats a part of the string: any part may belong to a password.
 

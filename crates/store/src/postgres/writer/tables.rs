@@ -1,4 +1,4 @@
-//! How a writer sends the writes of rows of a group.
+//! The part of a PostgreSQL writer that sends a group's writes to key-value tables.
 
 use super::{Stop, Writer};
 use crate::RowWrite;
@@ -8,7 +8,7 @@ use crate::postgres::rows;
 use crate::postgres::shared::Delays;
 
 impl Writer {
-    /// Carries out those writes of rows that are due, and notes their outcomes.
+    /// Sends the group's row writes that `is_due` selects, and records their outcomes.
     pub(super) async fn rows(
         &mut self,
         group: &mut Group,

@@ -1,4 +1,5 @@
-//! How a writer sends payloads, above all those that are too large for the statement of their events.
+//! The part of a PostgreSQL writer that sends payloads. Payloads that are too large for the statement of their events
+//! are *uploaded* first, a few blocks at a time.
 //!
 //! ```text
 //!   blocks ─> writes of other runs ─> blocks ─> ... ─> the events, which name the payloads ─> ack
@@ -27,9 +28,9 @@ use crate::{Append, Error, Write, blocks};
 pub(super) struct Upload {
     append: Append,
     waiter: Waiter,
-    /// Blocks that the database has.
+    /// The number of blocks that were sent so far.
     sent: usize,
-    /// Later appends of its run.
+    /// Later appends of the same run, which wait for this upload.
     behind: Vec<Job>,
 }
 
@@ -41,7 +42,8 @@ enum Uploaded {
 }
 
 impl Writer {
-    /// Gives recipes to the blocks that resemble recent ones, unless an older node is in the cluster.
+    /// Replaces blocks that resemble recent ones by recipes, which share their bytes, unless an older node is in the
+    /// cluster.
     pub(super) async fn cut(&mut self, columns: &mut PayloadColumns<'_>) {
         let cuts = columns.plan(&self.shared.chunks.seen);
         if cuts.is_empty() {
@@ -52,7 +54,8 @@ impl Writer {
         if !may_cut && cuts.iter().any(Cut::is_new) {
             match self.query(chunks::BEGIN, &[]).await {
                 Ok(answer) => may_cut = self.shared.chunks.note(me, &answer),
-                // Whole blocks are always right, and their statement finds out what is wrong.
+                // Storing whole blocks is always correct, and their statement will run into the same problem and handle
+                // it.
                 Err(_) => self.conn = None,
             }
         }
@@ -112,7 +115,7 @@ impl Writer {
             Ok(Some(error)) => group.settle(0, Err(error)),
             Err(stop) => self.give_up(&mut group, stop),
         }
-        // With any other outcome a statement may still be on its way, and the end of the epoch ends the upload.
+        // After any other outcome, a statement may still be in flight. The upload then ends with the epoch instead.
         if matches!(
             group.outcomes[..],
             [Some(Ok(()) | Err(Error::Conflict { .. }))]
@@ -155,7 +158,7 @@ impl Writer {
     }
 }
 
-/// As many blocks behind the first `sent` as one statement takes; counts them as sent.
+/// Collects the blocks after the first `sent`, as many as fit into one statement, and adds them to `sent`.
 fn next_blocks<'a>(append: &'a Append, sent: &mut usize) -> PayloadColumns<'a> {
     let mut columns = PayloadColumns::default();
     let mut bytes = 0;

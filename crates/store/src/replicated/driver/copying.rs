@@ -1,7 +1,8 @@
-//! The way back for a member whose store is older than the leader's log: it copies the leader's files.
+//! Catches up a member that is too far behind for the leader's log, by copying the leader's files.
 //!
-//! The replica refuses a snapshot until the store includes it. The refused messages are kept, and passed in again
-//! after the copy, which is safe since any message may be late.
+//! A Raft snapshot here holds only a log index, and the replica refuses it until the local store has reached that
+//! index. The refused messages are kept and delivered again after the copy, which is safe since any message may arrive
+//! late.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -22,17 +23,17 @@ use crate::replicated::transfer;
 use crate::{Error, RunStore as _};
 use crane_system::boot_time;
 
-/// Different snapshots that are kept. The copy includes those from before its last round.
+/// How many distinct snapshot messages are kept. The copy covers those that were sent before its last round.
 const SNAPSHOTS: usize = 256;
 /// The pause after a copy.
 const PAUSE: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 pub(super) struct Copying {
-    /// The newest first.
+    /// The refused snapshot messages, newest first.
     snapshots: VecDeque<Bytes>,
     not_before: Duration,
-    /// Counts the copies.
+    /// The number of the latest copy.
     number: u64,
     /// The copy in progress, and the last command of the local store when it began.
     task: Option<(AbortHandle, u64)>,
@@ -73,8 +74,8 @@ impl Driver {
         }
     }
 
-    /// Ends a copy if the log has reached this node after all. The copy might lack commands that the replica has
-    /// applied by now, and will never apply again.
+    /// Cancels the copy if the log reached this node after all. The copy might lack commands that the replica has
+    /// applied since, and will never apply again.
     pub(super) fn end_needless_copy(&mut self) {
         let index = self.replica.machine().index();
         if let Some((task, _)) = self
@@ -131,7 +132,7 @@ impl Driver {
     }
 
     fn replace_local(&mut self, copy: StoreCopy) -> Result<(), Error> {
-        // The copy may include commands of this node, whose outcomes it then never learns.
+        // The copy may include commands from this node, whose outcomes the node would never learn.
         self.give_up();
         self.shared.set_local(None);
         self.shared

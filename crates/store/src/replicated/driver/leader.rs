@@ -1,4 +1,5 @@
-//! What only the leader does: it keeps the ends of leases, and changes the members.
+//! The duties of the Raft leader: it tracks when each node's lease expires, and it adds and removes members. A lease is
+//! identified by its *generation* number.
 //!
 //! A lease is renewed in the leader's memory. Its holder then confirms by a read that this leader's term has not ended,
 //! so every later leader is elected after the renewal was sent, and grants a full lease from then on. A lease that has
@@ -19,7 +20,7 @@ use crate::replicated::protocol::{Hello, Report, Request, Response};
 /// A member that has not responded to heartbeats for so long counts as unreachable.
 pub(super) const REACHABLE: Duration = Duration::from_secs(1);
 
-/// The memory of one term as the leader.
+/// The state that this node keeps for one term as the leader.
 pub(super) struct Leadership {
     since: Duration,
     /// When the lease of each living generation ends.
@@ -53,7 +54,7 @@ impl Leadership {
 }
 
 impl Driver {
-    /// The work of each tick.
+    /// The leader's work at each tick: refreshes the report of leases, and promotes learners to voters.
     pub(super) fn lead(&mut self) {
         let Some(report) = self.report_leases(None) else {
             return;
@@ -67,7 +68,7 @@ impl Driver {
                 .map(|(id, _)| id)
                 .collect();
             for learner in learners {
-                // It is refused until the learner has caught up.
+                // The replica refuses the promotion until the learner has caught up.
                 if self.has_heard(learner, REACHABLE)
                     && self
                         .replica
@@ -92,7 +93,7 @@ impl Driver {
         }
     }
 
-    /// Renews a lease if it lasts, and reports all; `None` unless this node is the leader.
+    /// Renews the lease `renew` unless it has expired, and reports all leases; `None` unless this node is the leader.
     fn report_leases(&mut self, renew: Option<u64>) -> Option<Report> {
         let (now, deadlines) = (self.now, &mut self.leadership.as_mut()?.deadlines);
         let ownership = read(&self.shared.ownership);
@@ -129,7 +130,8 @@ impl Driver {
             .map(|(id, _)| id)
     }
 
-    /// Adds a node as a learner. A member with its name has lost its disk, unless it still responds.
+    /// Adds a node as a learner. An existing member with the same name is assumed to have lost its disk, unless it
+    /// still responds.
     fn admit(&mut self, node: &Hello) -> Response {
         let Some(id) = MemberId::new(node.member) else {
             return Response::Again;
@@ -213,7 +215,7 @@ impl Driver {
         }
     }
 
-    /// Asks the voter that lacks least to become the leader; returns whether there is one.
+    /// Asks the most up-to-date voter to become the leader, and returns whether there is one.
     pub(super) fn hand_over(&mut self) -> bool {
         let me = self.replica.identity().member;
         let is_up = |voter: &MemberId| {

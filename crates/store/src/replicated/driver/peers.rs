@@ -1,4 +1,5 @@
-//! What members exchange beside the log: hellos, by which they find each other, and requests to the leader.
+//! Handles the messages that members exchange outside Raft: *hellos*, the greetings by which nodes find each other, and
+//! requests to the leader.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -62,7 +63,7 @@ impl Driver {
         let is_removed = if applied > 0 {
             !is_listed && hello.applied >= applied
         } else {
-            // It was admitted, and has no entry to compare with. A new leader may list it a moment later.
+            // This node was admitted, but has no log entry to compare with. A new leader may list it a moment later.
             let is_missed = !is_listed
                 && self.last_leader.is_some()
                 && hello.leader.as_ref() == Some(&hello.address);
@@ -81,12 +82,13 @@ impl Driver {
         Ok(())
     }
 
-    /// Notes a refusal, and returns whether the first since the last message of Raft is long ago.
+    /// Notes a refusal, and returns whether refusals have lasted longer than `REFUSED_FOR` without a Raft message in
+    /// between.
     fn is_refused_for_good(&mut self) -> bool {
         self.now - *self.refused_since.get_or_insert(self.now) > REFUSED_FOR
     }
 
-    /// Warns of a node that has this cluster's secret and another log.
+    /// Warns about a node that has this cluster's secret but belongs to another cluster.
     fn warn_of_stranger(&self, hello: &Hello) {
         let advice = match (&hello.leader, self.leader()) {
             (None, _) => return,

@@ -1,4 +1,5 @@
-//! The callers that wait for the leader without writing: readers, and requests.
+//! Tracks the callers that wait for the Raft leader without writing: readers, who need a confirmed commit index
+//! (ReadIndex), and callers who sent the leader a request.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -11,9 +12,10 @@ use crate::replicated::machine::Machine;
 use crate::replicated::protocol::Response;
 use crate::replicated::shared::Shared;
 
-/// The id of every request for admission.
+/// The id of every request to be admitted as a member.
 pub(super) const ADMISSION: u64 = 0;
-/// After so long a read is asked for again, and after twice as long the caller of a request repeats it.
+/// The time after which an unconfirmed read is requested again. After twice this time, a request is dropped and its
+/// caller repeats it.
 const RETRY: Duration = Duration::from_millis(400);
 
 struct Batch {
@@ -66,7 +68,7 @@ impl Reads {
                 .into_iter()
                 .flat_map(|batch| batch.readers)
             {
-                // It may have gone away.
+                // The reader may have stopped waiting.
                 let _ = reader.send(Ok(replica.status().term));
             }
         }
@@ -102,7 +104,8 @@ pub(super) struct Requests {
 }
 
 impl Requests {
-    /// `random` keeps a response to an earlier start of this node from being taken for one to this start.
+    /// Ids start at a `random` number, so that a response to a request from before a restart is not mistaken for a
+    /// current one.
     pub(super) fn new(random: u64) -> Self {
         Self {
             waiting: HashMap::new(),
@@ -119,7 +122,7 @@ impl Requests {
 
     pub(super) fn complete(&mut self, id: u64, response: Response) {
         if let Some((responder, _)) = self.waiting.remove(&id) {
-            // It may have gone away.
+            // The caller may have stopped waiting.
             let _ = responder.send(response);
         }
     }

@@ -1,4 +1,5 @@
-//! What the driver shows to others: the hello, the status and the metrics.
+//! Publishes the Raft replica's state: in the greeting (*hello*) that other nodes get, in the cluster status, and in
+//! the metrics.
 
 use std::collections::HashMap;
 
@@ -16,7 +17,7 @@ use crate::replicated::{MemberStatus, Replication};
 #[derive(Default)]
 pub(super) struct Gauges {
     handles: ReplicationMetrics,
-    /// Of every node that has been a member.
+    /// A lag gauge for every node that has been a member.
     lags: HashMap<NodeName, Gauge>,
 }
 

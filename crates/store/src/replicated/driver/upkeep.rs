@@ -1,4 +1,6 @@
-//! What the local store needs of the driver: the time, retention, and a journal that catches up.
+//! Periodic work that the driver thread does for the local store. It derives the store's time from the voters' clocks,
+//! proposes a new retention cutoff (the *horizon*), and flushes the journal when the log is idle. The other nodes'
+//! clocks are read from their greetings (*hellos*), in a round called a *survey*.
 
 use std::time::Duration;
 
@@ -15,15 +17,15 @@ use crate::replicated::session::Job;
 
 /// After so long without a command, the journal catches up with the log.
 const QUIET: Duration = Duration::from_millis(500);
-/// Clocks that differ by less agree.
+/// Two clocks agree if they differ by less than this.
 const CLOCK_SKEW: Duration = Duration::from_secs(60);
 /// The pause between two surveys while the clocks disagree.
 const CLOCKS_PAUSE: Duration = Duration::from_secs(10);
-/// How often the clocks of the others are read without a reason.
+/// How often the other members' clocks are read routinely.
 const CLOCKS_EVERY: Duration = Duration::from_secs(60);
 
 impl Driver {
-    /// Has the journal catch up once commands have stopped, so that the directory of an idle node is complete.
+    /// Flushes the journal once commands have stopped, so that the directory of an idle node is complete.
     pub(super) fn flush_when_quiet(&mut self) {
         let machine = self.replica.machine();
         if machine.index() != self.last_index {
@@ -38,8 +40,8 @@ impl Driver {
         }
     }
 
-    /// Proposes the horizon that the retention of this node asks for. It removes runs on all members, so a majority
-    /// must agree with the clock that it comes from.
+    /// Proposes the horizon that this node's retention settings call for. The horizon deletes runs on all members, so a
+    /// majority must agree with the clock that it was computed from.
     pub(super) fn move_horizon(&mut self) {
         self.retiring.take_if(|outcome| {
             !matches!(outcome.try_recv(), Err(oneshot::error::TryRecvError::Empty))
@@ -54,7 +56,7 @@ impl Driver {
             return;
         }
         if wanted.before > asked_at.after(CLOCK_SKEW) {
-            // It would remove every run that has ended since, too.
+            // A horizon in the future would also delete every run that ended more recently.
             self.shared.notify(
                 "retention cannot free space: the oldest part of the history has a run that ended in the future, by a wrong clock",
             );
@@ -71,8 +73,8 @@ impl Driver {
         }
     }
 
-    /// The command that moves the horizon from `applied` as far as it may go. While a member may lack the command that
-    /// spares runs, the horizon waits at the first of them.
+    /// The command that moves the horizon from `applied` as far as it may go. While some member may not support
+    /// exempting (*sparing*) runs, the horizon stops at the first run that must be kept.
     fn retirement(&self, wanted: &Wanted, applied: Timestamp) -> Option<Change> {
         let can_spare = |member: MemberId| {
             member == self.replica.identity().member
@@ -107,7 +109,8 @@ impl Driver {
         2 * reached.count() > self.replica.members().voters().count()
     }
 
-    /// What the machines of the voters show now, in order, of those that were read `within` that time.
+    /// The estimated current times of the voters' clocks, sorted. Clocks that were not read `within` that time are left
+    /// out.
     fn clocks(&self, within: Duration) -> Vec<Timestamp> {
         let clock_of = |voter: MemberId| match voter == self.replica.identity().member {
             true => Some(self.shared.machine_now().before(boot_time() - self.now)),

@@ -25,7 +25,7 @@ impl ReplicatedStore {
     }
 }
 
-/// Fails if a member within reach has a version that would stop at the command.
+/// Fails if a reachable member has an older version, which would stop at the unknown command.
 async fn require_upgrade(shared: Arc<Shared>) -> Result<(), Error> {
     let members = lock(&shared.status).members.clone();
     for member in members {

@@ -1,4 +1,5 @@
-//! The chunks of files in a replicated store: each is an entry of the log, and every member keeps all of them.
+//! Stores the contents of files in a replicated store. Each piece (*chunk*) is an entry of the Raft log, and every
+//! member keeps all of them.
 
 use std::sync::Arc;
 
@@ -56,7 +57,8 @@ impl FileStore for ReplicatedStore {
         Box::pin(async move { self.current(None).await?.named_by(runs).await })
     }
 
-    /// Only of the local copy. The other members remove theirs when they apply the removal of the row.
+    /// Removes chunks only from the local copy. The other members remove theirs when they apply the removal of the
+    /// file's row.
     fn release_chunks(&self, file: Option<FileId>) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move { self.shared.local()?.release_chunks(file).await })
     }

@@ -1,5 +1,8 @@
-//! The gate of chunks. Values can always be stored whole, so it opens only when every member has said that it can read
-//! them. One that is down may have an older version, and would stop at the command.
+//! Enables chunked storage, in which similar values share their bytes, in a replicated store. The *gate* is the
+//! cluster-wide switch for this feature.
+//!
+//! Values can always be stored whole, so the gate opens only when every member has said that it can read chunks. A
+//! member that is down may have an older version, and would stop at the command.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

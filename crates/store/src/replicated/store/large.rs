@@ -1,4 +1,5 @@
-//! The gates of the large table and of additions: neither enters the log while a member does not know it.
+//! Checks that all members support a newer feature before it enters the Raft log. The features are the *large table*,
+//! which holds the rows of threads, and *additions*, the events that were added after the released ones.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -30,7 +31,7 @@ impl ReplicatedStore {
             .unwrap_or_else(|_| Err(self.shared.unavailable()))
     }
 
-    /// Whether all members follow the additions to the released events. Cheap while it is true.
+    /// Whether all members support additions. Cheap while it is true.
     pub(super) async fn members_keep_additions(&self) -> Result<bool, Error> {
         if self.shared.keeps_additions.load(Ordering::Relaxed) {
             return Ok(true);
@@ -57,8 +58,8 @@ impl ReplicatedStore {
     }
 }
 
-/// Whether all members know the large table. As for files, one that is down does not count: if it returns with an
-/// older version, it stops at the first such command and loses nothing.
+/// Whether all members support the large table. As with files, a member that is down does not count: if it returns with
+/// an older version, it stops at the first such command and loses nothing.
 async fn ask_members(shared: Arc<Shared>) -> Result<bool, Error> {
     let knows = all_members(Arc::clone(&shared), |hello| hello.keeps_large_tables).await?;
     shared.is_upgraded.fetch_or(knows, Ordering::Relaxed);
@@ -72,7 +73,7 @@ pub(in crate::replicated) async fn keep_additions(shared: Arc<Shared>) -> Result
     Ok(keep)
 }
 
-/// Whether the version of each member that responds has something.
+/// Whether every member that responds has a feature, according to its hello.
 async fn all_members(shared: Arc<Shared>, has: fn(&Hello) -> bool) -> Result<bool, Error> {
     let mut members = lock(&shared.status).members.clone();
     members.retain(|member| member.node != shared.options.node);
@@ -87,7 +88,7 @@ async fn all_members(shared: Arc<Shared>, has: fn(&Hello) -> bool) -> Result<boo
     if answers.contains(&Some(false)) {
         return Ok(false);
     }
-    // Without most of them, this node may be the only new one.
+    // If most members did not answer, this node may be the only upgraded one.
     if 2 * (answers.iter().flatten().count() + 1) < answers.len() + 1 {
         return Err(shared.unavailable());
     }

@@ -1,4 +1,5 @@
-//! Leases and shards. The module `driver::leader` explains why a lease in the leader's memory is safe.
+//! Implements node leases and shard ownership for the replicated store. Changes go through the Raft log, but renewals
+//! stay in the leader's memory. The module `driver::leader` explains why that is safe.
 
 use std::time::Duration;
 
@@ -16,8 +17,8 @@ use crate::{Error, Fence};
 use crane_system::boot_time;
 
 impl ReplicatedStore {
-    /// The leader's report, once a read has shown that it was still the leader. This node has then applied all that
-    /// the leader had.
+    /// Gets the leader's report of leases, and confirms by a read that it was still the leader. This node has then
+    /// applied everything that the leader had.
     async fn report(&self, renew: Option<u64>, deadline: Instant) -> Result<Report, Error> {
         loop {
             let response = self.ask(&Request::Leases { renew }, deadline).await?;
@@ -87,7 +88,7 @@ impl ReplicatedStore {
         heir: Option<Generation>,
     ) -> Result<Vec<Fence>, Error> {
         let Some(owner) = self.owner() else {
-            // What it held is lost already.
+            // Without a lease, this node has already lost its shards.
             return Ok(Vec::new());
         };
         let change = Change::Hand {
@@ -101,7 +102,7 @@ impl ReplicatedStore {
         Ok(self.change(change).await?.moved)
     }
 
-    /// Gives everything back, the lease with it. Without a majority the lease runs out instead.
+    /// Releases all shards and the lease. Without a majority, the lease expires instead.
     pub(super) async fn leave(&self) {
         if let Some(owner) = self.shared.lease.give_back()
             && !self.shared.is_out_of_service()
@@ -115,7 +116,8 @@ impl ReplicatedStore {
         }
     }
 
-    /// Whether only this node can have written to a shard since it last applied a command.
+    /// Whether this node owns a shard under a valid lease, so that no other node can have written to it and the local
+    /// copy is current.
     pub(super) fn owns(&self, shard: ShardId) -> bool {
         let lease = &self.shared.lease;
         let owns = |owner: Owner| read(&self.shared.ownership).owns(owner.generation, shard);

@@ -1,4 +1,6 @@
-//! The note of a rewind that an operator has left in the directory of a member.
+//! Records a rewind (a loss of acknowledged writes) in a replicated store. An operator's command leaves a *note*, a
+//! file in a member's directory. When the member starts, it turns the note into a *mark*, a replicated row that tells
+//! runs not to repeat at-most-once calls blindly.
 
 use crane_core::run::{Rewind, Rewinds};
 use tokio::time::sleep;
@@ -8,8 +10,8 @@ use crate::embedded::rewound::Note;
 use crate::{Error, rewinds};
 
 impl ReplicatedStore {
-    /// Waits until this node is a member that has caught up, and the cluster has the mark of its note, if it has one.
-    /// `known` are the marks that its copy had before the start.
+    /// Waits until this node is a member that has caught up and, if it has a note, until the cluster has the
+    /// corresponding mark. `known` are the marks that its local copy had before the start.
     pub(super) async fn until_marked(&self, known: &Rewinds) -> Result<(), Error> {
         let dir = &self.shared.options.local.dir;
         loop {

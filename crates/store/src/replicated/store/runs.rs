@@ -31,11 +31,12 @@ use crate::{
     RowQuery, RunImage, RunStore, Summary, Table, Unfinished, Write,
 };
 
-/// How long a list waits for an election, before it comes from the local copy as that is.
+/// How long a list waits for an election before it is served from the possibly stale local copy.
 const LIST_WAIT: Duration = Duration::from_secs(1);
 
 impl ReplicatedStore {
-    /// The local copy with every write that was acknowledged before this call, to `shard` or to anything.
+    /// The local copy, once it has every write that was acknowledged before this call: to `shard`, or without one to
+    /// any shard.
     pub(super) async fn current(
         &self,
         shard: Option<ShardId>,
@@ -52,7 +53,8 @@ impl ReplicatedStore {
         self.shared.local()
     }
 
-    /// The outcome of reading the files of `local`, which a newer copy may have replaced meanwhile.
+    /// Returns the result of a read from `local`, or an error if a copy from another member replaced that store
+    /// meanwhile.
     pub(super) fn unless_replaced<T>(
         &self,
         local: &Arc<EmbeddedStore>,
@@ -67,7 +69,7 @@ impl ReplicatedStore {
     async fn load_run(&self, run: RunId) -> Result<Option<RunImage>, Error> {
         let (local, outage) = match self.current(Some(run.shard())).await {
             Ok(local) => (local, None),
-            // A node without a lease acts on nothing that it reads.
+            // A stale read is safe here, since a node without a lease acts on nothing that it reads.
             Err(error @ Error::Unavailable(_)) if self.shared.lease.left().is_zero() => {
                 (self.shared.local()?, Some(error))
             }
@@ -93,7 +95,7 @@ impl RunStore for ReplicatedStore {
             return self.submit_if_upgraded(job);
         }
         if let Some(Input::Job(job)) = self.shared.inbox.push(Input::Job(job)) {
-            // From another thread: callers may hold locks here.
+            // Deliver the error from another thread, since the caller may hold locks.
             let error = self.shared.unavailable();
             drop(self.shared.engine.spawn(async move { job.refuse(error) }));
         }
@@ -150,7 +152,8 @@ impl RunStore for ReplicatedStore {
 
     fn digest(&self, run: RunId) -> BoxFuture<'_, Result<Option<Digest>, Error>> {
         Box::pin(async move {
-            // The caller reads the events if there is none, so only a digest has to be confirmed.
+            // Without a digest the caller reads the events, so only a digest that is present must be confirmed as
+            // current.
             if self.shared.local()?.digest(run).await?.is_none() {
                 return Ok(None);
             }

@@ -1,4 +1,5 @@
-//! Recognizes the command of a segment by its first words.
+//! The part of the rules planner that recognizes a command, such as "add a todo" or "calculate", by the first words of
+//! a segment. A *segment* is the part of a prompt between separators such as "and", "then" and punctuation.
 
 use super::super::PlanError;
 use super::arithmetic::{self, Arithmetic};

@@ -1,14 +1,15 @@
-//! Phrases that mean the last result: "the result", "the final number".
+//! Finds the phrases in a prompt that refer to the previous calculation's result, such as "the result" or "the final
+//! number".
 //!
-//! Each is replaced by one character, its *mark*, before the prompt is split. So it passes through
-//! arithmetic like a number and through the text of a todo like a word, and becomes an expression
-//! or its own words again at the end.
+//! Before the prompt is split, each such phrase is replaced by one placeholder character, its *mark*. The mark passes
+//! through arithmetic like a number, and through the text of a todo like a word. At the end it becomes a plan
+//! expression, or its original words again.
 
 use std::fmt::Write;
 
 use super::tokens;
 
-/// The phrases. The mark of a phrase is [`FIRST`] plus its place, so new ones come last.
+/// The phrases. The mark of a phrase is [`FIRST`] plus its index, so new ones come last.
 const PHRASES: [&[&str]; 17] = [
     &["the", "final", "result"],
     &["the", "final", "number"],
@@ -29,11 +30,11 @@ const PHRASES: [&[&str]; 17] = [
     &["the", "number"],
 ];
 
-/// From this place on phrases also begin others, such as "the answer key" and "the sum of 2 and 3". They
-/// count only at the end of a sentence, in front of an operator, or in front of one of [`FOLLOWING`].
+/// Phrases from this index on can also begin longer ones, such as "the answer key" and "the sum of 2 and 3". They count
+/// only at the end of a sentence, before an operator, or before one of [`FOLLOWING`].
 const OPEN: usize = 10;
 
-/// From this place on they are also things, as in "ship the product to mom". They count in arithmetic, and
+/// Phrases from this index on can also name things, as in "ship the product to mom". They count in arithmetic, and
 /// where they are the whole text of a todo.
 const VAGUE: usize = 12;
 

@@ -1,4 +1,5 @@
-//! Splits a prompt into commands.
+//! Splits a prompt into commands for the rules planner. The prompt is first cut into *segments* at "and", "then" and
+//! punctuation. A segment then either starts a command, or continues the previous one, such as the text of a todo.
 
 use std::ops::Range;
 

@@ -1,4 +1,5 @@
-//! The calls of a run as a replay sees them: their order, their names, and the hashes of their inputs.
+//! Describes a run's calls in a form that a replay can match against the run that it replays (its *source*): their
+//! order, what they call, and the hashes of their inputs.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -36,7 +37,7 @@ impl Asked {
     }
 }
 
-/// An input without credentials; of a long one the beginning, as a string.
+/// An input for display, without credentials. A long one is cut to its beginning, as a string.
 pub(super) fn shown(input: &Json) -> Json {
     let hidden = hide::json(input);
     let text = hidden.as_str();
@@ -55,7 +56,8 @@ pub(super) fn sum(a: Option<Usd>, b: Option<Usd>) -> Option<Usd> {
 }
 
 impl Run {
-    /// The steps of a part and all inside of them, each before its own. The order does not depend on when they ran.
+    /// All steps in these parts at any depth, each before the steps inside it. The order does not depend on when they
+    /// ran.
     pub(super) fn steps_within(&self, parts: &[PartIndex]) -> Vec<StepIndex> {
         let (graph, mut all) = (&self.facts.graph, Vec::new());
         let of_parts = |parts: &[PartIndex]| {
@@ -130,7 +132,7 @@ impl Run {
             && (self.facts.graph.call(step).is_some() || is_nested())
     }
 
-    /// What a step that has ended has called; `None` for a function, a time, and what only brings other steps.
+    /// What an ended step called; `None` for a function, a timer, or a step that only contains other steps.
     pub(super) fn asked_by(&self, step: StepIndex, is_one_call: bool) -> Option<Asked> {
         let definition = self
             .definition(step)
@@ -153,7 +155,7 @@ impl Run {
         self.asked_with(step, input)
     }
 
-    /// What a step calls that is no wait.
+    /// What a step other than a wait calls, with this input.
     pub(super) fn asked_with(&self, step: StepIndex, input: Json) -> Option<Asked> {
         let added = self.facts.graph.call(step).map(|call| &call.name);
         let recorded = self.recorded_call(step).map(|call| &call.target);
@@ -167,7 +169,8 @@ impl Run {
         })
     }
 
-    /// With the items around it, or a new item could take the approval of another one that asks in the same words.
+    /// A wait, described as a call. Its input includes the enclosing items, or a new item could take the approval of
+    /// another one that asks in the same words.
     pub(super) fn asked_by_wait(&self, step: StepIndex) -> Option<Asked> {
         if self.is_inbox(step) {
             let steer = self.recorded_call(step).is_none();
@@ -214,8 +217,9 @@ impl Run {
         Some(joined(site, u128::from_le_bytes(*input.0.first_chunk()?)))
     }
 
-    /// The hashes under which a call of the source is found. Nothing marks the member of a local call's input that has
-    /// the id of a model's call, so there is one for each member that could be it.
+    /// The hashes under which a call of the source is found. One member of a local call's input may be the id of a
+    /// model's tool call, which the match must ignore. Nothing marks that member, so there is also a hash without each
+    /// member that could be it.
     pub(super) fn call_digests(&self, step: StepIndex, asked: &Asked) -> Vec<u128> {
         if self.begins_turn(step) || !self.executor(step).is_matched_by_id() {
             return Vec::new();
@@ -238,7 +242,7 @@ impl Run {
             .collect()
     }
 
-    /// The answers of models that a call stands for, and their price. A kept one has those of its source.
+    /// The number of model answers within a call, and their price. A kept call counts those of its source.
     pub(super) fn answers_in(&self, call: StepIndex) -> (u32, Option<Usd>) {
         let own = |step| match (
             self.kept(step),

@@ -98,8 +98,9 @@ impl Run {
         self.unless_missing((record, children))
     }
 
-    /// All steps. A replay takes the calls of a record over before its function runs, so these are put among the others
-    /// by their places in the source. A new call stands where the source has one of its tool that the replay has not used.
+    /// All steps, in the order of the source. A replay copies a workflow's recorded calls before its function runs, so
+    /// they are merged with the others by their positions in the source. A new call takes the position of an unused
+    /// source call of the same tool.
     fn in_order_of_source(&self) -> Vec<StepIndex> {
         let mut steps = self.steps_within(&[PartIndex(0)]);
         let Some(memory) = self.facts.memory.as_ref().filter(|_| self.is_replay()) else {
@@ -155,9 +156,9 @@ impl Run {
         }
     }
 
-    /// The parts of a proxied request that no call before it in the record has: its head, with the system prompt, and its
-    /// new messages. `shown` has their hashes. What the call stores will not do, since a replay shares parts with calls
-    /// of its source that it has not made.
+    /// The parts of a proxied request that no earlier call in the record shows: its head, with the system prompt, and
+    /// its new messages. `shown` has the hashes of the parts shown so far. The stored request is not enough, since a
+    /// replay shares parts with calls of its source that it has not made.
     fn news_of_request(&self, step: StepIndex, shown: &mut BTreeSet<u128>) -> Option<Json> {
         let terms = &self.proxy_around(step)?.requests.get(&step)?.terms;
         let (is_new_head, links) = (shown.insert(terms.head), self.request_links(step));
@@ -166,7 +167,7 @@ impl Run {
             .rposition(|link| *link != OMITTED_LINK && shown.contains(link))
             .map_or(0, |last| last + 1);
         shown.extend(links);
-        // Putting a request together reads all before it.
+        // Rebuilding a whole request reads all the requests before it, so avoid that if possible.
         let (request, known) = match known.checked_sub(terms.shared as usize) {
             Some(rest) if terms.has_head || !is_new_head => (self.stored_request(step)?, rest),
             Some(_) | None => (self.whole_request(step)?, known),

@@ -1,4 +1,9 @@
-//! Decides about a call of a replay that no agent and no record has answered.
+//! Decides what a replay does with a call that is about to start. If the replayed run (the *source*) made an equal
+//! call, its result is reused (*kept*). Models and harmless tools may run for real. Any other call is a *miss*: it
+//! takes the source's next result of that tool if `on_miss` says so, waits if the source was cut short at that point,
+//! or makes the replay fail as *diverged*.
+//!
+//! Calls that were already answered by following the source's agent or workflow record do not come here.
 
 use std::sync::Arc;
 
@@ -71,7 +76,7 @@ impl Run {
             return true;
         };
         let may_run = asked.kind == CallKind::Model || is_harmless(&asked.tool);
-        // A further attempt is one of a call that has begun here.
+        // A further attempt belongs to a call that really began in this replay, so it is not answered from the source.
         let is_new = self.status_of(step) == Some(StepStatus::Pending);
         match self.find_equal(step, &asked, None).filter(|_| is_new) {
             Some(source) => self.serve(cx, step, input.clone(), source),
@@ -144,8 +149,8 @@ impl Run {
         })
     }
 
-    /// A call with an equal input: the one at the same address, else the first unused one, else the last. What was sent
-    /// to a wait is used only once, or a loop around the wait would never end.
+    /// The source's call with an equal input: the one at the same address, else the first unused one, else the last.
+    /// The answer to a wait is used only once, or a loop around the wait would never end.
     fn find_equal(&self, step: StepIndex, asked: &Asked, without: Option<&str>) -> Option<Seq> {
         let found = self.find_exact(step, asked, without);
         found.or_else(|| self.find_exact(step, &asked.as_exported()?, without))
@@ -165,7 +170,8 @@ impl Run {
             .filter(|event| self.ends_poll(step, *event))
     }
 
-    /// The addresses of added steps tell nothing, since they are numbered as they come.
+    /// The source's call at the same address, if its hash is equal. Steps that were added at run time are excluded,
+    /// since they are numbered as they come.
     fn at_same_address(&self, index: &SourceIndex, step: StepIndex, digest: u128) -> Option<Seq> {
         let address = self
             .address(step)
@@ -175,7 +181,7 @@ impl Run {
         (call.digests.first() == Some(&digest)).then_some(event)
     }
 
-    /// Whether an outcome ends the step. Of a poll only the last output is recorded.
+    /// Whether the source's outcome in `event` ends the step. For a poll, only the last output is recorded.
     fn ends_poll(&self, step: StepIndex, event: Seq) -> bool {
         self.source_step(event).is_some_and(|(done, call)| {
             done.error.is_some() || call.is_assumed || self.is_last_output(step, &done.output)

@@ -1,4 +1,5 @@
-//! Reads what a replay takes over from a copy of its source.
+//! Collects what a new replay copies from the run that it replays, its *source*: the results of calls, the order in
+//! which they ended, and the steps that were cut short. The result is an `Inheritance`, as for a fork.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +17,8 @@ use crate::run::{Run, StepStatus};
 use crate::tool::ErrorKind;
 
 impl Inheritance {
-    /// What the child of a replay takes over if the source has no such child: nothing but being a replay.
+    /// The inheritance of a replay's child when the source has no such child. It has no results, and only makes the
+    /// child a replay.
     pub fn of_new_child(parent: RunId, child: RunId, options: Options) -> Self {
         let terms = ReplayTerms {
             options,
@@ -57,7 +59,8 @@ impl Inheritance {
 }
 
 impl Run {
-    /// What a replay takes over; of a slice only these `items`. Only for a copy of the run that takes no turns.
+    /// What a replay copies from this run. If this run is a slice of a loop, `items` can limit that to some items. Only
+    /// for a read-only copy of the run.
     ///
     /// # Errors
     /// The references whose payloads it needs first: see [`Run::lend`].
@@ -83,7 +86,8 @@ impl Run {
         for done in of_plan.map(|done| &mut done.step).chain(outcomes) {
             done.call = calls.remove(&*done.source_step).map(|(_, call)| call);
         }
-        // What a fork would make again: calls that have failed, or that lie within one that is kept as a whole.
+        // Also add the calls that the inheritance of a fork lacks: those that failed, and those inside a call that is
+        // kept as a whole.
         let others = calls
             .into_iter()
             .filter(|(_, (_, call))| !call.digests.is_empty());
@@ -113,8 +117,8 @@ impl Run {
         self.unless_missing(inheritance)
     }
 
-    /// Answers of swapped models are left out. Whatever contains models or functions is replayed in turn, and not kept as
-    /// a whole.
+    /// Selects the steps that a replay must not simply reuse. Answers of swapped models are left out. A step that
+    /// contains models or functions is replayed step by step, and not kept as a whole.
     fn select_for_replay(
         &self,
         steps: &[StepIndex],
@@ -220,7 +224,8 @@ impl Run {
             .then(|| (self.replay_key(workflow), ids.collect()))
     }
 
-    /// Whether another failure had ended the step's group already. In a replay, this one must not come first.
+    /// Whether the step failed after another failure had already ended its group. In a replay, this failure must not
+    /// come first.
     fn has_failed_late(&self, step: StepIndex) -> bool {
         let is_fatal = self
             .definition(step)

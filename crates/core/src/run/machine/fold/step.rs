@@ -264,7 +264,8 @@ impl Run {
         }
     }
 
-    /// Takes a step from where it is, lets `arrive` put it elsewhere, and updates all that counts it.
+    /// Changes the status of a step: removes it from the lists of its old status, lets `arrive` set the new one, and
+    /// updates all counts.
     pub(in crate::run) fn move_step(
         &mut self,
         step: StepIndex,
@@ -277,7 +278,8 @@ impl Run {
         self.move_without_work(step, at, arrive);
     }
 
-    /// Moves a step that is kept or skipped, which a fork has not done anew.
+    /// Like `move_step`, but does not mark the step as run anew by a fork. It is called directly for steps that are
+    /// kept or skipped.
     fn move_without_work(
         &mut self,
         step: StepIndex,
@@ -340,7 +342,7 @@ impl Run {
         }
     }
 
-    /// A change after which the step has ended.
+    /// Applies a change that ends the step, and releases the steps that depend on it.
     pub(in crate::run) fn finish(
         &mut self,
         step: StepIndex,
@@ -350,7 +352,7 @@ impl Run {
         self.change(step, change);
         self.facts.agenda.promised -= self.promised_by(step);
         let status = self.step(step).map(|state| state.status);
-        // What was sent to a fork is not for the waits that it takes over with a record.
+        // A wait that a fork copies with a workflow's record must not consume a signal that was sent to the fork.
         if matches!(status, Some(StepStatus::Completed | StepStatus::Failed))
             && !(self.is_kept(step) && self.call_state(step).is_some())
         {
@@ -411,7 +413,7 @@ impl Run {
         }
     }
 
-    /// Makes those ready that waited for the step last.
+    /// Releases the steps for which this step was the last open dependency.
     fn release_dependents(&mut self, step: StepIndex, at: Timestamp) {
         let part = self.facts.graph.part(self.facts.graph.part_of(step));
         let first = part.map_or(StepIndex(0), |part| part.first);

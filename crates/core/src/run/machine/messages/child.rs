@@ -1,4 +1,5 @@
-//! The order that a parent sends to a child run, and the report that it gets.
+//! The messages between a parent run and its child. An *order* says which state the parent wants the child to be in,
+//! and the child responds with a *report* of its state.
 //!
 //! The run machine works with [`Order`] and [`Report`]. [`ParentOrder`] and [`ChildReport`] are the forms in which these
 //! are sent and stored; `codec/children.rs` packs and unpacks them.
@@ -41,7 +42,8 @@ pub(crate) struct Order {
     pub(crate) is_planned: bool,
     /// Whether a loop around the step is `at_most_once`.
     pub(crate) is_at_most_once: bool,
-    /// The lines of the concurrency keys that the parent and the runs above it hold. A child hands them all down.
+    /// The ids of the queues (*lines*) of the concurrency keys that the parent and the runs above it hold. A child
+    /// passes them all on to its own children.
     pub(crate) held_lines: Vec<RunId>,
     /// Whether every run above the child has recorded that it has calls with `reconcile`, so that it may make them.
     pub(crate) confirms_reconcile: bool,
@@ -69,7 +71,7 @@ pub(crate) enum Report {
     Ended(Box<ReportedEnd>),
 }
 
-/// What a child that waits for its caller needs. It is sent as it stands here.
+/// What a child needs while it waits for its caller. This struct is also the wire format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CallerWait {
     /// The code version that has to make the call.
@@ -177,7 +179,7 @@ pub struct ChildSource {
     pub run: RunId,
     /// Only these items of its slice, by their `index` there; `None` for all of it.
     pub items: Option<BTreeSet<u32>>,
-    /// The steps that are forgotten, with all behind them.
+    /// The steps that must run again, along with all that follow from them.
     pub from: Vec<String>,
 }
 
@@ -206,8 +208,8 @@ pub struct ChildOutcome {
     pub end: ChildEnd,
     /// Its result or error. The sender replaces a reference by its value.
     pub result: Result<Json, ToolError>,
-    /// The exception with which its workflow has failed. Of a child that has completed, it says whether that has asked
-    /// a person.
+    /// The exception with which the child's workflow failed. For a child that completed, this field instead says
+    /// whether it asked a person.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<ErrorDetail>,
     /// Approvers whose decision the result may depend on, so that no fork keeps the child as a whole.

@@ -1,4 +1,5 @@
-//! The commands that the machine decides on.
+//! The commands of the run machine: everything that can happen to a run from outside, such as a user's request, the
+//! result of an attempt, or a timer. `decide.rs` dispatches them.
 
 use std::sync::Arc;
 
@@ -27,17 +28,19 @@ pub enum Command {
     Planned(Result<Arc<Plan>, Arc<str>>),
     /// The planner calls a model.
     Planning(PlannerCall),
-    /// The run got a slot.
+    /// The node gave the run one of its slots for active runs.
     Start,
-    /// The run got a place in this line, for this round.
+    /// The concurrency key whose queue (*line*) has this id admitted the run, for this round.
     Admit(crate::RunId, Round),
-    /// What the run has beside its request. It follows [`Command::Submit`] in the same turn, before [`Command::Start`].
+    /// The settings of a new run that are not part of its request, such as its delay and its thread. This follows
+    /// [`Command::Submit`] in the same turn, before [`Command::Start`].
     Open(Box<Opening>),
     /// The run got its turn in its thread, for this round.
     AdmitTurn(Round, Box<Handover>),
-    /// This turn of its thread wants its message. That is never refused: [`Run::joined`](crate::Run::joined) has the outcome.
+    /// This run, the current turn of the thread, wants to take the receiver's message into its inbox. The command is
+    /// never refused: [`Run::joined`](crate::Run::joined) has the outcome.
     Join(crate::RunId),
-    /// That turn has ended.
+    /// The turn that took this run's message has ended.
     JoinEnded(crate::RunId, JoinEnd),
     /// An attempt ended.
     StepReported {
@@ -65,7 +68,8 @@ pub enum Command {
         /// The code version of that worker, if the attempt is one of a function.
         code_version: Option<Arc<str>>,
     },
-    /// Workers serve these versions. A held function runs again if one of them has not held it yet.
+    /// Workers serve these code versions. A function that is held runs again if it has not yet been held on one of
+    /// them.
     VersionsServed(Arc<[crate::workflow::ServedVersion]>),
     /// An attempt has been waiting for a worker for a while.
     StepQueued {
@@ -110,7 +114,7 @@ pub enum Command {
     },
     /// A chat page stops its turn. It is accepted and refused as a cancel is.
     StopTurn {
-        /// The name of the page's pass.
+        /// The name in the page's chat pass, its access token.
         by: Option<Arc<str>>,
         /// The texts so far. Only the run's actor has them, so it adds them just before the run decides.
         streamed: Vec<Streamed>,
@@ -119,10 +123,11 @@ pub enum Command {
     Loaded(Vec<Payload>),
     /// The messages that [`Effect::Recall`](super::Effect::Recall) has asked for, for this agent.
     Recalled(StepIndex, Result<Arc<History>, ToolError>),
-    /// The function of a workflow has sent an entry. It is never refused, and [`Turn::answers`](super::Turn::answers) has its answer.
+    /// The function of a workflow sent an entry, a batch of its calls and results. It is never refused, and
+    /// [`Turn::answers`](super::Turn::answers) has its answer.
     Entry(Box<EntryInput>),
-    /// It has sent a request to a model. That is never refused either, and [`Turn::proxied`](super::Turn::proxied) of this turn or a later one
-    /// has its answer.
+    /// The function of a workflow sent a request to a model. It is never refused, and
+    /// [`Turn::proxied`](super::Turn::proxied) of this turn or a later one has its answer.
     Proxy(Box<ProxyInput>),
     /// The node has noticed something about the function with this step. That is never refused.
     Warn(StepIndex, Box<[crate::warning::Warning]>),
@@ -136,7 +141,7 @@ pub enum Command {
     Control(Control),
     /// Somebody wants the next attempt of this step now.
     TryNow(Address),
-    /// Somebody wants that of every step now.
+    /// Somebody wants the next attempt of every step now.
     TryAllNow,
     /// Somebody wants its next timer to end now.
     SkipTimer,

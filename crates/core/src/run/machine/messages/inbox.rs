@@ -1,4 +1,6 @@
-//! What a turn asks of the line of its thread, and the response.
+//! The request and the response with which a thread's running turn fetches new messages for an inbox call. Each message
+//! is a run that waits in the thread's queue (its *line*). One poll of that queue is a *look*, and the run of a message
+//! that is taken *joins* the turn.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,10 +18,10 @@ use crate::time::Timestamp;
 /// The label in which the SDKs name the run that has started another one. It does not tell senders apart.
 const STARTED_BY: &str = "started_by";
 
-/// About what a message takes in the output of a call beside its input, in bytes.
+/// The approximate number of bytes that a message takes in the call's output, in addition to its input.
 const MESSAGE_BYTES: usize = 120;
 
-/// One look into the line, for an inbox call.
+/// A request to poll the thread's queue once, for an inbox call.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Gathering {
@@ -33,11 +35,11 @@ pub struct Gathering {
     pub delivered: BTreeSet<RunId>,
     pub(in crate::run) limit: Option<usize>,
     pub(in crate::run) quiet: Option<Duration>,
-    /// The end of its time; `None` if it takes what is there.
+    /// The call's deadline; `None` if it only takes the messages that are already there.
     pub(in crate::run) until: Option<Timestamp>,
     /// When the latest message that the turn has was sent.
     pub(in crate::run) latest: Timestamp,
-    /// Most bytes of its output.
+    /// The maximum size of the call's output, in bytes.
     pub(in crate::run) room: usize,
     pub(in crate::run) workflow: Option<ToolName>,
     pub(in crate::run) accepted: Arc<Accepted>,
@@ -45,8 +47,8 @@ pub struct Gathering {
     pub(in crate::run) on_behalf_of: Option<Arc<str>>,
     /// The hash of its fixed inputs, if a page has sent the turn's message.
     pub(in crate::run) fixed: Option<u128>,
-    /// The extent of the rewind that affects the turn, if any. A message must not escape a graver rewind by joining the
-    /// turn.
+    /// The extent of the store's rewind that affects the turn, if any. A message that a more severe rewind affects must
+    /// not escape its checks by joining the turn.
     pub(in crate::run) extent: Option<Extent>,
 }
 
@@ -64,7 +66,7 @@ pub struct InboxMessage {
     pub(in crate::run) people: Option<Box<People>>,
 }
 
-/// What a look into the line has come to.
+/// The result of one poll of the thread's queue.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Gathered {
@@ -91,7 +93,7 @@ fn of_sender(labels: &Labels) -> impl Iterator<Item = (&String, &String)> {
 }
 
 impl Gathering {
-    /// The message of a waiting run, if the turn may take it. No message behind one that it may not take is taken.
+    /// The message of a waiting run, if the turn may take it. Taking stops at the first message that it may not take.
     pub fn message_of(&self, run: &Run) -> Option<InboxMessage> {
         let accepted = run.accepted.as_ref()?;
         let is_alike = run.plan.as_ref()?.only_workflow() == self.workflow.as_ref()

@@ -47,7 +47,7 @@ pub enum Rejected {
     /// The run can still get more calls whose outcome is unknown.
     #[error("the run has not ended; mark it as checked after its end")]
     CheckBeforeEnd,
-    /// The run has this many marks, which is the limit.
+    /// The run was already marked as checked this many times, which is the limit.
     #[error("the run has {0} marks and can have no more; this one is not saved")]
     TooManyChecks(usize),
     /// No step has this address.
@@ -108,9 +108,9 @@ pub enum Rejected {
     NotApprover {
         /// The step.
         step: String,
-        /// What stands against the sender, and what to do.
+        /// Why the sender may not approve, and what to do.
         reason: String,
-        /// Who may.
+        /// Who may approve.
         approvers: Box<Approvers>,
     },
     /// The step asks for something else than approval.

@@ -1,4 +1,5 @@
-//! A call as a page sees it: its arguments, and how far it is.
+//! Computes what a chat page sees of a call: its state, its output, and its arguments without the hidden ones. The
+//! `Sight` of the page's chat pass says which calls are shown.
 
 use serde_json::{Map, Value, json};
 
@@ -18,20 +19,20 @@ use crate::tool::{ErrorKind, ToolError};
 
 /// What stands in place of a large value.
 const TOO_LARGE: &str = r#"{"note":"This value is too large to show."}"#;
-/// The only member of an output that an SDK has stored with the names of its classes.
+/// The key under which an SDK wraps an output that it stored together with class names.
 const PACKED: &str = "$packed";
-/// The member in which it names the class of a value.
+/// The key under which an SDK stores the class name of a value.
 const CLASS: &str = "$class";
 
-/// A step that a sight lists as a call.
+/// A step that the page is allowed to see as a call.
 #[derive(Debug)]
 pub(super) struct ShownCall {
     pub(super) name: String,
     /// Its arguments, once they are known.
     pub(super) input: Option<Json>,
-    /// The value of the run from which they were made.
+    /// The value in the run from which `input` was computed.
     source: Option<Json>,
-    /// Set once it has completed, unless it is an approval whose default has said no.
+    /// The output, once the call has completed. It stays `None` for an approval whose default answer was no.
     output: Option<Json>,
 }
 
@@ -46,7 +47,7 @@ impl ShownCall {
         })
     }
 
-    /// Follows a change of its step.
+    /// Updates the input and the output after the step has changed.
     pub(super) fn update(
         &mut self,
         sight: &Sight,
@@ -64,7 +65,8 @@ impl ShownCall {
             self.input = input.transpose()?.map(|input| shown_input(sight, input));
             self.source = source.cloned();
         }
-        // The step of a plan has no input before it starts, and no input has what a worker has validated.
+        // Use the approval's arguments if a plan's step has no input yet, or if a worker validated them: no input has
+        // those.
         let terms = run.approval_terms(step);
         if let Some(terms) = terms.filter(|it| source.is_none() || it.validated_from.is_some()) {
             let arguments = (terms.input_bytes <= CHAT_VALUE_BYTES)
@@ -89,7 +91,7 @@ impl ShownCall {
         Ok(())
     }
 
-    /// An approval that stands alone shows neither who has answered nor their comment.
+    /// Updates a standalone approval. The page sees neither who answered nor their comment.
     fn update_approval(
         &mut self,
         sight: &Sight,
@@ -107,12 +109,12 @@ impl ShownCall {
         Ok(())
     }
 
-    /// How far it is; `id` is that of its part.
+    /// The state of the call as the page sees it. `id` is the id of the call's part in the message.
     pub(super) fn state(&self, sight: &Sight, run: &Run, step: StepIndex, id: &str) -> CallState {
         let Some(state) = run.step(step) else {
             return CallState::Failed;
         };
-        // A call that has begun fails with the same kind if something inside of it is rejected.
+        // A call that started fails with the same kind of error if a step inside it is rejected, which is not a denial.
         let is_refused = || {
             let kind = state.error.as_ref().map(|error| error.kind);
             state.error.as_ref().is_some_and(ToolError::is_refusal)
@@ -179,7 +181,7 @@ fn input(
         }
         let mut input: Value = values.read(source)?;
         match input.as_object_mut() {
-            // The entries of its tools have their names and their fixed arguments.
+            // Hide an agent's `tools`, which would reveal their names and fixed arguments.
             Some(input) if is_conversation(run, step) => _ = input.shift_remove("tools"),
             Some(input) if run.executor(step).is_inline() => {
                 let asking =
@@ -233,8 +235,8 @@ fn answer_before(run: &Run, step: StepIndex) -> Option<StepIndex> {
     Some(*answered)
 }
 
-/// Removes what stands for the context that a framework passes to a tool: the id of the model's call. TypeScript records
-/// it as `tool_call_id`, and Python under the name of the parameter.
+/// Removes the model's call id, which is recorded in place of the context that a framework passes to a tool. TypeScript
+/// records it as `tool_call_id`, and Python under the name of the parameter.
 fn drop_context(input: &mut Map<String, Value>, asked: &[ToolCall]) {
     input.retain(|name, value| {
         let is_written = |call: &ToolCall| {
@@ -257,7 +259,7 @@ fn shown_input(sight: &Sight, input: Option<Value>) -> Json {
     Json::from_value(&input)
 }
 
-/// Removes the members that repeat an input of one of these passes, at any depth.
+/// Removes, at any depth, the members whose name and value equal an input that a chat pass fixed.
 fn drop_fixed(value: &mut Value, fixed: &[Value]) {
     match value {
         Value::Object(members) => {
@@ -269,7 +271,7 @@ fn drop_fixed(value: &mut Value, fixed: &[Value]) {
     }
 }
 
-/// Puts its content in place of each value that an SDK has stored with the name of its class.
+/// Unwraps each value that an SDK stored together with its class name.
 fn drop_classes(value: &mut Value) {
     match value {
         Value::Object(members) if members.get(CLASS).is_some_and(Value::is_string) => {

@@ -1,4 +1,4 @@
-//! Which files a page may get, and their links.
+//! Helps to decide which files of a run a chat page may download, and adds their URLs to the outputs that it sees.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -49,8 +49,8 @@ impl PartialEq for Linker {
 
 impl Eq for Linker {}
 
-/// The input and the output of each completed call whose output no model and no person has written. Both may be
-/// references.
+/// The input and the output of each completed call whose output came from code, and not from a model or a person. Both
+/// may be payload references.
 pub fn calls_of_code(run: &Run) -> Vec<(&Json, &Json)> {
     let is_code = |step: &StepIndex| {
         names(run, *step).next().is_some()
@@ -65,8 +65,8 @@ pub fn calls_of_code(run: &Run) -> Vec<(&Json, &Json)> {
     steps.filter(is_code).filter_map(values).collect()
 }
 
-/// Whether the state of a thread names a file. In a conversation, neither what a provider has written counts, nor the
-/// result of a tool, which may be hidden.
+/// Whether the state of a thread refers to a file. In a conversation, a provider's opaque data does not count, and
+/// neither do the files in a tool's result, which may be hidden.
 pub fn state_names(state: &Json, file: FileId) -> bool {
     type Item<'a> = BTreeMap<String, &'a RawValue>;
     let Ok(items) = serde_json::from_str::<Vec<Item<'_>>>(state.as_str()) else {

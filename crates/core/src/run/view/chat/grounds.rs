@@ -1,4 +1,5 @@
-//! The reasoning and the sources that a sight shows with the text of a model call.
+//! Tracks the *grounds* of a model's answer for a chat page: the model's reasoning, and the sources that it cites. The
+//! `Sight` of the page's chat pass says how much of them is shown.
 
 use super::message::Text;
 use super::sight::Sight;
@@ -12,7 +13,7 @@ pub(super) struct ShownGrounds {
     shows_reasoning: bool,
     shows_all_sources: bool,
     grounds: Grounds,
-    /// The attempt that has streamed the reasoning, and how many characters that has; `None` for recorded grounds.
+    /// The attempt that streamed the reasoning, and its length in characters; `None` if it came from the record.
     pub(super) streamed: Option<(Attempt, usize)>,
     version: u32,
 }
@@ -36,7 +37,7 @@ impl ShownGrounds {
         self.grounds.reasoning.trim()
     }
 
-    /// Takes what is recorded, as far as it is shown.
+    /// Replaces the grounds with the recorded ones, without what the page may not see.
     pub(super) fn replace(&mut self, mut new: Grounds) {
         new.sources.retain(|it| it.web || self.shows_all_sources);
         if !self.shows_reasoning {
@@ -46,7 +47,7 @@ impl ShownGrounds {
         (self.grounds, self.streamed) = (new, None);
     }
 
-    /// Takes a piece of the running attempt's reasoning. Returns whether the page has to hear of it.
+    /// Adds a streamed piece of the running attempt's reasoning. Returns whether the page needs an update.
     pub(super) fn add(&mut self, piece: &StepDelta) -> bool {
         let own = self.streamed.filter(|(of, _)| *of == piece.attempt);
         let known = own.map_or(0, |(_, chars)| chars);
@@ -56,14 +57,15 @@ impl ShownGrounds {
         if own.is_none() {
             self.replace(Grounds::default());
         }
-        // A reader that connects again gets it from its start.
+        // A reader that reconnects gets the reasoning from its start again, so skip the known characters.
         let new = piece.text.chars().skip(known - piece.from);
         self.streamed = Some((piece.attempt, known + new.clone().count()));
         self.grounds.reasoning.extend(new);
         true
     }
 
-    /// The text with its sources, between the reasoning before and after its first word. Empty ones are left out.
+    /// Returns up to three parts: the reasoning that preceded the text, the text with its sources, and the reasoning
+    /// that came after the text's first word. Empty parts are left out.
     pub(super) fn around(&self, mut text: Text) -> Vec<Text> {
         let part = |id, words: &str, is_done| Text {
             is_reasoning: true,

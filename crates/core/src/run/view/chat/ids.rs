@@ -1,4 +1,4 @@
-//! The ids that a page gets. Each begins with that of its run, and none shows the name of a step.
+//! Builds and parses the ids that a chat page gets. Each begins with the id of its run, and none reveals a step's name.
 //!
 //! ```text
 //!   RUN, RUN.2       the answers of a turn
@@ -49,7 +49,7 @@ pub(super) fn of_approval(call: &str, since: Timestamp) -> String {
     format!("{call}-{}", since.0)
 }
 
-/// The id of the call in that of an approval, and when it has asked.
+/// Splits the id of an approval into the id of its call and the time at which it was asked.
 pub(super) fn in_approval(id: &str) -> Option<(&str, Timestamp)> {
     let (call, since) = id.rsplit_once('-')?;
     Some((call, Timestamp(since.parse().ok()?)))

@@ -1,4 +1,6 @@
-//! How a model was asked to answer. That is read from the request, so it is known before the first word arrives.
+//! Classifies how a model was asked to answer (its *manner*): as streamed text, as whole text, or as structured data.
+//! This decides whether a chat page sees the answer. It is read from the request, so it is known before the first word
+//! arrives.
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -6,24 +8,24 @@ use serde_json::Value;
 /// How a model call answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Manner {
-    /// With words that its caller takes as they come.
+    /// The answer is text that is streamed to the caller.
     Streamed,
-    /// With words that its caller gets at once, and may check before anybody reads them.
+    /// The answer is text that the caller gets all at once, and may check before anybody reads it.
     Whole,
-    /// With data for the program.
+    /// The answer is structured data for the program.
     Data,
-    /// With no text, or its request cannot be read.
+    /// The answer has no text, or the request cannot be read.
     Silent,
 }
 
 /// What the start of a stored request says about its manner.
 pub(super) enum Start {
     Own(Manner),
-    /// It has the settings of the call with this id.
+    /// The request shares the settings of the call with this id.
     Like(String),
 }
 
-/// The settings of all wires that decide the manner.
+/// The request settings that decide the manner, in the wire formats of all providers.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Head {
@@ -61,7 +63,8 @@ impl Head {
 impl Start {
     /// Reads the first bytes of a stored request; `None` if they do not have all of its settings.
     pub(super) fn read(request: &str) -> Option<Self> {
-        // Only strings precede that member, and their quotes are escaped.
+        // Only strings precede `head` in the JSON, and their quotes are escaped, so the first match is the member
+        // itself.
         let (before, member) = request.split_once(r#","head"#)?;
         if let Some(id) = member.strip_prefix(r#"_of":"#) {
             return first(id).map(Self::Like);
@@ -86,7 +89,7 @@ pub(super) fn route(request: &str) -> String {
     rest.and_then(first).unwrap_or_default()
 }
 
-/// The value with which a text begins.
+/// Parses the JSON value at the start of `text`, and ignores the rest.
 fn first<T: for<'de> Deserialize<'de>>(text: &str) -> Option<T> {
     T::deserialize(&mut serde_json::Deserializer::from_str(text)).ok()
 }

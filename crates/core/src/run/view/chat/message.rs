@@ -1,4 +1,5 @@
-//! The messages of a chat, in a form that belongs to no protocol.
+//! The messages of a chat, independent of any wire protocol. A *page* is the chat client in a browser, its *pass* is
+//! the token that says what it may see, and a *turn* is one run of the thread.
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -12,9 +13,9 @@ use crate::time::Timestamp;
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Message {
-    /// What a page has sent.
+    /// A message from the user.
     User(UserMessage),
-    /// What a turn has made of it.
+    /// The turn's response.
     Answer(Answer),
 }
 
@@ -36,17 +37,17 @@ pub struct UserMessage {
 pub struct Answer {
     /// The id of the run. Later answers of the same run add `.2`, `.3` and so on.
     pub id: String,
-    /// How far it is.
+    /// The status of the answer.
     pub status: Status,
     /// Its texts and calls, in the order of their steps.
     pub parts: Vec<Part>,
 }
 
-/// How far an answer is.
+/// The status of an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Status {
-    /// The turn is at work.
+    /// The turn is running.
     Running,
     /// The turn waits for somebody or something other than the page.
     Waiting,
@@ -76,13 +77,13 @@ pub enum Part {
 pub struct Text {
     /// Its id, which shows no name of a step.
     pub id: String,
-    /// All that there is of it so far.
+    /// The text so far.
     pub text: String,
     /// Whether nothing more will be added.
     pub is_done: bool,
     /// Whether it follows a call, and all earlier calls of its answer had ended before it began.
     pub begins_step: bool,
-    /// Within one transcript, it changes whenever `text` does not begin with its earlier value.
+    /// A counter that changes, within one transcript, whenever `text` was replaced and not merely extended.
     pub version: u32,
     /// Whether it is the reasoning of a model, and not its answer.
     pub is_reasoning: bool,
@@ -90,7 +91,7 @@ pub struct Text {
     pub sources: Vec<Source>,
 }
 
-/// A call that a pass shows.
+/// A call that the chat pass allows the page to see.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Call {
@@ -98,13 +99,13 @@ pub struct Call {
     pub id: String,
     /// Its label or target, as the pass names it.
     pub name: String,
-    /// The arguments that the page may see. It is never a reference.
+    /// The arguments that the page may see; never a payload reference.
     pub input: Json,
-    /// How far it is.
+    /// The state of the call.
     pub state: CallState,
 }
 
-/// How far a call is.
+/// The state of a call.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum CallState {
@@ -114,12 +115,12 @@ pub enum CallState {
     Asking {
         /// The id of the approval.
         approval: String,
-        /// When its time is over.
+        /// When the approval expires.
         until: Option<Timestamp>,
     },
-    /// It has this output, which is never a reference.
+    /// It completed with this output, which is never a payload reference.
     Done(Json),
-    /// An approval that the page might have given was refused, or its time was over.
+    /// An approval that the page was allowed to answer was refused, or expired.
     Denied,
     /// It has ended with an error, or without having begun.
     Failed,
@@ -128,14 +129,14 @@ pub enum CallState {
 }
 
 impl Answer {
-    /// One with these parts.
+    /// Creates an answer with these parts.
     pub fn new(id: String, status: Status, parts: Vec<Part>) -> Self {
         Self { id, status, parts }
     }
 }
 
 impl Text {
-    /// One in its first version, which begins no step.
+    /// Creates a text at version 0, with `begins_step` unset.
     pub fn new(id: String, text: String, is_done: bool) -> Self {
         Self {
             id,
@@ -150,7 +151,7 @@ impl Text {
 }
 
 impl Call {
-    /// One in this state.
+    /// Creates a call in this state.
     pub fn new(id: String, name: String, input: Json, state: CallState) -> Self {
         Self {
             id,

@@ -1,4 +1,4 @@
-//! What is in progress in a turn, and the status that follows from that.
+//! Works out which steps of a chat turn are in progress, and from that the status that the chat page shows.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ pub(super) fn is_dormant(run: &Run, step: StepIndex) -> bool {
     calls.any(|call| call.stage == Stage::Dormant)
 }
 
-/// Whether the step, or a call around it, has given its place in the record to another.
+/// Whether the step, or a call around it, was replaced by another step in its workflow's record.
 pub(super) fn is_replaced(run: &Run, step: StepIndex) -> bool {
     let is_gone = |step| run.recorded_call(step).is_some() && run.call_state(step).is_none();
     run.outward_steps(step).any(is_gone)

@@ -1,4 +1,5 @@
-//! What a pass lets a page see and confirm.
+//! Defines `Sight`, the permissions in a chat pass (the short-lived token of a chat page): which texts and calls of a
+//! turn the page may see, and which approvals it may answer.
 
 use std::collections::BTreeMap;
 use std::ops::Not;
@@ -19,7 +20,7 @@ use crate::run::view::StepNames;
 use crate::run::{Hold, Phase, Run};
 use crate::time::Timestamp;
 
-/// What a page may see of a turn. Passes in use have it as it stands here.
+/// What a page may see of a turn. Passes that were already issued contain it in this serialized form.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
@@ -45,7 +46,7 @@ pub struct Sight {
     /// Whether the reasoning of a shown answer is shown.
     #[serde(skip_serializing_if = "Not::not")]
     pub reasoning: bool,
-    /// The inputs that the pass which has sent the turn has fixed. They are hidden like `fixed`.
+    /// The inputs fixed by the pass that started the turn. They are hidden like `fixed`.
     #[serde(skip)]
     pub(super) sent: Map<String, Value>,
     #[serde(skip)]
@@ -53,12 +54,12 @@ pub struct Sight {
 }
 
 impl Sight {
-    /// Has each file in the output of a shown call come with the `url` that this function makes.
+    /// Sets the function that makes the `url` of each file in the output of a shown call.
     pub fn link_files(&mut self, url: impl Fn(RunId, FileId) -> String + Send + Sync + 'static) {
         self.linker = Some(Linker(Arc::new(url)));
     }
 
-    /// Also hides what a pass has fixed in this input of a turn, which is all but the message.
+    /// Also hides the values that a pass fixed in this input of a turn, which are all members but the user's message.
     pub(super) fn hide_inputs_of(&mut self, input: &str) {
         let mut all: BTreeMap<String, &RawValue> = serde_json::from_str(input).unwrap_or_default();
         all.retain(|name, _| !matches!(name.as_str(), "text" | "files"));
@@ -68,7 +69,7 @@ impl Sight {
         }
     }
 
-    /// What is wrong with its names.
+    /// Validates the names of steps and calls, and returns the problems.
     pub fn check(&self) -> Vec<Finding> {
         let steps = StepNames(self.steps.as_deref().unwrap_or_default());
         let mut findings = steps.check(|_| Ok(()));
@@ -83,15 +84,15 @@ impl Sight {
         findings
     }
 
-    /// The step that has asked for the approval with this id and when, if the page may answer it. It may be decided
-    /// already, or stale.
+    /// The step that asked for the approval with this id, and when, if the page may answer it. The approval may be
+    /// stale or decided already.
     pub fn approval(&self, run: &Run, id: &str) -> Option<(Address, Timestamp)> {
         let (call, since) = ids::in_approval(id)?;
         let steps = (0..run.steps.len()).map(StepIndex::from_position);
         let mut steps = (steps.filter(|step| self.may_confirm(run, *step)))
             .filter_map(|step| Some((step, run.address(step)?)));
         let (step, address) = steps.find(|(_, address)| ids::of_call(run.id, address) == call)?;
-        // A call also asks for a higher budget. No time that a page makes up may be that of such a question.
+        // A call can also ask for a higher budget. A page must not be able to answer that by guessing its time.
         let latest = run.step(step)?.attempted_at;
         let asks_for_more = run.hold(step).is_some_and(|hold| hold != Hold::Approval);
         (since < latest || since == latest && !asks_for_more).then_some((address, since))
@@ -146,7 +147,7 @@ impl Sight {
     }
 }
 
-/// The oldest open question that a message of a page answers, and when it has opened.
+/// The oldest open question that a page can answer with a message, and when it was asked.
 pub fn open_question(run: &Run) -> Option<(Address, Timestamp)> {
     let mut open = run.open_waits().map(|(step, _)| step);
     let step = open.find(|step| {
@@ -192,7 +193,7 @@ fn has(list: &[String], name: &str) -> bool {
     list.iter().any(|listed| listed == name)
 }
 
-/// The target and the label of a step that is a call to a page.
+/// The target and the label under which a pass can list this step as a call.
 pub(super) fn names(run: &Run, step: StepIndex) -> impl Iterator<Item = &str> {
     let (target, label) = match (run.recorded_call(step), run.facts.graph.call(step)) {
         // The workflow is the turn itself.

@@ -1,4 +1,5 @@
-//! The warning for a turn whose page gets none of the answers of its models.
+//! Warns when a chat turn completes and its page showed none of the models' answers, for example because they were not
+//! streamed.
 
 use super::manner::Manner;
 use super::sight::Sight;
@@ -14,7 +15,8 @@ const MESSAGE: &str = "the page has got no answer, because the model calls did n
     (unstreamed: true in TypeScript), which also shows what a guardrail has blocked";
 
 impl Run {
-    /// The warning that precedes this end of a turn, judged by the pass that has sent its message.
+    /// The warning to record before the event `end`, if one is due. It is judged by the chat pass that started the
+    /// turn.
     pub(in crate::run) fn warn_of_hidden_answer(&self, end: &Event) -> Option<Fact> {
         let (sent, Event::RunCompleted { result }) = (self.sent()?, end) else {
             return None;
@@ -36,7 +38,7 @@ impl Run {
             else {
                 continue;
             };
-            // The decision is made again when all payloads that it has missed are loaded.
+            // If a payload is missing, the decision is made again after it is loaded.
             let manner = lending(self, &mut values, |it| text.read_manner(self, step, it));
             if text.is_shown(self, step) || manner == Some(Manner::Whole) && result == "null" {
                 return None;
@@ -47,7 +49,7 @@ impl Run {
     }
 }
 
-/// Reads with the payloads that the run has in memory; `None` if it lacks one.
+/// Calls `read` and supplies the payloads that it asks for from the run's memory; `None` if one is not there.
 fn lending<T>(
     run: &Run,
     values: &mut Values,

@@ -1,4 +1,5 @@
-//! The text of a step: what it has streamed while it runs, and then what is recorded.
+//! Tracks the text that a chat page shows for a step: the streamed text while the step runs, and then the recorded one.
+//! The `Sight` of the page's chat pass selects the steps.
 
 use super::grounds::ShownGrounds;
 use super::manner::Manner;
@@ -14,22 +15,23 @@ use crate::run::{Run, StepStatus};
 enum Source {
     /// In the response of a provider.
     Proxied,
-    /// In the answer of a model, whose task is the input of this step: the agent, or the `llm` call itself.
+    /// In the answer of one of Crane's own model calls. The given step, an agent or the `llm` call itself, has the task
+    /// as its input.
     Model(StepIndex),
-    /// In its output, if that is a string.
+    /// In the step's output, if that is a string.
     Output,
-    /// In its question.
+    /// In the step's question.
     Question,
 }
 
-/// A step whose text a sight selects.
+/// A step whose text the page's `Sight` selects.
 #[derive(Debug)]
 pub(super) struct ShownText {
     source: Source,
     /// How its model answers, once that is known.
     manner: Option<Manner>,
     pub(super) text: String,
-    /// The attempt that has streamed `text`, and how many characters that has; `None` for a recorded text.
+    /// The attempt that streamed `text`, and its length in characters; `None` for a recorded text.
     streamed: Option<(Attempt, usize)>,
     pub(super) version: u32,
     pub(super) grounds: ShownGrounds,
@@ -86,7 +88,7 @@ impl ShownText {
         }
     }
 
-    /// Whether it is an answer in words that did not stream, which a page sees only as an exception.
+    /// Whether this is a text answer that was not streamed. A page sees such an answer only in exceptional cases.
     pub(super) fn is_withheld(&self) -> bool {
         self.manner == Some(Manner::Whole)
     }
@@ -115,7 +117,7 @@ impl ShownText {
         self.streamed.is_none()
     }
 
-    /// Follows a change of its step.
+    /// Updates the text after the step has changed.
     pub(super) fn update(
         &mut self,
         run: &Run,
@@ -157,12 +159,12 @@ impl ShownText {
         Ok(())
     }
 
-    /// Takes a piece of the running attempt. Returns whether it has only been appended.
+    /// Adds a streamed piece of the running attempt. Returns whether the piece was simply appended.
     pub(super) fn add(&mut self, piece: &StepDelta) -> bool {
         let own = self.streamed.filter(|(of, _)| *of == piece.attempt);
         let known = own.map_or(0, |(_, chars)| chars);
         if piece.from > known {
-            // What lies between is lost, so the rest has to come from the record.
+            // An earlier piece was lost, so the rest has to come from the record.
             return false;
         }
         let is_appended = own.is_some() && piece.from == known;

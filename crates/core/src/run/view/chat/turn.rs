@@ -1,4 +1,5 @@
-//! Keeps the messages of a turn current: it reads the steps that have changed, and puts their parts in order.
+//! Keeps the chat messages of one turn (one run of a thread) up to date. It rereads only the steps that changed, and
+//! puts their texts and calls in order. The `Sight` of the page's chat pass says which steps are shown.
 
 use std::sync::Arc;
 
@@ -16,15 +17,15 @@ use crate::json::Json;
 use crate::run::{Phase, Run, RunStatus, StepStatus};
 use crate::time::Timestamp;
 
-/// The messages of one turn for one sight.
+/// The messages of one turn, as a page with a given `Sight` sees them.
 #[derive(Debug)]
 pub struct TurnMessages {
     sight: Arc<Sight>,
-    /// In the order of their steps.
+    /// The texts and calls that may be shown, in the order of their steps.
     entries: Vec<Entry>,
-    /// How many steps were looked at for them.
+    /// How many steps were scanned for entries.
     scanned: usize,
-    /// How many of them are current at this event.
+    /// An event, and how many entries are up to date with it.
     updated: (Seq, usize),
     values: Values,
     /// Whether the user's messages have their content.
@@ -40,12 +41,12 @@ pub struct TurnMessages {
     shown: Option<Seq>,
 }
 
-/// A step that may be a part.
+/// A step's text or call that may become a part of an answer.
 #[derive(Debug)]
 struct Entry {
     step: StepIndex,
     id: String,
-    /// The state of the step when it was read last. No value of it changes unless one of these does.
+    /// The state of the step when it was last read. The step's input and output change only together with this state.
     read: Option<(StepStatus, Attempt, Timestamp, bool)>,
     content: Content,
 }
@@ -57,7 +58,7 @@ enum Content {
 }
 
 impl TurnMessages {
-    /// One that has seen nothing yet.
+    /// Creates an empty view, which `update` fills.
     pub fn new(sight: Arc<Sight>) -> Self {
         Self {
             sight,
@@ -115,12 +116,13 @@ impl TurnMessages {
         Ok(())
     }
 
-    /// Gives it the bytes that it has wanted, as text.
+    /// Supplies the payload bytes that an update asked for, as text.
     pub fn lend(&mut self, wanted: &Wanted, text: String) {
         self.values.lend(wanted, text);
     }
 
-    /// Takes a piece of live text. If the run has events that no update has seen, it appears with the next one.
+    /// Adds a piece of streamed text. If the run has events that no update has seen, the piece appears after the next
+    /// update.
     #[doc(hidden)]
     pub fn add_piece(&mut self, run: &Run, live: &LivePiece) {
         let piece = &live.delta;
@@ -151,7 +153,7 @@ impl TurnMessages {
                         part.text.push_str(new.unwrap_or_default());
                     }
                     None if all.len() <= piece.text.len() => self.arrange(run),
-                    // It is hidden, or held back.
+                    // The reasoning is hidden, or held back.
                     None => {}
                 }
             }
@@ -239,7 +241,7 @@ impl TurnMessages {
         }
     }
 
-    /// The parts of each answer, and the steps among the entries that are at work.
+    /// The parts of each answer, and the steps among the entries that are in progress.
     fn drafts(&self, run: &Run) -> (Vec<Draft>, Vec<StepIndex>) {
         let answers = run.sent_answers().iter();
         let ends = Vec::from_iter(answers.map(|answer| answer.steps_before));
@@ -357,8 +359,9 @@ impl Draft {
         self.parts.extend(parts.into_iter().map(Part::Text));
     }
 
-    /// Adds the last of the `recent` texts if it was withheld, before a question or at the end of the turn. It stands
-    /// here and not at its step, since a stream cannot put a part in front of one that it has sent.
+    /// Adds the last of the `recent` texts if it was withheld because it did not stream. This happens before a question
+    /// or at the end of the turn. The text goes here and not at its step, since a stream cannot put a part in front of
+    /// one that it has sent.
     fn add_withheld(
         &mut self,
         run: &Run,
@@ -403,7 +406,7 @@ fn result_text(run: RunId, text: String) -> Text {
     Text::new(ids::of_result(run), text, true)
 }
 
-/// Whether the result is one of the texts, or the end of all of them together. White space does not count.
+/// Whether the result repeats one of the texts, or the end of their concatenation. White space is ignored.
 fn is_said(result: &str, drafts: &[Draft]) -> bool {
     fn letters(text: &str) -> impl DoubleEndedIterator<Item = char> {
         text.chars().filter(|letter| !letter.is_whitespace())

@@ -1,4 +1,6 @@
-//! Reads the values of a run. Its caller lends it those that are stored apart, one entry at a time.
+//! Reads a run's inputs and outputs for the chat view, without doing I/O. If a value is stored apart as a payload, the
+//! read fails with `Wanted`. The caller then loads the payload and *lends* it to the view, which keeps it only while it
+//! updates one entry.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +16,7 @@ use crate::payload::PayloadHash;
 use crate::proxy::StoredAnswer;
 use crate::run::Run;
 
-/// So many bytes at the start of a stored request contain its route.
+/// The route of a stored request is within this many bytes of its start.
 const ROUTE_BYTES: usize = 1 << 10;
 
 /// Reads a provider's answer to a request on this route.
@@ -38,11 +40,11 @@ pub(super) struct Values {
     terms: BTreeMap<StepIndex, Terms>,
     /// The manner of each proxied call that stores its settings itself.
     manners: BTreeMap<StepIndex, Manner>,
-    /// The output that was read last of a model step. Its text and all of its calls are in there.
+    /// The most recently read output of a model step, and its parsed reply with the text and all tool calls.
     reply: Option<(Json, Grounded<Reply>)>,
 }
 
-/// What counts here of a model's task.
+/// The parts of a model's task that the chat view needs.
 #[derive(Debug, Default)]
 pub(super) struct Terms {
     pub(super) has_schema: bool,
@@ -67,7 +69,7 @@ impl Values {
         self.start(value, value.size())
     }
 
-    /// At least so many of its first bytes.
+    /// At least the first `bytes` bytes of a value's JSON text.
     fn start<'a>(&'a self, value: &'a Json, bytes: usize) -> Result<&'a str, Wanted> {
         let Some(payload) = value.reference() else {
             return Ok(value.as_str());
@@ -79,7 +81,7 @@ impl Values {
         })
     }
 
-    /// A value in this form, or the default if it has another.
+    /// Deserializes a value, or returns the default if it has another shape.
     pub(super) fn read<T: Default + for<'de> Deserialize<'de>>(
         &self,
         value: &Json,
@@ -87,7 +89,7 @@ impl Values {
         Ok(serde_json::from_str(self.whole(value)?).unwrap_or_default())
     }
 
-    /// The string that a value is; empty if it is something else, which is not read then.
+    /// The value as a string. For any other type, returns an empty string without loading the whole value.
     pub(super) fn string(&self, value: &Json) -> Result<String, Wanted> {
         match self.start(value, 1)?.starts_with('"') {
             true => self.read(value),
@@ -154,7 +156,7 @@ impl Values {
         Ok(reply.map(|reply| &reply.answer))
     }
 
-    /// The grounds in the stored response of a proxied call.
+    /// The reasoning and the sources in the stored response of a proxied call.
     pub(super) fn grounds(
         &mut self,
         run: &Run,
@@ -207,7 +209,7 @@ pub(super) fn is_conversation(run: &Run, step: StepIndex) -> bool {
     run.driver(step).is_some_and(|it| it.has_conversation())
 }
 
-/// The step of that kind which has added this one.
+/// The `llm` or `agent` step that added this step to its conversation, if any.
 pub(super) fn conversation_of(run: &Run, step: StepIndex) -> Option<StepIndex> {
     run.added_by(step).filter(|by| is_conversation(run, *by))
 }

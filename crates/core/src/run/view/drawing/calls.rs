@@ -1,6 +1,6 @@
-//! The own calls of a workflow, with parallel ones side by side.
+//! Draws the calls that a workflow's function made directly, with parallel ones side by side.
 //!
-//! A record does not say which call needs which. So a call is drawn behind those that had ended when it was made.
+//! The run does not record which call depends on which. So a call is drawn after those that had ended when it was made.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +21,8 @@ struct Span {
 }
 
 impl Painter<'_> {
-    /// The boxes of the own calls; `None` in the run of a plan. Early columns share a box, and so do the calls of a tall one.
+    /// The boxes of the workflow's direct calls; `None` in the run of a plan. Early columns share one box, and so do
+    /// the calls of a tall column.
     pub(super) fn own_calls(&self) -> Option<Siblings> {
         self.run.workflow_name()?;
         let workflow = self.plan.root.steps.first()?.id.as_str();
@@ -97,7 +98,7 @@ fn columns(calls: impl Iterator<Item = Span>) -> Vec<Vec<Span>> {
     columns
 }
 
-/// Moves each box down to the highest of those before it, so that a branch stays in its row.
+/// Moves each box down to the row of its topmost predecessor, so that a branch stays in its row.
 fn keep_rows(shapes: &mut [Shape], edges: &[(usize, usize)]) {
     for index in 1..shapes.len() {
         let sources = edges.iter().filter(|(_, to)| *to == index);

@@ -1,4 +1,5 @@
-//! Boxes inside of each other, and their flat form with absolute places.
+//! The geometry of a run's drawing: nested boxes with relative positions, and the flat `Drawing` with absolute
+//! positions that the API returns.
 
 use serde::{Serialize, Serializer};
 

@@ -1,4 +1,5 @@
-//! The fold of which code version has called a workflow. `callers.rs` of the workflows decides with it.
+//! Tracks which code version made each call of an inner workflow (the call's *maker*). `workflow/callers.rs` uses that
+//! to keep the inner workflow on the same version as its caller.
 
 use crate::event::CallKind;
 use crate::ids::{Seq, StepIndex};
@@ -27,7 +28,7 @@ impl Run {
         inside.map(|(workflow, _)| *workflow).collect()
     }
 
-    /// The fold of a parent's order.
+    /// In a child run, reads the calling workflow and its version from the plan that the parent sent.
     pub(in crate::run) fn read_caller(&mut self) {
         let is_due = self.facts.workflows.caller.is_none()
             && self.step(StepIndex(0)).is_some()
@@ -46,7 +47,7 @@ impl Run {
         }
     }
 
-    /// The fold of a call that a function makes: for the first time, or again with the event `renewed`.
+    /// Records that the function's current version made this call: for the first time, or again at the event `renewed`.
     pub(super) fn note_maker(&mut self, workflow: StepIndex, call: StepIndex, renewed: Seq) {
         let callers = self.caller_of(workflow).map(|it| it.version.clone());
         let kind = self.recorded_call(call).map(|call| call.kind);
@@ -67,7 +68,7 @@ impl Run {
         self.set_maker(workflow, call, by);
     }
 
-    /// The fold of an open call that a function has sent with another input. It stays the call of its old version.
+    /// Records that a function sent an open call with another input. The call still belongs to its old version.
     pub(super) fn keep_maker(&mut self, workflow: StepIndex, call: StepIndex) {
         if let Some(by) = self.maker_of(call).cloned() {
             let renewed = self.seq;
@@ -95,8 +96,8 @@ impl Run {
         }
     }
 
-    /// The fold of a call that waits until this version has made it. A function that is held stays with the code that a
-    /// person is asked about.
+    /// Records that a call waits until this version has made it. A function that is held stays on the code that a
+    /// person is being asked about.
     pub(super) fn await_call(&mut self, workflow: StepIndex, call: StepIndex, version: Version) {
         let is_held = (self.code_of(workflow)).is_some_and(|code| self.divergence(code).is_some());
         let Some(versions) = self.record_mut(workflow).map(|it| &mut it.versions) else {

@@ -1,4 +1,5 @@
-//! The fold of the function of a workflow: how its attempts begin and end.
+//! Applies the events that begin and end the attempts of a workflow's function. `code` is the step that runs the
+//! function, and a *local call* runs in the function's own process.
 //!
 //! ```text
 //!   an attempt ends ──────────> its running local calls are orphans, and end with it
@@ -28,7 +29,7 @@ impl Run {
         }
     }
 
-    /// The part with the function of a workflow has come into the run.
+    /// Registers the function's step when it is added to the run.
     pub(in crate::run) fn enter_code(&mut self, workflow: StepIndex, part: PartIndex) {
         let code = self.facts.graph.part(part).map(|part| part.first);
         let called_in =
@@ -39,7 +40,7 @@ impl Run {
         self.follow_caller(workflow);
     }
 
-    /// The fold of `code_suspended`. The function has run well, so its earlier losses and failures count no more.
+    /// Folds `code_suspended`. The attempt went well, so earlier lost and failed attempts no longer count.
     pub(in crate::run) fn suspend(&mut self, code: StepIndex, ignored: &[Arc<str>], resumes: bool) {
         if let Some(record) = self
             .parent_of(code)
@@ -118,7 +119,7 @@ impl Run {
         self.resume_code(code);
     }
 
-    /// The next attempt of a function that has waited may start.
+    /// Lets the next attempt of a suspended or held function start.
     pub(in crate::run) fn resume_code(&mut self, code: StepIndex) {
         self.change(code, |state| state.status = StepStatus::Pending);
         self.release(code);
@@ -129,7 +130,7 @@ impl Run {
         else {
             return;
         };
-        // Only its calls have effects.
+        // A function's own outcome is never unknown, since only its calls have effects.
         self.change(code, |state| state.is_unanswered = false);
         let Some(record) = self.record_mut(workflow) else {
             return;

@@ -1,8 +1,9 @@
-//! Gives the function of a replay the ends of its calls in the order of its source, so that a race has the same winner.
+//! In a replay, shows the function the results of its calls in the order in which they ended in the source run, so that
+//! a race has the same winner.
 //!
-//! A copied call ends before the function starts, and one that is replayed in turn ends later. So an end is hidden until
-//! all before it have come. That stops once the function makes a call that the source has not made, or is suspended, since
-//! it may then be waiting for an end that will never come.
+//! A call that is copied from the source ends before the function starts, while one that is itself replayed ends later.
+//! So each result is hidden until all earlier ones have arrived. Hiding stops once the function is suspended or makes a
+//! call that the source did not make, since it may then be waiting for a result that will never come.
 
 use crate::ids::{Seq, StepIndex};
 use crate::run::Run;
@@ -10,7 +11,7 @@ use crate::run::state::workflows::Stage;
 use crate::time::Timestamp;
 
 impl Run {
-    /// The place of a call in the order of ends as its function sees it; `None` while it does not see the end.
+    /// The position at which the function sees this call end; `None` while the end is hidden from it.
     pub(in crate::run) fn shown_end(&self, step: StepIndex, id: &str, ended: Seq) -> Option<Seq> {
         let workflow = self.parent_of(step).filter(|_| self.is_replay());
         let Some(order) = workflow.and_then(|workflow| self.end_order_of(workflow)) else {
@@ -19,7 +20,7 @@ impl Run {
         order.position(id, ended)
     }
 
-    /// The fold of a call that a function has made.
+    /// Stops hiding results if the function made a call that the source did not make.
     pub(super) fn follow_new_call(&mut self, workflow: StepIndex, id: &str, at: Timestamp) {
         let is_withdrawn = || {
             self.facts
@@ -33,7 +34,7 @@ impl Run {
         }
     }
 
-    /// Lets a function see the ends whose turn has come, or all.
+    /// Reveals the hidden results that are next in order, or all of them if `is_all`.
     pub(in crate::run) fn show_ends(&mut self, workflow: StepIndex, is_all: bool, at: Timestamp) {
         let Some((order, record)) = self.end_order_of(workflow).zip(self.record(workflow)) else {
             return;

@@ -1,4 +1,7 @@
-//! The fold of the [errors of providers](crate::run::state::provider_errors).
+//! Tracks the [errors of providers](crate::run::state::provider_errors) that a workflow's proxied model calls got, for
+//! each *caller* (the function, or one of its local calls). An error is *open* at first, and a replay would send its
+//! request anew. Once the caller goes on without an answer, the error is *followed*, and a replay gets the same error
+//! again.
 
 use std::sync::Arc;
 
@@ -27,7 +30,7 @@ impl Run {
         call.map(|call| call.id.clone())
     }
 
-    /// Follows a proxied call from one stage to the next.
+    /// Updates the caller's errors when a proxied call changes its stage.
     pub(super) fn track_provider_error(
         &mut self,
         workflow: StepIndex,
@@ -38,7 +41,7 @@ impl Run {
         let caller = self.recorded_call(step)?.parent.clone();
         let state = self.step(step)?;
         let (status, kind) = (state.status, state.error.as_ref().map(|error| error.kind));
-        // A refusal by a budget fences the function, so no code ever handles it.
+        // A refusal by a budget stops the function's attempt, so no code ever handles that error.
         let is_open = status == StepStatus::Failed
             && kind != Some(ErrorKind::Budget)
             && !self.can_answer(step)
@@ -72,7 +75,7 @@ impl Run {
         Some(())
     }
 
-    /// The fold of the note that a caller went on after an error. A fork also has the notes of calls that it has not kept.
+    /// Folds the note that a caller went on after an error. A fork also has such notes for calls that it did not keep.
     pub(super) fn follow_error(
         &mut self,
         workflow: StepIndex,
@@ -99,8 +102,8 @@ impl Run {
         Some(())
     }
 
-    /// The followed errors that may be why a caller raises now: no other model stood in for them, and nothing has failed
-    /// since that would explain it better.
+    /// The followed errors that may be why a caller raises now: no fallback model answered instead, and no later
+    /// failure would explain it better.
     pub(in crate::run) fn suspected_errors(
         &self,
         workflow: StepIndex,
@@ -121,7 +124,8 @@ impl Run {
         let open = errors.open_on(self.occasion(workflow, caller.as_deref()));
         let failures = open.chain(record.calls.keys().copied().filter(is_unhandled));
         let ended = |step: StepIndex| record.calls.get(&step).map_or(Seq(0), |call| call.ended);
-        // A model of the node that fails too is a failed fallback, unless the function had got further before it.
+        // A failed call of one of the node's own models counts as a failed fallback, unless the function made progress
+        // before it.
         let has_completed = |step: &StepIndex| self.status_of(*step) == Some(StepStatus::Completed);
         let progress = |failed: StepIndex| {
             let mut earlier = record.calls.range(..failed).map(|(step, _)| *step);
@@ -138,7 +142,7 @@ impl Run {
         suspected.map(|(step, _)| *step).collect()
     }
 
-    /// The next attempt of its caller sends the request of this call anew.
+    /// Forgets a followed error, so that the caller's next attempt sends the request anew.
     pub(super) fn forget_error(&mut self, workflow: StepIndex, step: StepIndex) -> Option<()> {
         let caller = self.recorded_call(step)?.parent.clone();
         let proxy = self.used_proxy_mut(workflow)?;
@@ -148,7 +152,7 @@ impl Run {
         Some(())
     }
 
-    /// The next failure of a provider begins a new outage for the callers that are meant.
+    /// Resets the outage timers of the callers that `is_meant` selects, so that the next failure begins a new outage.
     pub(super) fn restart_outages(&mut self, workflow: StepIndex, is_meant: fn(&Caller) -> bool) {
         let proxy = self.used_proxy_mut(workflow).into_iter();
         for (caller, errors) in proxy.flat_map(|proxy| &mut proxy.errors) {

@@ -1,7 +1,8 @@
-//! The fold of the proxied model calls of a workflow, and the questions that the machine asks about them.
+//! Folds the events of a workflow's *proxied* calls, the model requests that its function sends through Crane's model
+//! proxy, and answers the machine's queries about them.
 //!
-//! Such a call starts only with a request, whose bytes no event has. So nothing repeats it: whatever ends it without an
-//! answer fails its step, and the next equal request opens that step again.
+//! Such a call starts only when a client sends the request, since no event holds its exact bytes. So Crane never
+//! repeats it on its own. If it ends without an answer, its step fails, and the next equal request reopens that step.
 
 use std::sync::Arc;
 
@@ -54,7 +55,8 @@ impl Run {
         self.status_of(step) == Some(StepStatus::Running) || self.recorded_answer(step).is_some()
     }
 
-    /// The occasion of a request that is made in this local call, or for `None` by the function itself.
+    /// The *occasion* of a request: the current proxy session, and the attempt of the local call `caller` that sends
+    /// it. `None` means the function itself.
     pub(in crate::run) fn occasion(&self, workflow: StepIndex, caller: Option<&str>) -> Occasion {
         let session = self
             .proxy(workflow)
@@ -142,7 +144,7 @@ impl Run {
         self.record(workflow)?.versions.latest.clone()
     }
 
-    /// The fold of a call that a fork takes over, as far as it is a proxied one.
+    /// Restores the request of a proxied call that a fork copied from its source.
     pub(in crate::run) fn inherit_request(&mut self, step: StepIndex, call: &RememberedCall) {
         if call.terms.is_some() {
             self.receive_request(step, None, call.terms.as_ref());
@@ -156,7 +158,8 @@ impl Run {
         }
     }
 
-    /// The fold of the retry of a failed run, which is meant to try the new prompt, as a fork is.
+    /// On the retry of a failed run, marks its requests as inherited. Like a fork, such a retry is meant to try the new
+    /// prompt.
     pub(in crate::run) fn inherit_own_requests(&mut self) {
         for workflow in Vec::from_iter(self.facts.workflows.all.keys().copied()) {
             self.restart_outages(workflow, |_| true);
@@ -170,7 +173,8 @@ impl Run {
         }
     }
 
-    /// The fold of `request_received` with a match. One without an edit only adopts an inherited call.
+    /// Folds a `request_received` that was matched to this recorded call. A match without a prompt edit only adopts an
+    /// inherited call.
     pub(in crate::run) fn note_match(&mut self, step: StepIndex, matched: &Arc<RequestMatch>) {
         let Some(workflow) = self.parent_of(step) else {
             return;
@@ -238,8 +242,8 @@ impl Run {
         }
     }
 
-    /// Notes the stage of a proxied call. Returns it if the function has waited for this change: only a call that is held
-    /// for a budget keeps it suspended.
+    /// Updates the stage of a proxied call. Returns the new stage if the function was waiting for this change, which is
+    /// so only for a call that was held for a budget.
     pub(super) fn restage_proxied(
         &mut self,
         workflow: StepIndex,
@@ -287,8 +291,8 @@ impl Run {
         }
     }
 
-    /// Follows the end of an attempt of a function or of a local call. If it has failed, the errors of providers that it
-    /// has not handled are forgotten, or each retry would get them again.
+    /// Cleans up after an attempt of a function or a local call. If the attempt failed, the provider errors that it did
+    /// not handle are forgotten, or each retry would get them again.
     pub(super) fn end_requests(&mut self, workflow: StepIndex, ended: StepIndex) {
         let Some((proxy, state)) = self.proxy(workflow).zip(self.step(ended)) else {
             return;

@@ -1,7 +1,8 @@
-//! The approvals and questions in a record: which of them still stand against new calls, and the fold of that.
+//! Tracks the approvals and questions in a workflow's record, so that changed code cannot skip one.
 //!
-//! A *question* here is a wait for a person, or a call that has asked for its own approval. `guard/questions.rs`
-//! decides with them.
+//! A *question* here is a wait for a person, or a call that asked for its own approval. It *stands* until it is
+//! granted, dismissed, or settled by a question that replaced it. `guard/questions.rs` holds new calls while the
+//! function has not reached a standing question.
 
 use crate::event::{ASK, CallKind, Event, Fact, RecordedCall};
 use crate::ids::StepIndex;
@@ -17,7 +18,7 @@ impl Run {
         self.is_wait(step) && self.recorded_call(step).is_some_and(is_ask)
     }
 
-    /// Whether a function that has not reached this question may do what a person has not allowed.
+    /// Whether this question still stands, so that a function which skips it might do what a person has not allowed.
     pub(in crate::run) fn stands(&self, step: StepIndex) -> bool {
         self.guarded_question(step).is_some()
             && !self.is_granted(step)
@@ -29,12 +30,13 @@ impl Run {
         let output = output.filter(|_| self.is_wait(step) && !self.is_ask(step));
         output.is_some_and(|output| match output.reference() {
             None => output.to_value()["approved"] == true,
-            // A rejection would have failed it, so only a default can say no, and that is short.
+            // A large output is a yes from a person: a rejection would have failed the step, and a default's no is
+            // short.
             Some(_) => self.answered_at(step).is_some() || self.is_kept(step),
         })
     }
 
-    /// The cancellation of a step that no function has asked for.
+    /// The fact that cancels a step although its function did not ask for that.
     pub(in crate::run) fn withdrawal(&self, step: StepIndex) -> Fact {
         let withdrawn = self.guarded_question(step).is_some();
         self.about(
@@ -46,8 +48,8 @@ impl Run {
         )
     }
 
-    /// The fold of `step_cancelled`, before the step moves. Earlier releases have not marked a withdrawal, so only one
-    /// that follows from the stop of its workflow is known in their runs.
+    /// Folds `step_cancelled`, before the step changes state: a question that the function cancelled is dismissed.
+    /// Earlier releases did not mark withdrawals, so in their runs one is recognized only if the workflow was stopped.
     pub(in crate::run) fn cancel_question(&mut self, step: StepIndex, is_withdrawn: bool) {
         if self.guarded_question(step).is_some() && !is_withdrawn && !self.part_of(step).is_stopped
         {
@@ -61,7 +63,7 @@ impl Run {
         }
     }
 
-    /// The fold of a call that is sent again: nothing that was said about it before counts.
+    /// Resets the question of a call that is sent again, since earlier answers no longer count.
     pub(super) fn begin_question(&mut self, step: StepIndex) {
         let call = self.recorded_call(step);
         let asks = call.is_some_and(|call| call.kind.asks(&call.target));
@@ -70,8 +72,8 @@ impl Run {
         }
     }
 
-    /// The fold of a call that is made, if it is a wait for a person or may lead to one. To each function further out, the
-    /// call that leads to such a wait is a question too.
+    /// Registers a call as a question if it waits for a person or may lead to such a wait. For each enclosing function,
+    /// the call that leads to the wait is a question too.
     pub(super) fn note_asked(&mut self, step: StepIndex) {
         let Some((call, record)) = self.recorded_call(step).zip(self.record_around(step)) else {
             return;
@@ -116,7 +118,8 @@ impl Run {
         }
     }
 
-    /// The fold of a call that has come to this stage. Of one that a fork keeps, only its error shows that it has asked.
+    /// Marks a call as a question when it asks for approval. For a call that a fork kept, only a rejection shows that
+    /// it asked.
     pub(super) fn track_question(&mut self, step: StepIndex, stage: Stage) {
         let is_kept_rejection = || {
             let error = self.step(step).and_then(|state| state.error.as_ref());

@@ -1,4 +1,6 @@
-//! The fold of the record of a workflow: it follows the steps of the calls, and their changes reach the function.
+//! Keeps a workflow's record of calls in sync with the steps that execute them, and tells the function about changes. A
+//! call's *stage* is its state as the function sees it. A running function is notified (it has *news*), and a suspended
+//! one is started again.
 //!
 //! ```text
 //!   a call ends, or a local one becomes ready ──> a change in the record ─┬─ the function runs ──> news
@@ -16,7 +18,7 @@ use crate::time::Timestamp;
 use crate::tool::ErrorKind;
 
 impl Run {
-    /// The fold of `call_added`. A call with the id of a dormant one takes its place in the record.
+    /// Folds `call_added`. A call replaces a dormant (withdrawn or reset) call with the same id in the record.
     pub(in crate::run) fn add_call(
         &mut self,
         workflow: StepIndex,
@@ -83,18 +85,19 @@ impl Run {
         self.restage(workflow, step, at);
     }
 
-    /// Whether this change of a call's stage is one that lost attempts cannot bring about again and again.
+    /// Whether this change of stage is real progress, which a loop of lost attempts could not produce again and again.
     fn gets_further(&self, call: StepIndex, before: Stage, stage: Stage) -> bool {
         match (before, stage) {
             (_, Stage::Ended) => true,
             (Stage::Asking, _) => self.is_call_approved(call),
-            // A worker that died before the approval may be missed only after it.
+            // Only the first attempt counts. A worker that died before the approval may be found missing only after it.
             (Stage::Ready, Stage::Open) => self.last_attempt(call) == Attempt(1),
             _ => false,
         }
     }
 
-    /// The call with the id `by` stands for an unreached one. A question counts until that call has its answer.
+    /// Records that the call with the id `by` replaces an unreached one. A replaced question still counts until `by`
+    /// has its answer.
     fn replace_call(&mut self, workflow: StepIndex, replaced: StepIndex, by: &Arc<str>) {
         let (seq, is_question) = (self.seq, self.guarded_question(replaced).is_some());
         let is_lifted = !is_question || self.is_kept(replaced);
@@ -138,7 +141,7 @@ impl Run {
         }
     }
 
-    /// Lets all records follow their steps, after a retry has opened these again.
+    /// Updates the stages of all calls in all records, after a retry has reopened their steps.
     pub(in crate::run) fn restage_all(&mut self, at: Timestamp) {
         for (workflow, step) in self.all_calls() {
             self.restage(workflow, step, at);
@@ -152,7 +155,7 @@ impl Run {
             .collect()
     }
 
-    /// Lets the workflow around a step follow its event, if the step is a function or a call.
+    /// Updates the enclosing workflow after an event of a step, if the step is its function or one of its calls.
     pub(in crate::run) fn track(&mut self, step: StepIndex, at: Timestamp) {
         let executor = self.executor(step);
         let Some(workflow) = self

@@ -1,4 +1,6 @@
-//! The fold of the values in a record: those that its function has drawn, and the notes of the node.
+//! Folds the entries of a workflow's record that are not calls. *Drawn* values are those that the function recorded to
+//! get them again in a replay, such as clock readings. *Notes* are facts that the node itself adds, and that no
+//! function sees.
 
 use std::sync::Arc;
 
@@ -64,7 +66,7 @@ impl Run {
                 self.follow_note(workflow, note, at);
                 return;
             }
-            // A release without notes folds each as a value, and so does this one with a note that it does not know.
+            // An unknown note is folded as a value, just as releases without notes do.
             None => self.add_value(workflow, &copy.id, copy.parent.as_ref(), &copy.value),
         }
         // A fork takes over the results of calls, so it needs the notes about them too.
@@ -120,7 +122,7 @@ impl Run {
         Some(())
     }
 
-    /// The fold of a retry: a function that has failed reads the clock anew where it has made no call since.
+    /// On a retry, forgets the times that a failed function read after its last call, so that it reads the clock anew.
     pub(in crate::run) fn forget_last_times(&mut self) {
         for workflow in Vec::from_iter(self.facts.workflows.all.keys().copied()) {
             let status = self.code_of(workflow).and_then(|code| self.status_of(code));
@@ -135,7 +137,7 @@ impl Run {
 }
 
 impl Workflow {
-    /// Gives a new step the place among the questions of the one whose id it has taken.
+    /// Moves the question data of the step `old` to the step `new`, which has taken over its call id.
     pub(super) fn pass_question_on(
         &mut self,
         (old, state): (StepIndex, &CallState),
@@ -149,8 +151,8 @@ impl Workflow {
         }
     }
 
-    /// Forgets the times that the function has read behind an answer which counts no more. Those that new code has read
-    /// on its way to that question stay.
+    /// Forgets the times that the function read after an answer that no longer counts. The times that new code read on
+    /// its way to that question are kept.
     fn forget_times_behind(&mut self, answered: Seq) {
         let noted = self.subjects.usage.iter();
         let ahead = noted.filter(|(_, usage)| usage.ahead_of.is_some());
@@ -159,7 +161,8 @@ impl Workflow {
         self.forget_times(|seq| seq > answered && !on_the_way.contains(&seq));
     }
 
-    /// Forgets the times that the function itself has read with these events. A step may have sent its own anywhere.
+    /// Forgets the times that the function itself read at the events that `is_meant` selects. Times read inside a step
+    /// are kept, since the step may have sent them anywhere.
     fn forget_times(&mut self, is_meant: impl Fn(Seq) -> bool) {
         let clock_prefix = self
             .values

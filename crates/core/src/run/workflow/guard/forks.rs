@@ -1,4 +1,5 @@
-//! Holds a fork that calls an inner workflow with another input, after that has had an effect in the source.
+//! Keeps a fork from repeating an effect of its source run. If the source completed an at-most-once call inside an
+//! inner workflow, and the fork calls that workflow with another input, the fork is held until a person decides.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use crate::run::workflow::request::Request;
 use crate::workflow::IfChanged;
 
 impl Run {
-    /// Why the first of these calls must be held for one that only the source has recorded, if one must.
+    /// The reason to hold the first of these calls that resembles one which only the source recorded, if any does.
     pub(super) fn guard_fork(
         &self,
         workflow: StepIndex,

@@ -1,4 +1,6 @@
-//! The guard for approvals and questions. Code that lacks one would do what a person has refused, or has not allowed yet.
+//! Keeps changed workflow code from skipping a recorded approval or question, and so doing what a person has refused or
+//! not allowed yet. A question is *unreached* if this attempt of the function has not asked it. It *stands* until it is
+//! granted, dismissed or settled by a replacement, and is *vacant* while no new question replaces it.
 //!
 //! ```text
 //!   a new call ─┬─ asks a person ───> takes the place of an unreached question, once it has ended
@@ -28,8 +30,8 @@ fn within(questions: &Questions, scopes: &[Scope]) -> Vec<StepIndex> {
 }
 
 impl Run {
-    /// Why the first of these new or dormant calls must be held for a question, if one must. It notes in each new
-    /// question whose place it takes.
+    /// The reason to hold the first of these new or dormant calls that a standing question blocks, if any. Each new
+    /// question is updated with the question that it replaces.
     pub(super) fn guard_questions<'c>(
         &self,
         record: &Workflow,
@@ -65,7 +67,7 @@ impl Run {
                     place.and_then(|step| Some(self.recorded_call(step)?.id.clone()));
             } else if request.has_effect() {
                 let against = match dormant {
-                    // Earlier code has made it, so it lacks at most its own approval.
+                    // Earlier code already made this call, so only its own approval can be missing.
                     Some(step) => Vec::from_iter(Some(step).filter(|step| self.stands(*step))),
                     None => within(&standing, &scopes),
                 };
@@ -80,7 +82,8 @@ impl Run {
         None
     }
 
-    /// Whether this is the copy in a rehearsal, and the approval or one that was asked in its place is open.
+    /// Whether an open approval, or its open replacement, is assumed to be granted. That happens only in a rehearsal,
+    /// which tries new code on a copy of the run.
     pub(in crate::run::workflow) fn is_taken_as_granted(&self, step: StepIndex) -> bool {
         let is_open = |step| {
             let stage = self.call_state(step).map(|call| call.stage);
@@ -91,8 +94,8 @@ impl Run {
         self.live.new_code.is_some() && (is_open(step) || self.successors(step).any(is_open))
     }
 
-    /// The questions that may have been asked in place of this one under the first rules, which did not note that: those
-    /// of its kind and its caller that were added behind its end.
+    /// The questions that may have replaced this one under earlier releases, which did not record replacements: those
+    /// of the same kind and caller that were added after it ended.
     fn unnoted_successors(
         &self,
         record: &Workflow,
@@ -124,8 +127,8 @@ impl Run {
         stage == Some(Stage::Ended) || self.is_call_approved(question)
     }
 
-    /// The one of the `vacant` questions whose place a request takes: the oldest of its kind, and preferably one with its
-    /// target and label. A `dormant` one only takes its own place back.
+    /// Chooses which of the `vacant` questions a request replaces: the oldest of its kind, preferably with the same
+    /// target and label. A `dormant` question only takes its own place back.
     fn place_for(
         &self,
         request: &Request,

@@ -1,12 +1,15 @@
-//! The last rule of matching: a request takes an answer of another code version whose request differs only in its prompt.
+//! The last rule for matching a model request to a recorded call. After a deployment that edited a prompt, a request
+//! may take the answer that another code version got for the same conversation, so that it is not paid for again.
 //!
 //! ```text
 //!   one prompt fits ──> the edit is known, or a second is quiet ──> request_received with the match
 //! ```
 //!
-//! Equal messages under several prompts are a panel of judges, whether they are recorded or new. Nothing tells which
-//! answer is whose, so none is given. But a judge that has taken its own answer is out of the question, so an unedited
-//! guardrail does not stand in the way of its agent.
+//! The first match for an edit waits for a second without other matches, since the recorded request may still come.
+//!
+//! If the same messages occur with several prompts, recorded or new, they are a *panel*, like several judges of one
+//! text. Nothing tells which answer belongs to which prompt, so none is reused. A judge that has already taken its own
+//! answer does not count, so an unedited guardrail does not block the match for its agent.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -66,7 +69,7 @@ impl Serving<'_, '_> {
         claims.callers.get(&input.parent)
     }
 
-    /// Notes that the replay is getting further, so that other requests may be about to come.
+    /// Restarts the quiet period: the replay is making progress, so other requests may be about to come.
     pub(super) fn note_activity(&mut self) {
         let until = self.cx.now.after(PROXY_QUIET);
         if let Some(claims) = self.claims() {
@@ -74,7 +77,7 @@ impl Serving<'_, '_> {
         }
     }
 
-    /// Records that a fork or a retried run has asked for an inherited call. From now on, it counts as one of its own.
+    /// Records that a fork or a retried run asked for an inherited call, which counts as the run's own from now on.
     pub(super) fn adopt(&mut self, step: StepIndex, keys: &Keys) {
         let proxy = self.run.proxy(self.workflow);
         let request = proxy.and_then(|proxy| proxy.requests.get(&step));
@@ -151,7 +154,7 @@ impl Serving<'_, '_> {
         Some(Found::Call(step))
     }
 
-    /// Notes a new request. Returns whether all with its conversation have had its prompt so far.
+    /// Notes a new request. Returns whether all new requests with its conversation have had the same prompt so far.
     fn is_only_prompt(&mut self, input: &ProxyInput, new: &Divided<'_>) -> bool {
         let prompt = Some(new.keys.clocked.unwrap_or(new.keys.exact));
         let claims = self.claims();
@@ -168,8 +171,9 @@ impl Serving<'_, '_> {
         is_only
     }
 
-    /// The calls that have as many messages as a request, and the same ones up to its first instruction among them. Those
-    /// without an answer count, too, unless a later version has asked again in their place. Inherited ones do not.
+    /// The recorded calls that have as many messages as the request, and the same ones up to its first instruction
+    /// message. Calls without an answer count too, unless a later version asked again in their place. Inherited calls
+    /// do not count.
     fn similar_calls(&self, input: &ProxyInput, new: &Divided<'_>) -> Option<Vec<Similar<'_>>> {
         let run = &*self.run;
         let (proxy, links) = (run.proxy(self.workflow)?, &new.keys.links);
@@ -187,8 +191,8 @@ impl Serving<'_, '_> {
         Some(calls)
     }
 
-    /// The oldest call that a request may take, if all calls with its conversation have one prompt. Those that it may not
-    /// take show a panel as well as the others do, unless they have answered their own requests.
+    /// The oldest call that the request may take, if all calls with its conversation have the same prompt. Calls that
+    /// it may not take still count toward a panel, unless they have answered their own requests.
     fn edited_call(&self, input: &ProxyInput, new: &Divided<'_>) -> Fit {
         let run = &*self.run;
         let Some((own, mut calls)) = self.claims_of(input).zip(self.similar_calls(input, new))
@@ -206,7 +210,7 @@ impl Serving<'_, '_> {
         if occasions.is_empty() {
             return Fit::Nothing;
         }
-        // One of another occasion may have been asked in place of a free one, whose judge then has its answer already.
+        // A claimed call from another attempt may have replaced a free one, whose judge then has its answer already.
         calls.retain(|(step, request)| {
             let is_claimed = run.can_answer(*step)
                 && !own.unused.contains(step)

@@ -1,6 +1,6 @@
-//! Says how a request differs from the recorded one that it may stand for. A changed request gets a new answer, whose tool
-//! calls the guard then holds, so this is usually the reason why a function has left its record. Without such
-//! calls, only the warning `paid_again` shows it.
+//! Describes for people how a replayed model request differs from the closest recorded one. A changed request gets a
+//! new answer, and the guard then holds that answer's tool calls, so this is usually why a function diverged from its
+//! record. If there are no such calls, only the warning `paid_again` shows the difference.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,8 @@ use crate::run::values::requests::{OMITTED_LINK, common_messages, with_times};
 use crate::warning::WarningKind;
 
 impl Serving<'_, '_> {
-    /// Notes the difference for the new call `step`, if it is among the first of its caller that pass a recorded one by.
+    /// Notes how the new call `step` differs from the closest unused recorded call. Only a caller's first few are
+    /// noted.
     pub(super) fn note_difference(
         &mut self,
         input: &ProxyInput,
@@ -70,8 +71,8 @@ impl Serving<'_, '_> {
         }
     }
 
-    /// Warns of each caller that has paid for a new request and leaves recorded answers unused. `ending` is the local call
-    /// whose attempt ends; `None` if that of the function does, and so of all callers.
+    /// Warns about each caller that paid for a new request and left recorded answers unused. `ending` is the local call
+    /// whose attempt ends, or `None` for the function, which covers all callers.
     pub(in crate::run::workflow) fn warn_of_unused(&mut self, ending: &Caller) {
         let claims = self.run.live.requests.claims.get(&self.workflow);
         let Some(claims) = claims.filter(|claims| claims.difference.is_some()) else {
@@ -117,7 +118,8 @@ impl Serving<'_, '_> {
         })
     }
 
-    /// The first difference of a caller that has paid again. Forks and replays exist to ask something else.
+    /// The first difference, if the caller paid for a request again. Forks and replays are exempt, since they exist to
+    /// ask something else.
     fn paid_again(&self, caller: &Caller, own: &CallerClaims) -> Option<String> {
         let (run, first) = (&*self.run, own.passed.first()?);
         let proxy = run.proxy(self.workflow).filter(|_| !run.is_replay())?;
@@ -135,7 +137,7 @@ impl Serving<'_, '_> {
         if !proxy.by_caller.get(caller)?.iter().any(is_paid) || !own.unused.iter().any(is_wasted) {
             return None;
         }
-        // Another branch of the function may have come for a call after a new request had passed it by.
+        // Another branch of the function may have claimed a call after a new request skipped it.
         let left = own
             .passed
             .iter()
@@ -237,13 +239,13 @@ fn changed_member(old: &str, new: &str, prompts: Option<&dyn Prompts>) -> Option
     Some(format!("in `{name:.96}`: {shown}"))
 }
 
-/// A recorded text with the times of a new piece in place of these.
+/// A recorded text with its `times` replaced by those of the new piece.
 fn with_times_of(old: &str, times: &[std::sync::Arc<str>], new: &Piece) -> String {
     let new_times = Vec::from_iter(new.times.iter().map(|time| time.text.clone()));
     with_times(old, times, &new_times)
 }
 
-/// Both texts around their first difference, apart from these times of the old one.
+/// Excerpts of both texts around their first difference, ignoring the `times` of the old one.
 pub(super) fn excerpts(old: &str, times: &[std::sync::Arc<str>], new: &Piece) -> String {
     around_difference(&with_times_of(old, times, new), new.json.as_str())
 }

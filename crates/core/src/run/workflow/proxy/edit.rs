@@ -1,7 +1,8 @@
-//! Whether a new request is a recorded one with an edited prompt.
+//! Checks whether a new model request is a recorded one with only its prompt edited. The *prompt* is the request's head
+//! (system prompt, tools and settings) and its instruction messages. The other messages are the *conversation*.
 //!
-//! Messages are compared by their links, so only the recorded head and changed instructions are read. That needs nothing
-//! in the record beside the request itself.
+//! Messages are compared by their *links* (the hash of a message and all before it), so only the recorded head and the
+//! changed instructions have to be read. The record needs nothing but the request itself for this.
 
 use super::difference::excerpts;
 use super::matching::{Keys, agree, data_hash, text_hash};
@@ -21,7 +22,7 @@ pub(super) struct Divided<'r> {
     times: Times,
 }
 
-/// The times of a request, by where they stand.
+/// The dates and times in a request, split into those of the prompt and those of the conversation.
 #[derive(Default)]
 struct Times {
     of_prompt: Vec<Stamp>,
@@ -32,14 +33,14 @@ struct Times {
 pub(super) struct Edit {
     /// A hash of the old and the new prompt. It is equal for all requests with these two prompts.
     pub(super) hash: u128,
-    /// The tools that are gone, or through which an answer has another schema now.
+    /// The tools that were removed, or that now give a structured answer another schema.
     pub(super) lost_tools: Vec<String>,
     /// The recorded pieces that may differ, each with its position. The head has 0.
     old: Vec<(usize, Piece)>,
 }
 
 impl Times {
-    /// `pieces` has how many times each piece has, and whether it belongs to the prompt.
+    /// Splits `all` times. `pieces` gives each piece's number of times, and whether the piece belongs to the prompt.
     fn of(all: Vec<Stamp>, pieces: impl Iterator<Item = (usize, bool)>) -> Self {
         let (mut times, mut all) = (Self::default(), all.into_iter());
         for (count, is_prompt) in pieces {
@@ -56,7 +57,7 @@ fn pieces(digest: &RequestDigest) -> impl Iterator<Item = &Piece> {
     std::iter::once(&digest.head).chain(&digest.messages)
 }
 
-/// The tools that are gone, or through which an answer has another schema now.
+/// The tools that were removed, or that now give a structured answer another schema.
 pub(super) fn lost_tools(old: &Head, new: &Head) -> Vec<String> {
     let tools = old.tools.iter();
     let lost = tools.filter(|(name, schema)| match (schema, new.tools.get(*name)) {
@@ -84,7 +85,7 @@ impl<'r> Divided<'r> {
         })
     }
 
-    /// The hash of all but its prompt.
+    /// The hash of the request without its prompt.
     pub(super) fn conversation(&self) -> u128 {
         let marked = pieces(self.digest).zip(&self.is_prompt);
         let messages = marked.filter_map(|(piece, is_prompt)| (!is_prompt).then_some(piece.masked));
@@ -142,7 +143,8 @@ impl<'r> Divided<'r> {
         })
     }
 
-    /// The positions of the messages that are not as in these links; `None` if one of them is no instruction.
+    /// The positions of the messages that differ from the recorded `links`; `None` if one of them is not an
+    /// instruction.
     fn changed_instructions(&self, links: &[u128]) -> Option<Vec<usize>> {
         let before = std::iter::once(text_hash(Some(&self.digest.route)));
         let steps = before.chain(links.iter().copied()).zip(links);
@@ -157,7 +159,7 @@ impl<'r> Divided<'r> {
 }
 
 impl Edit {
-    /// Its first difference in words.
+    /// Describes the edit's first difference for people.
     pub(super) fn describe(&self, digest: &RequestDigest) -> String {
         let with_new = self.old.iter();
         let mut with_new =

@@ -1,4 +1,6 @@
-//! A replay follows a fallback: it gets a provider's error again if its caller went on after that error.
+//! Makes a replay take the same fallback path as the original attempt. If a caller went on after a provider's error,
+//! for example by asking another model, the error is recorded as *followed*. A replay then gets that error again
+//! instead of sending the request anew. A *stand-in* is a later call that asked the same thing as the failed one.
 //!
 //! ```text
 //!   the caller gets the answer to another request ─┬─> a note with the error ──> a replay gets it, once for each try
@@ -24,7 +26,8 @@ use crate::run::{Phase, Run, StepStatus};
 use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
-    /// The entries of the models that the run's functions have replaced by a fallback since the last call.
+    /// Takes the names of the configured models that the run's functions have fallen back from since this was last
+    /// called.
     #[doc(hidden)]
     pub fn take_replaced_models(&mut self) -> BTreeSet<Arc<str>> {
         std::mem::take(&mut self.live.requests.replaced_models)
@@ -34,8 +37,8 @@ impl Run {
         self.proxy_around(step)?.requests.get(&step)
     }
 
-    /// Whether a call asked what a failed one had asked before it: with the same messages, or of another model with the same
-    /// first words. Messages of different wires can only be compared by their text.
+    /// Whether `step` asked the same as the earlier call `failed`: it has the same messages, or it went to another
+    /// model with the same first text. Messages in different wire formats can only be compared by their text.
     fn stands_in_for(&self, step: StepIndex, failed: StepIndex) -> bool {
         let messages =
             |step| self.request_link(step, self.request_of(step)?.messages().checked_sub(1)?);
@@ -51,7 +54,7 @@ impl Run {
                     && first_words(step).is_some_and(|own| Some(own) == first_words(failed)))
     }
 
-    /// The call that runs or has answered in place of a failed one, if it came soon after on the same occasion.
+    /// The running or completed stand-in of a failed call, if it came soon after in the same attempt and proxy session.
     fn stand_in_of(&self, failed: StepIndex) -> Option<StepIndex> {
         let caller = &self.recorded_call(failed)?.parent;
         let calls = self.proxy_around(failed)?.by_caller.get(caller)?;
@@ -86,7 +89,7 @@ impl Run {
     }
 }
 
-/// The longest text in a message, apart from the words that say what its parts are.
+/// The longest string in a message, ignoring the members `role` and `type`.
 fn longest_text(value: &Value) -> Option<&str> {
     let by_length = |text: &&str| text.len();
     match value {
@@ -100,7 +103,7 @@ fn longest_text(value: &Value) -> Option<&str> {
     }
 }
 
-/// A response for a failure that has none to keep, in a form that the clients of all wires read.
+/// Makes up an error response for a failure that has none to store, in a form that all providers' clients can read.
 fn response_for(error: &ToolError) -> StoredAnswer {
     let status = match error.kind {
         ErrorKind::RateLimited => 429,
@@ -116,7 +119,7 @@ fn response_for(error: &ToolError) -> StoredAnswer {
 }
 
 impl Serving<'_, '_> {
-    /// Keeps what the events of a new attempt do not have.
+    /// Keeps in memory the details of a newly sent request that no event has.
     pub(super) fn note_sent(
         &mut self,
         step: StepIndex,
@@ -143,7 +146,7 @@ impl Serving<'_, '_> {
         })
     }
 
-    /// Records errors. With `is_fallback`, the caller asks another model after all of them.
+    /// Records these errors as followed. `is_fallback` means that the caller asks another model after all of them.
     fn note_followed(&mut self, errors: Vec<FollowedError>, is_fallback: bool) {
         if self.run.phase != Phase::Running || self.run.part_of(self.code).is_stopped {
             return;
@@ -159,7 +162,7 @@ impl Serving<'_, '_> {
         }
     }
 
-    /// Notes the errors that the answer of this call follows.
+    /// Marks the caller's earlier errors as followed, now that this call has its answer.
     pub(super) fn follow_errors_by_answer(&mut self, step: StepIndex) -> Option<()> {
         let run = &*self.run;
         let caller = &run.recorded_call(step)?.parent;
@@ -188,7 +191,8 @@ impl Serving<'_, '_> {
         Some(())
     }
 
-    /// Notes the errors after which the local calls around this answered call were made. Such a step is a fallback too.
+    /// Marks as followed the errors that preceded the local calls around this answered call. Such a step is a fallback
+    /// too.
     pub(super) fn follow_errors_around(&mut self, step: StepIndex) {
         let (run, mut followed) = (&*self.run, Vec::new());
         for local in run.callers(step) {
@@ -207,8 +211,8 @@ impl Serving<'_, '_> {
         self.note_followed(followed, true);
     }
 
-    /// Notes the errors that a new call follows, which is at most once or asks a model of the node: the errors of its
-    /// function, and of the local calls around it.
+    /// Marks errors as followed when a new call is at most once or asks one of the node's models. This covers the
+    /// errors of the function and of the local calls around the new call.
     pub(in crate::run::workflow) fn follow_errors_by_call(&mut self, step: StepIndex) {
         let run = &*self.run;
         let callers = run.callers(step).map(|it| run.as_caller(it)).chain([None]);
@@ -222,7 +226,8 @@ impl Serving<'_, '_> {
         self.note_followed(errors.collect(), run.asks_own_model(step));
     }
 
-    /// Finds the error that a request without an answer got on an earlier occasion; `None` if the request has to wait.
+    /// Finds the error that this request got in an earlier attempt, when no recorded answer fits; `None` if it has to
+    /// wait.
     pub(super) fn find_error(
         &mut self,
         input: &ProxyInput,
@@ -247,8 +252,8 @@ impl Serving<'_, '_> {
         self.error_among(input, fitting.collect())
     }
 
-    /// Finds the error that another code version got for this request with another prompt. The answer of its fallback is
-    /// kept across the edit, and the replay must get to that. `None` if the request has to wait.
+    /// Finds the error that another code version got for this request with another prompt. The fallback's answer is
+    /// kept across the edit, so the replay must reach it. `None` if the request has to wait.
     pub(super) fn find_edited_error(
         &mut self,
         input: &ProxyInput,
@@ -296,7 +301,7 @@ impl Serving<'_, '_> {
         Some(self.next_error(input, &failed))
     }
 
-    /// The first of these followed errors that this occasion has not used up.
+    /// The first of these followed errors whose recorded tries this attempt has not used up.
     fn next_error(&self, input: &ProxyInput, steps: &[StepIndex]) -> Found {
         let error = |step: StepIndex| self.followed_error(&input.parent, step);
         let has_tries_left = |step: &&StepIndex| {

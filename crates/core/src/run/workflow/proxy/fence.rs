@@ -1,5 +1,6 @@
-//! The fence. A framework may hand a refusal to its model, record it as the error of a step, or return something else
-//! in place of the answer. So the run takes nothing from an attempt that could follow from one.
+//! The *fence* closes the model proxy for the rest of a function's attempt once a request is refused, for example by a
+//! budget. A framework may hand the refusal to its model, record it as the error of a step, or return something else in
+//! place of the answer. So the run accepts nothing from that attempt that could be a result of the refusal.
 //!
 //! ```text
 //!   proxy_closed ──> the local calls around the request end without a result
@@ -15,7 +16,7 @@ use crate::run::state::workflows::Stage;
 use crate::run::{Outcome, StepStatus};
 
 impl Serving<'_, '_> {
-    /// Refuses a request, and with it all that its attempt still asks for.
+    /// Refuses a request, and all later requests of its attempt.
     pub(super) fn fence(&mut self, input: &ProxyInput) -> ProxyAnswer {
         let proxy = self.run.proxy(self.workflow);
         let mut owners = self.run.budget_owners(self.code);
@@ -30,7 +31,7 @@ impl Serving<'_, '_> {
         }
     }
 
-    /// Closes the proxy, and ends the attempts of these local calls, in which a call was refused.
+    /// Closes the proxy, and ends the attempts of `callers`, the local calls around the refused request.
     pub(super) fn close(&mut self, callers: &[StepIndex]) {
         if !self.is_closed() {
             self.apply(self.run.about(self.code, Event::ProxyClosed));
@@ -78,7 +79,7 @@ impl Serving<'_, '_> {
             return self.apply(self.run.about(self.code, Event::CodeDiverged(divergence)));
         }
         let resumes = proxy.held == 0;
-        // Those that are cut off would wake the function, only to be cut off again.
+        // Ignore the interrupted local calls, which would wake the function only to be interrupted again.
         let idle = record.calls.iter().filter(|(step, call)| {
             !resumes
                 && matches!(call.stage, Stage::Open | Stage::Blocked | Stage::Ready)

@@ -1,7 +1,8 @@
-//! Ids of tool calls that a framework has invented, because the provider gave none or gave one twice.
+//! Lets a replayed model request match its recorded call although a framework invented the ids of its tool calls.
+//! Frameworks do that when the provider gave no id, or gave one twice.
 //!
-//! They are other ones in each replay. So a request whose messages differ from an unused call's only in such ids is read
-//! with the recorded ones, before any rule of matching sees it. What is stored and what is forwarded keep their forms.
+//! Invented ids differ in each replay. So if a request's messages differ from an unused call's only in such ids, the
+//! recorded ids are substituted before matching. The formats of what is stored and what is forwarded do not change.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -54,7 +55,7 @@ impl Serving<'_, '_> {
 }
 
 impl Run {
-    /// The messages of a request with the ids of this call, if nothing but invented ids tells the two apart.
+    /// The request's messages with the ids of the recorded call `step`, if the two differ only in invented ids.
     fn as_recorded_in(
         &self,
         step: StepIndex,
@@ -83,7 +84,7 @@ impl Run {
         if links_of(route, &messages).last() != links.last() {
             return None;
         }
-        // The provider's own ids tell two conversations apart that are otherwise equal.
+        // Ids that the provider gave are not invented: they distinguish conversations that are otherwise equal.
         let answers = self.answers_before(step, keys);
         let mut given = answers
             .iter()
@@ -93,7 +94,7 @@ impl Run {
             .then_some(messages)
     }
 
-    /// The answers to the requests with which this one begins, in the workflow of another call.
+    /// The recorded answers to the requests that are prefixes of this one, in the same workflow as the call `beside`.
     fn answers_before(&self, beside: StepIndex, keys: &Keys) -> Vec<StoredAnswer> {
         let requests = self
             .proxy_around(beside)

@@ -1,10 +1,13 @@
-//! Finds the recorded call for a request. It takes an unused one of the same caller:
+//! Matches a replayed model request to a recorded call, so that its answer is not paid for again. The request takes an
+//! unused call of the same caller (the function, or a local call in it):
 //!
-//! 1. the oldest that is equal;
+//! 1. the oldest equal one;
 //! 2. else the oldest that differs only in times, each of which was "now" in its own run of the function;
-//! 3. unless that is older, the oldest whose answer such a request has taken before, by its [conversation](super::conversation).
+//! 3. unless the call found so far is older, the oldest whose answer such a request took before, by its
+//!    [conversation](super::conversation).
 //!
-//! A request that the client sends again gets the call of its first try instead.
+//! A request that the client retries gets the call of its first try instead. A caller's *claims* track which calls it
+//! has used on this *occasion*, which is one proxy session and one attempt of the caller.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +27,7 @@ pub(super) struct Keys {
     pub(super) exact: u128,
     pub(super) masked: u128,
     pub(super) clocked: Option<u128>,
-    /// One for each message.
+    /// For each message, the hash of that message and all before it.
     pub(super) links: Vec<u128>,
     pub(super) times: Vec<Stamp>,
     /// The hash of the client's id for it.
@@ -38,7 +41,8 @@ pub(super) enum Found {
     Error(StepIndex),
     /// A call fits, but another actor may have given it to an earlier request of this run of the function.
     PerhapsUsed,
-    /// It is the request of this call, or may stand for it, but the answer has gone to one with another prompt.
+    /// The request is, or may stand for, that of this call, but the answer already went to a request with another
+    /// prompt.
     GivenAway(StepIndex),
     Nothing,
 }
@@ -53,7 +57,7 @@ pub(super) fn data_hash(start: u128, times: &[Stamp]) -> u128 {
     times.iter().map(data).fold(start, joined)
 }
 
-/// Whether each time is the same in both, or by the clock rule was "now" in both.
+/// Whether the times match pairwise: they are equal or, unless `is_exact`, both were "now".
 pub(super) fn agree(recorded: &[Stamp], new: &[Stamp], is_exact: bool) -> bool {
     let agree = |(a, b): (&Stamp, &Stamp)| a.text == b.text || !is_exact && a.is_now && b.is_now;
     recorded.len() == new.len() && recorded.iter().zip(new).all(agree)
@@ -114,7 +118,7 @@ fn is_now(time: &WrittenTime, session: &ProxySession, now: Timestamp) -> bool {
     overlaps(time.from_ms) || !time.has_zone && overlaps(time.from_ms.saturating_sub(zone))
 }
 
-/// The hashes under which an unused call is found. One without a clock can only be equal.
+/// The hashes under which an unused call is indexed. A call without a "now" time can only match exactly.
 fn hashes(terms: &RequestTerms) -> impl Iterator<Item = u128> {
     let loose = terms.clocked.map(|clocked| [clocked, terms.masked]);
     std::iter::once(terms.exact).chain(loose.into_iter().flatten())
@@ -130,7 +134,7 @@ pub(super) fn under(
 }
 
 impl CallerClaims {
-    /// As far as the events tell: calls that were started on this occasion are used, and all others are not.
+    /// Rebuilds the claims from the events: calls that were started on this occasion are used, and all others are not.
     fn from_events(run: &Run, workflow: StepIndex, input: &ProxyInput) -> Self {
         let mut claims = Self {
             occasion: run.occasion(workflow, input.parent.as_deref()),
@@ -183,7 +187,7 @@ impl CallerClaims {
     /// The call of the first try of a request that is sent again.
     fn first_try(&self, proxy: &Proxy, input: &ProxyInput, keys: &Keys) -> Option<StepIndex> {
         let by_id = keys.id.and_then(|id| self.by_id.get(&id));
-        // Of several equal requests, the one that has failed is the one that comes again.
+        // Among equal requests, a retry belongs to the one that failed.
         let has_failed_here = |step: StepIndex| {
             let request = proxy.requests.get(&step);
             request.is_some_and(|request| request.asked == self.occasion)
@@ -217,7 +221,8 @@ impl CallerClaims {
         })
     }
 
-    /// What is left for a request that no unused call fits.
+    /// The result for a request that no unused call fits: `GivenAway` if its answer went to another prompt, or
+    /// `Nothing`.
     fn missed(&self, run: &Run, keys: &Keys, is_exact: bool) -> Found {
         let mut calls = under(&self.given_away, keys.masked).take(PROXY_CANDIDATES);
         let own = calls.find(|step| agree(&run.request_times(*step), &keys.times, is_exact));

@@ -1,5 +1,6 @@
-//! The step for a request that no call can answer: an equal one without an answer, or a new one that stores what no
-//! earlier call has.
+//! Finds or adds the step for a model request that no recorded call can answer. An equal call without an answer is
+//! reused. Otherwise a new call is added, which stores only the messages and the *head* (all but the messages) that no
+//! earlier call has. Shared messages are found by their *links*, the hash of a message and all before it.
 
 use std::sync::Arc;
 
@@ -20,7 +21,7 @@ use crate::run::workflow::replaced::Position;
 
 /// The form of all proxied calls.
 const FORM: &str = r#"{"steps":[{"id":"model","tool":"llm","on_error":"continue"}]}"#;
-/// The word for them in their addresses.
+/// The name of proxied calls in their addresses.
 const WORD: &str = "model";
 
 /// The hash under which the head of a request is shared. Routes have different forms, and share nothing.
@@ -31,18 +32,18 @@ pub(super) fn head_hash(digest: &RequestDigest) -> u128 {
     )
 }
 
-/// The call that has most of these messages, and how many.
+/// The recorded call that shares the longest prefix of these messages, and the length of that prefix.
 pub(super) fn base_of(proxy: &Proxy, links: &[u128]) -> Option<(StepIndex, u32)> {
     let mut numbered = links.iter().enumerate().rev();
     let (last, step) = numbered.find_map(|(at, link)| Some((at, proxy.links.get(link)?)))?;
     Some((*step, u32::try_from(last + 1).ok()?))
 }
 
-/// The links of the messages behind the `shared` ones.
+/// The links to record for the messages after the `shared` ones.
 ///
-/// Each turn of a chat is a new run whose first request brings the whole conversation, so most links of such a request are
-/// omitted. The first tells conversations apart, later requests continue from the last ones, and an edited instruction is
-/// found by those from the message before it on.
+/// Each turn of a chat is a new run whose first request brings the whole conversation, so most links of such a request
+/// are omitted. Three kinds are kept: the first, which tells conversations apart; the last ones, from which later
+/// requests continue; and all from the message before the first instruction on, to detect an edit.
 fn recorded_links(digest: &RequestDigest, keys: &Keys, shared: usize) -> Vec<u128> {
     let mut links = Vec::from_iter(keys.links.iter().skip(shared).copied());
     if let Some(prompts) = digest.prompts.filter(|_| shared == 0) {
@@ -143,7 +144,7 @@ impl Serving<'_, '_> {
         (stored, terms)
     }
 
-    /// Adds a call to the record. One that passes a limit of the run fails the workflow.
+    /// Adds a call to the record. A call that exceeds a limit of the run fails the workflow.
     fn add(&mut self, request: &ProxyInput, input: Json) -> Result<StepIndex, ProxyAnswer> {
         let callers = self.callers(request);
         if callers.len() >= WORKFLOW_LEVELS {
@@ -178,7 +179,8 @@ impl Serving<'_, '_> {
             input,
             undo: None,
             replaces: None,
-            // The model may read any error so far. If a retry repeated that call, all later answers would be paid again.
+            // The model may have read any error so far. If a retry repeated such a failed call, all later answers would
+            // be paid again.
             after: self.run.seq,
         };
         self.note_position(&call);

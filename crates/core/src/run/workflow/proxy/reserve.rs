@@ -1,4 +1,5 @@
-//! What a proxied call reserves, how long its answer may be, and what follows if its budgets have no room for it.
+//! Applies budgets to a proxied model call: how much it reserves, how long its answer may be, and what happens if it
+//! does not fit.
 
 use super::Serving;
 use super::request::continued;
@@ -25,7 +26,7 @@ pub(super) struct Allowance {
     is_shortened: bool,
 }
 
-/// Why it does not.
+/// Why a request does not fit into its budgets.
 pub(super) enum Lack {
     Room(Shortfall),
     /// This budget limits money, and the model has no price.
@@ -187,7 +188,7 @@ impl Serving<'_, '_> {
     }
 }
 
-/// The most tokens from `least` on that fit, of which `too_many` do not.
+/// Finds by binary search the largest number of tokens that `check` accepts, from `least` to below `too_many`.
 fn longest(
     least: u64,
     mut too_many: u64,

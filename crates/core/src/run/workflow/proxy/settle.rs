@@ -1,4 +1,5 @@
-//! The end of an attempt of a proxied call: its cost, and whether its response is kept.
+//! Decides the end of an attempt of a proxied model call: records its cost, and whether its response is kept for
+//! replays. A *fenced* function has its proxy closed for the rest of its attempt.
 //!
 //! | response | the step | an equal request later |
 //! |---|---|---|
@@ -19,7 +20,8 @@ use crate::run::{Command, Outcome, Phase, Run, StepStatus};
 use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
-    /// Settles a proxied call. Returns the outcome that is left to decide as for any other call.
+    /// Records the cost of a proxied call, and its failure if it failed. Returns any outcome that remains to be decided
+    /// as for other calls.
     pub(in crate::run) fn settle_proxied(
         &self,
         cx: &mut Context<'_>,
@@ -142,8 +144,8 @@ impl Run {
         }
     }
 
-    /// What follows from the end of a call. An answer follows the errors before it. If a budget has failed the call, the
-    /// function is fenced, and its next attempt meets that budget before a request.
+    /// Follows up on the end of a call. An answer marks the caller's earlier errors as followed. If a budget failed the
+    /// call, the function is fenced, and its next attempt meets that budget before a request.
     pub(in crate::run) fn after_proxied(&mut self, cx: &mut Context<'_>, step: StepIndex) {
         let state = self
             .step(step)
@@ -172,11 +174,11 @@ impl Run {
     }
 }
 
-/// Why a call has no answer, with the response if that is given again.
+/// Why a call has no answer, with the provider's response if equal requests should get it again.
 type Failure = (ToolError, Option<ErrorDetail>);
 
-/// What is kept of a provider's error. One that says that the account has no money is not about the request, whatever its
-/// status.
+/// The provider's error response, if it is about the request and so is kept. An error about an account without money
+/// never is, whatever its status.
 fn refusal(answer: &StoredAnswer, failure: &ModelFailure) -> Option<ErrorDetail> {
     let is_kept = answer.status >= 400
         && StoredAnswer::is_recorded(answer.status)

@@ -1,4 +1,5 @@
-//! Notices that a request with an edited prompt may have taken the answer of another one.
+//! Detects that matching across a prompt edit may have given a recorded answer to the wrong request, and holds the
+//! function for a person. There are two signs of that:
 //!
 //! ```text
 //!   the recorded request comes after all ─────────────────────────┬─> proxy_closed ──> code_diverged
@@ -20,7 +21,7 @@ use crate::run::state::proxy::Taken;
 use crate::run::state::workflows::Stage;
 
 impl Serving<'_, '_> {
-    /// Notes the conversation of a request that has got the answer of this call, if that had another prompt.
+    /// If the request got this call's answer although its prompt differs, remembers that under its conversation.
     pub(super) fn note_taken(
         &mut self,
         input: &ProxyInput,
@@ -45,8 +46,8 @@ impl Serving<'_, '_> {
         }
     }
 
-    /// Finds the call that a new request has as good a claim to as the one that has taken its answer; `None` if the
-    /// request has to wait.
+    /// Finds a call whose answer went to an edited request, although this new request fits it just as well; `None` if
+    /// the request has to wait.
     pub(super) fn find_taken(
         &mut self,
         input: &ProxyInput,
@@ -65,7 +66,7 @@ impl Serving<'_, '_> {
         let Some(waits) = self.ended_waits_behind(taken.call) else {
             return Some(Found::Nothing);
         };
-        // An earlier SDK does not tell which ones it has passed.
+        // Older SDKs do not report which waits they have passed.
         let passed = self.run.live.functions.passed.get(&self.workflow);
         if waits
             .iter()
@@ -73,7 +74,7 @@ impl Serving<'_, '_> {
         {
             return Some(Found::Nothing);
         }
-        // A request that the SDK does not see can overtake its news.
+        // A request that bypasses the SDK can arrive before the SDK's report of passed waits.
         let until = taken
             .doubted_until
             .unwrap_or(self.cx.now.after(PROXY_QUIET));
@@ -87,8 +88,8 @@ impl Serving<'_, '_> {
         None
     }
 
-    /// The waits, approved calls and workflows behind a call that have ended; `None` if there is not even an open one.
-    /// The earlier attempt may then have died at any point, and a new request is the next in turn.
+    /// The waits, approved calls and workflows after `call` that have ended. `None` if there are none at all, not even
+    /// open ones: the earlier attempt may then have died at any point, and a new request is simply the next one.
     fn ended_waits_behind(&self, call: StepIndex) -> Option<Vec<StepIndex>> {
         let record = self.run.record(self.workflow).into_iter();
         let later = record.flat_map(|record| record.calls.range(call..));
@@ -103,7 +104,7 @@ impl Serving<'_, '_> {
         Some(ended.map(|(step, _)| *step).collect())
     }
 
-    /// Holds the function, whose request may be that of a call which has answered another prompt.
+    /// Holds the function, because its request may be the real owner of an answer that went to another prompt.
     pub(super) fn hold_for_match(&mut self, input: &ProxyInput, step: StepIndex) -> ProxyAnswer {
         let reason = format!(
             "the function makes a request that may be the recorded request {}, but that answer has gone to an earlier request with the same \

@@ -1,4 +1,4 @@
-//! Finds the tool calls of models that a function leaves without a result when it returns.
+//! Warns when a workflow's function returns and leaves a model's tool call without a result.
 //!
 //! Many calls rightly get none: they are the structured answer, a hand-off, or the tool at which an agent stops. So a call
 //! counts only where it does harm:
@@ -27,7 +27,7 @@ const RESULTS: [&str; 6] = [
 ];
 
 impl Serving<'_, '_> {
-    /// Warns of the calls in answers that no request has continued.
+    /// Warns about the tool calls in model answers that no later request continued.
     pub(in crate::run::workflow) fn warn_of_unanswered(&mut self, end: &End) {
         let (run, mut state, mut warnings) = (&*self.run, None, Vec::new());
         for (step, calls) in &run.live.requests.tool_calls {

@@ -1,4 +1,5 @@
-//! Finds the tools that a framework runs without a step. They run again in each attempt, and no guard knows of them.
+//! Detects tools that an agent framework runs outside of any step, by the tool results in its model requests. Such
+//! tools run again in each attempt, and the guard against repeated effects does not know of them.
 //!
 //! Only results behind an answer of this workflow count, so a stored chat is left alone. A result is accounted for by:
 //!
@@ -24,7 +25,7 @@ use crate::run::state::proxy::{Proxy, plain_name};
 use crate::run::values::requests::OMITTED_LINK;
 use crate::warning::WarningKind;
 
-/// How the plain names begin of the tools with which frameworks hand over, or take a final answer.
+/// The normalized name prefixes of the tools that frameworks use for a hand-off or a final answer.
 pub(super) const OF_FRAMEWORKS: [&str; 5] = [
     "transferto",
     "transferbackto",
@@ -128,7 +129,8 @@ impl Serving<'_, '_> {
         results.into_iter().map(|(name, _)| name).collect()
     }
 
-    /// Whether a conversation that begins with this call may be that of a tool with these arguments: it quotes one.
+    /// Whether the conversation that begins with this call may be a tool's sub-agent: it quotes one of the tool's
+    /// arguments.
     fn may_be_asked(&self, step: StepIndex, arguments: &Json) -> bool {
         let mut asked = BTreeSet::new();
         scalars(&arguments.to_value(), &mut asked);

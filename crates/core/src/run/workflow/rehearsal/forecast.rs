@@ -1,4 +1,6 @@
-//! Reads the verdict from the copy of a run in which a function gets no further. The first that applies counts:
+//! Computes the verdict of a rehearsal, which runs new code against a copy of an open run to predict what a deployment
+//! would do. It reads the copy once the function gets no further. A recorded call is *left* if the function could have
+//! used it and did not. The first row that applies counts:
 //!
 //! | in the copy | verdict |
 //! |---|---|
@@ -30,14 +32,14 @@ struct Stop<'r> {
     record: &'r Workflow,
     /// The calls that its SDK lists as unreached.
     unreached: BTreeSet<StepIndex>,
-    /// The recorded calls and answers that it has not used, and could have.
+    /// The recorded calls and answers that the function could have used, but did not.
     left: Vec<StepIndex>,
     /// The calls that it has added.
     new: Vec<StepIndex>,
 }
 
 impl Run {
-    /// The verdict on a function that is held, or will be when its fenced attempt ends.
+    /// The verdict on a function that is held, or will be held when the attempt whose proxy was closed ends.
     pub(super) fn forecast_of_hold(&self, code: StepIndex) -> Option<Forecast> {
         let claims = self.live.requests.claims.get(&self.parent_of(code)?);
         let divergence = self
@@ -52,7 +54,7 @@ impl Run {
         })
     }
 
-    /// The steps from the position `recorded_steps` on are new.
+    /// The verdict on a function that gets no further. The steps from the position `recorded_steps` on are new.
     pub(super) fn forecast(
         &self,
         code: StepIndex,
@@ -120,7 +122,7 @@ impl Stop<'_> {
             run.status_of(step) == Some(StepStatus::Completed)
                 && own.is_none_or(|own| own.unused.contains(&step))
         };
-        // A local call that has ended is answered as a whole.
+        // A local call that has ended returns its recorded result, so the calls inside it are never made.
         !callers.any(|caller| self.stage(caller) == Some(Stage::Ended))
             && match run.is_proxied(step) {
                 true => is_unused(),
@@ -128,7 +130,7 @@ impl Stop<'_> {
             }
     }
 
-    /// The step and those inside of it that have called a model.
+    /// The costs of the model calls in this step, including nested ones.
     fn model_calls(&self, call: StepIndex) -> impl Iterator<Item = Option<Usd>> {
         let run = self.run;
         let last = if run.is_dynamic(call) {
@@ -214,7 +216,7 @@ impl Stop<'_> {
             });
         let mut forecast = Forecast::new(verdict, reason);
         if verdict == Verdict::PaysAgain {
-            // What follows from a new answer differs as well.
+            // The calls that follow from a new answer will differ as well.
             let is_guarded = |step: &&StepIndex| {
                 let call = self.record.calls.get(*step);
                 call.is_some_and(|call| run.is_guarded(**step, call)) && **step != old
@@ -229,7 +231,7 @@ impl Stop<'_> {
             forecast.cost_usd =
                 costs.try_fold(Usd(0), |sum, cost| Some(Usd(sum.0.saturating_add(cost?.0))));
         }
-        // A request is stored in pieces.
+        // A proxied request is stored in pieces, so it is not shown.
         if !run.is_proxied(step) {
             forecast.call = run.shown_calls([step].iter()).pop();
             forecast.recorded = run.shown_calls([old].iter());
@@ -252,7 +254,7 @@ impl Stop<'_> {
                 && run.is_taken_as_granted(**old)
                 && scope.is_none_or(|scope| run.callers(step).any(|caller| caller == scope))
         };
-        // The open one comes behind those whose place it has taken.
+        // Search from the end: the open approval comes after those that it replaced.
         let approval = self.left.iter().rfind(is_passed)?;
         let reason = format!(
             "the run is held only if the approval of {} is not granted, since the function makes a new call of {} without having reached it; once it is granted, the run continues and makes that call",
@@ -266,7 +268,8 @@ impl Stop<'_> {
         })
     }
 
-    /// The verdict on a function that waits, and cannot end without a call that it cannot make any more.
+    /// The verdict on a waiting function that must still reach a recorded at-most-once call whose step the new code
+    /// lacks.
     fn removal(&self) -> Option<Forecast> {
         let run = self.run;
         let is_removed = |step: &&StepIndex| {
@@ -280,7 +283,7 @@ impl Stop<'_> {
                     && self.defines(call) == Some(false)
             })
         };
-        // Behind a new call, the function may still define the step by itself.
+        // After a new call, the function may still define the step itself.
         let left = self
             .left
             .iter()
@@ -330,7 +333,8 @@ impl Stop<'_> {
             || is_done && (!self.new.is_empty() || may_be_paid_again())
     }
 
-    /// Why it is not known that the function continues. If it `passes_approval`, open approvals have a verdict already.
+    /// The verdict `CannotTell` with its reason, if it is uncertain that the function continues. With
+    /// `passes_approval`, open approvals have a verdict already.
     fn doubt(&self, code: StepIndex, passes_approval: bool) -> Option<Forecast> {
         let (run, state) = (self.run, self.run.step(code)?);
         let unable = |reason: String| Some(Forecast::new(Verdict::CannotTell, reason));

@@ -1,4 +1,5 @@
-//! Which functions of an open run a deployment would run, and why a run cannot be rehearsed.
+//! Prepares a rehearsal, which tries new code on a copy of an open run: lists the run's functions that a deployment
+//! would execute and the code that they need, or says why the run cannot be rehearsed.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +12,8 @@ use crate::run::{Phase, Run};
 use crate::warning::WarningKind;
 
 impl Run {
-    /// The functions that will run again, or for the first time with an input that is known. Only for a copy of the run
-    /// that takes no turns.
+    /// The functions that will run again, or for the first time with a known input. Use it only on a reader's copy of
+    /// the run.
     ///
     /// # Errors
     /// The references whose payloads it needs first: see [`Run::lend`].
@@ -23,7 +24,7 @@ impl Run {
         self.unless_missing(functions)
     }
 
-    /// Why no replay can tell what its functions would do. It names no value.
+    /// Why this run cannot be rehearsed, if it does work outside of steps. The text contains none of the run's values.
     pub fn unrecorded_work(&self) -> Option<&'static str> {
         if self.unrecorded_tools().next().is_some() {
             Some("the run uses a tool or a model without a step, and a replay would call that")

@@ -1,4 +1,5 @@
-//! What the live actor of a replay knows while it rehearses a function. None of it is stored.
+//! The in-memory state of a rehearsal, which runs a function with new code against a copy of an open run (the *source*)
+//! to predict what a deployment would do. None of it is stored.
 
 use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
@@ -10,7 +11,7 @@ use crate::workflow::EntryInput;
 /// One run of the function from the top.
 #[derive(Clone, Debug)]
 pub(in crate::run) struct Rehearsal {
-    /// The attempt in the replay, and the number of its entry that has brought the declaration.
+    /// The replay's attempt, and the number of the entry that brought the new code's declaration.
     pub(super) began_with: (Attempt, u64),
     /// The source, with all that the function has done to it since.
     pub(super) copy: Run,
@@ -18,14 +19,14 @@ pub(in crate::run) struct Rehearsal {
     pub(super) recorded_steps: usize,
     /// The function in the copy, once it runs there.
     pub(super) code: Option<StepIndex>,
-    /// The latest entry with calls or an end, if the guard has objected to it.
+    /// The latest entry with calls or an end, if the guard objected to it.
     pub(super) doubted: Option<EntryInput>,
     /// The tickets of the requests whose calls are running in the copy, and so never end.
     pub(super) joined: Vec<u64>,
     /// The references whose payloads the copy has asked for.
     pub(super) missing: Vec<Json>,
-    /// When a request has last come or got its answer.
+    /// When a model request last arrived or was answered.
     pub(super) requested_at: Timestamp,
-    /// Set when it is over.
+    /// The verdict, once the rehearsal is over.
     pub(super) forecast: Option<Forecast>,
 }

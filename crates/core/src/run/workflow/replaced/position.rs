@@ -1,4 +1,6 @@
-//! Where a replay stands: which recorded results it has used, and which questions it has reached.
+//! Computes a replay's *position*: which recorded results it has used, and which questions to people it has reached.
+//! From that it finds the results that a question was about and that the replay has replaced with different ones. A
+//! question is *about* every result that existed when it was asked, unless a note in the record says otherwise.
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -14,14 +16,14 @@ use crate::run::state::subjects::Asked;
 use crate::run::state::workflows::{Stage, Workflow};
 use crate::run::{Run, StepStatus};
 
-/// An attempt of a function at one moment.
+/// The progress of a function's attempt through its record, at one moment.
 pub(in crate::run::workflow) struct Position<'r> {
     pub(super) run: &'r Run,
     pub(super) record: &'r Workflow,
     workflow: StepIndex,
     unreached: BTreeSet<StepIndex>,
     unused: OnceCell<BTreeSet<StepIndex>>,
-    /// The questions in which it has found nothing replaced.
+    /// The questions for which no replaced result was found.
     clean: RefCell<Vec<StepIndex>>,
 }
 
@@ -125,15 +127,15 @@ impl<'r> Position<'r> {
         })
     }
 
-    /// The calls with a note whose results it has used.
+    /// The calls that have a usage note, and whose results the attempt has used.
     fn noted(&self) -> impl Iterator<Item = StepIndex> {
         let noted = self.record.subjects.usage.keys();
         let noted = noted.filter_map(|id| self.record.any_call(id));
         noted.filter(|step| self.is_result(*step) && self.is_reached(*step))
     }
 
-    /// The questions that the function has reached, and that a person has answered or may answer. Silence counts if it
-    /// means yes. A question is left out if an earlier entry found nothing replaced in it.
+    /// The questions that the function has reached, and that a person has answered or may answer. An expired approval
+    /// counts if its default is yes. A question is left out if an earlier entry found nothing replaced in it.
     pub(super) fn questions(&self) -> impl Iterator<Item = StepIndex> {
         let run = self.run;
         let counts = move |step: &StepIndex| match run.status_of(*step) {
@@ -165,7 +167,7 @@ impl<'r> Position<'r> {
                 && (self.run.child(step).is_some() || self.run.is_kept(step))
     }
 
-    /// The reached questions that need no further look in this attempt, of those that were looked at.
+    /// The checked questions without a replaced result, which need no further check in this attempt.
     pub(super) fn into_unreplaced(self) -> Vec<StepIndex> {
         let clean = self.clean.take();
         let mut noted =
@@ -296,9 +298,10 @@ impl<'r> Position<'r> {
         Some(json!([reply.text, Vec::from_iter(calls)]))
     }
 
-    /// The old calls whose results `keep` would give to the first new ones, and all new ones. It gives none if it cannot
-    /// tell which is whose, if a step has already returned with a new one, or if a person was asked about that. The
-    /// later requests of a conversation follow from its first answer, and wait for their own turn.
+    /// The old calls whose results `keep` would give to the first new ones, and all new calls. No old calls are
+    /// returned if the pairing is ambiguous, if a step has already returned with a new result, or if a person was asked
+    /// about one. The later requests of a conversation follow from its first answer, and are paired when their turn
+    /// comes.
     pub(super) fn pairs(&self, found: &Replacement) -> (Vec<StepIndex>, Vec<StepIndex>) {
         let proxy = self.record.proxy.as_deref();
         let length = |step: &StepIndex| Some(proxy?.requests.get(step)?.messages());
@@ -330,8 +333,8 @@ impl<'r> Position<'r> {
         (old, new)
     }
 
-    /// Whether another call was open beside one of these, and has ended before the last. Their order then depends on
-    /// timing.
+    /// Whether another call ran concurrently with one of these, and ended before the last of them. Their order then
+    /// depends on timing.
     fn had_branches(&self, steps: &[StepIndex]) -> bool {
         let (run, calls) = (self.run, &self.record.calls);
         let own = || steps.iter().filter_map(|step| calls.get_key_value(step));
@@ -346,8 +349,8 @@ impl<'r> Position<'r> {
         })
     }
 
-    /// The notes for those of some new calls that may replace a result: one of their target and label is unused, and a
-    /// question that is still ahead was about it.
+    /// Notes for the new calls that may replace a result: an unused result has their target and label, and a question
+    /// that is still ahead was about it.
     pub(in crate::run::workflow) fn notes_ahead<'c>(
         &self,
         calls: impl Iterator<Item = (&'c Arc<str>, &'c CallSite)>,
@@ -382,7 +385,7 @@ impl<'r> Position<'r> {
         calls.filter_map(note).collect()
     }
 
-    /// The notes that say what a question is about that is asked now, as far as earlier ones do not.
+    /// Notes that say which results a question asked now is about, where that differs from earlier notes.
     pub(super) fn notes_of_usage(&self) -> Vec<Note> {
         let id = |step| self.run.recorded_call(step).map(|call| call.id.clone());
         let was_unused = |id: &Arc<str>| self.record.subjects.was_unused(id, self.run.seq);

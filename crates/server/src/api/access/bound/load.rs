@@ -1,8 +1,9 @@
-//! Takes the load of shared caps and workers out of the runs, steps and events that a bound caller reads.
+//! Redacts the runs, steps and events that a tenant-bound caller reads, so that they do not reveal the load on what all
+//! tenants share: workers and cluster-wide limits (*caps*).
 //!
-//! Views are written by the owners of runs, and events once for all who listen, so this works on the text of a
-//! response. It keeps no more than the name of a member, since a run may not fit into memory, and copies the values of
-//! users byte for byte.
+//! Responses are already rendered, by the run's owner or once for all listeners, so this is a streaming filter on JSON
+//! text. It buffers no more than the name of a member, since a run may not fit into memory, and copies users' values
+//! byte for byte.
 
 use axum::body::Body;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
@@ -11,8 +12,8 @@ use bytes::Bytes;
 use crane_core::event::WaitKind;
 use futures_util::TryStreamExt;
 
-/// The response without names of workers and of caps, and without the times at which these have room. Its body must
-/// be a view of Crane's, and not a value of a user.
+/// Removes the names of workers and caps from a response, and the times at which they have capacity again. The body
+/// must be one of Crane's views, and not a user's value.
 pub(in crate::api) fn hide(response: Response) -> Response {
     let media = response.headers().get(CONTENT_TYPE);
     let media = media.and_then(|it| it.to_str().ok()?.split(';').next());
@@ -26,12 +27,12 @@ pub(in crate::api) fn hide(response: Response) -> Response {
     Response::from_parts(parts, Body::from_stream(shown))
 }
 
-/// What an object is, or the objects of an array.
+/// The kind of a JSON object, or of the objects in an array.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Shape {
     /// A run, a step, an attempt, a thread or an event.
     View,
-    /// What one of them waits for.
+    /// The description of what a run, step or thread waits for.
     Wait,
     /// The data of `step_waiting`, whose `text` names the tool.
     WaitEvent,
@@ -47,14 +48,14 @@ enum Place {
     Hidden,
 }
 
-/// An object or an array of a known shape that has begun.
+/// An open JSON object or array of a known shape.
 #[derive(Debug)]
 struct Level {
     shape: Shape,
     is_object: bool,
     place: Place,
     has_member: bool,
-    /// Both as they are written.
+    /// The current member's name and the object's kind, both as raw JSON.
     name: Vec<u8>,
     kind: Vec<u8>,
 }
@@ -82,7 +83,7 @@ impl Level {
         }
     }
 
-    /// What becomes of the value whose name has just ended.
+    /// Decides how to treat the value of the member whose name was just read.
     fn value(&self) -> Place {
         let is_for_tool = || {
             use WaitKind::{AllBusy, Breaker, NoWorker, Rate};
@@ -133,11 +134,12 @@ fn word(written: &[u8]) -> &str {
     written.trim().trim_matches('"')
 }
 
-/// Reads JSON texts in pieces of any size. What stands between them, such as the fields of an event stream, passes.
+/// The streaming filter, which accepts JSON texts in chunks of any size. Bytes between the texts, such as the fields of
+/// an event stream, pass unchanged.
 #[derive(Debug, Default)]
 struct Filter {
     levels: Vec<Level>,
-    /// How deep it is in a value of an unknown shape.
+    /// The current nesting depth inside a value of an unknown shape.
     unknown: usize,
     is_quoted: bool,
     is_escaped: bool,

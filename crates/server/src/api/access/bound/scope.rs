@@ -1,4 +1,5 @@
-//! What a bound caller can see: which runs are its own, and how lists and parameters keep to its tenant.
+//! `Scope` confines a tenant-bound caller to its tenant: it decides which runs the caller owns, and narrows lists and
+//! parameters to them.
 
 use axum::extract::OptionalFromRequestParts;
 use axum::http::request::Parts;
@@ -14,7 +15,8 @@ use crate::api::http::error::ApiError;
 use crate::api::state::Api;
 use crate::token::Bound;
 
-/// The limits of a bound caller on this node. Handlers take an `Option<Scope>`, which is `None` for all other callers.
+/// The restrictions of a caller that is bound to a tenant. Handlers take an `Option<Scope>`, which is `None` for all
+/// other callers.
 #[derive(Clone, Debug)]
 pub(in crate::api) struct Scope {
     pub(super) api: Api,
@@ -33,7 +35,7 @@ impl OptionalFromRequestParts<Api> for Scope {
 
 impl Scope {
     pub(super) fn new(api: &Api, bound: &Bound) -> Result<Self, ApiError> {
-        // Under a key that Crane's own runs have, they would pass for those of a tenant.
+        // If tenants used a label key that Crane sets on its internal runs, those runs would pass for a tenant's.
         let key = api.node.runtime().tenant_label();
         let key = key.filter(|key| RunKind::index_of(key).is_none());
         let key = key.ok_or_else(|| {
@@ -64,13 +66,13 @@ impl Scope {
         (self.key.clone(), self.tenant().to_owned())
     }
 
-    /// A refusal; `rule` follows "a caller that is bound to a tenant".
+    /// Builds a `forbidden` error. `rule` completes the sentence "a caller that is bound to a tenant".
     pub(in crate::api) fn refuse(&self, rule: &str) -> ApiError {
         let detail = format!("a caller that is bound to a tenant {rule}");
         ApiError::new(ErrorType::Forbidden, detail).with(json!({ "tenant": self.tenant() }))
     }
 
-    /// An error of the router. A refusal names the tenant, as those of [`Self::refuse`] do.
+    /// Converts an error of the router, and adds the tenant to a `forbidden` one, as [`Self::refuse`] does.
     pub(in crate::api) fn explain(&self, mut error: RouteError) -> ApiError {
         if let Some(details) = error.details.as_object_mut()
             && error.kind == ErrorKind::Forbidden
@@ -88,13 +90,14 @@ impl Scope {
         }
     }
 
-    /// Whether a run is the tenant's own work. What Crane does about that work, such as a delivery or a replay, is not.
+    /// Whether a run belongs to the tenant. Crane's internal runs about the tenant's work, such as deliveries and
+    /// replays, do not.
     pub(in crate::api) async fn owns(&self, run: RunId) -> Result<bool, RouteError> {
         let (router, labels) = (self.api.node.router(), [self.label()]);
         Box::pin(router.is_ordinary_with(run, &labels)).await
     }
 
-    /// Treats a run that it does not own as one that does not exist.
+    /// Fails with `run_not_found` if the tenant does not own the run.
     pub(in crate::api) async fn check_run(&self, run: RunId) -> Result<(), ApiError> {
         match self.owns(run).await? {
             true => Ok(()),
@@ -102,15 +105,17 @@ impl Scope {
         }
     }
 
-    /// Narrows a selection to runs that it owns, so that the store counts no others either.
+    /// Narrows a selection to the tenant's runs, so that the store's totals include no others either.
     ///
-    /// Stores leave out Crane's own runs only together with child runs, so children are found by their parent alone.
+    /// The store can exclude Crane's internal runs only together with all child runs, so children can be listed only by
+    /// their parent.
     pub(in crate::api) async fn narrow(
         &self,
         filter: &mut Filter,
         search: &mut Criteria,
     ) -> Result<(), ApiError> {
-        // In the store these labels would find Crane's own runs too. A search only picks among those that are listed.
+        // In the store's filter, these labels would also find Crane's internal runs. In the search, they only narrow
+        // what the store listed.
         let (searched, stored): (Vec<_>, Vec<_>) =
             (filter.labels.drain(..)).partition(|(key, _)| RunKind::index_of(key).is_some());
         search.labels.extend(searched);
@@ -120,7 +125,7 @@ impl Scope {
         }
         match filter.lineage {
             Lineage::ChildrenOf(parent) if self.owns(parent).await? => {}
-            // No run has two values for one label.
+            // No run has two values for one label, so this filter matches nothing.
             Lineage::ChildrenOf(_) => filter.labels.push((self.key.clone(), String::new())),
             Lineage::Any | Lineage::TopLevel => filter.lineage = Lineage::TopLevel,
         }

@@ -1,4 +1,5 @@
-//! What a bound caller can start: the names in its `starts`, with an input and a time, and nothing else.
+//! Restricts what a tenant-bound caller can start: only the workflows, plans and threads that are named in its `starts`
+//! setting, with an input and a time, and nothing else.
 //!
 //! The runtime answers an unknown name with those that are near it. A bound caller gets no such hint.
 
@@ -12,7 +13,8 @@ use super::Scope;
 use crate::api::http::error::{ApiError, shorten};
 use crate::api::routes::plans::failed;
 
-/// The members of a run message that a bound caller may send. One that is added to the message is thus refused.
+/// The members of a run message that a bound caller may send. This is an allowlist, so a member that is added later is
+/// refused by default.
 const MEMBERS: [&str; 7] = [
     "plan_name",
     "workflow",
@@ -36,7 +38,7 @@ impl Scope {
         }
     }
 
-    /// The refusal of one such member.
+    /// The error for a member that a bound caller may not send.
     pub(in crate::api) fn refuse_member(&self, name: &str) -> ApiError {
         self.refuse(&format!(
             "cannot send \"{}\"; it starts a workflow or a stored plan by its name, with input, delay, at or on_behalf_of",
@@ -44,7 +46,7 @@ impl Scope {
         ))
     }
 
-    /// Refuses a name that is not in `starts`, whether or not anything has it.
+    /// Refuses a name that is not in `starts`, whether or not anything of that name exists.
     pub(in crate::api) fn check_start(&self, name: &str) -> Result<(), ApiError> {
         if self.bound.may_start(name) {
             return Ok(());
@@ -85,7 +87,7 @@ impl Scope {
         }
     }
 
-    /// Gives a new run or pass the labels of the tenant, and refuses any other.
+    /// Gives a new run or chat pass the tenant's labels, and refuses any other label.
     pub(in crate::api) fn set_labels(&self, labels: &mut Labels) -> Result<(), ApiError> {
         let mut own = Labels::from([self.label()]);
         tenant::bind(&mut own);
@@ -99,7 +101,7 @@ impl Scope {
         Ok(())
     }
 
-    /// Checks what a request starts, and makes its run one of the tenant.
+    /// Checks that the caller may start what the request names, and labels the run as the tenant's.
     pub(in crate::api) async fn adopt(&self, request: &mut Request) -> Result<(), ApiError> {
         if request.written_plan().is_some() {
             return Err(self.refuse_member("plan"));

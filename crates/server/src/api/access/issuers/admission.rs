@@ -1,4 +1,5 @@
-//! The caller that the entries of `api.issuers` make of a token's claims.
+//! Maps the claims of a verified JWT to a caller, with its roles, groups and tenant, according to the entries of
+//! `api.issuers`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,11 +16,11 @@ use crate::token::principal::Principal;
 use crate::token::role::{Role, Roles};
 use crate::token::{self, Bound, Known, TokenHash};
 
-/// The caller that the entries of one provider make of a valid token.
+/// Maps a valid token to a caller, using the entries of its provider.
 ///
-/// A token that names a tenant is tried only against the entries that bind. For other tokens these come first, and
-/// the first that gives a role has the last word. So no customer escapes through another entry, neither without the
-/// claim nor by leaving the customers' groups.
+/// A token that names a tenant is tried only against the entries that bind callers to a tenant. For other tokens these
+/// entries are tried first, and the first entry that grants a role decides. So a customer cannot escape its tenant
+/// through another entry, either by omitting the claim or by leaving the customers' groups.
 pub(super) fn admit(
     entries: &[Issuer],
     claims: &Claims,
@@ -118,7 +119,7 @@ impl Issuer {
         ))
     }
 
-    /// Whether a token has something in the claim by which this entry binds.
+    /// Whether the token has a value in this entry's tenant claim.
     fn finds_tenant(&self, claims: &Claims) -> bool {
         let given = (self.claims.tenant.as_ref()).and_then(|claim| claims.get(claim));
         given.is_some_and(|given| !members(given).is_empty())
@@ -179,7 +180,8 @@ impl Issuer {
     }
 }
 
-/// What identifies a subject of an issuer. Stored events have it, so it must never change.
+/// A stable number that identifies a subject of an issuer. It appears in stored events, so its computation must never
+/// change.
 fn number(url: &str, subject: &str) -> u64 {
     // No URL has a line break.
     let hash = blake3::hash(format!("{url}\n{subject}").as_bytes());

@@ -1,11 +1,11 @@
-//! What a token says, and whether that makes it valid now.
+//! Reads the claims of a JWT, and checks its issuer and its period of validity.
 
 use crane_core::{Timestamp, limits};
 use serde_json::{Map, Value};
 
 use super::Expiry;
 
-/// The last second of the year 9999. Later times have no text.
+/// The last second of the year 9999. Later times cannot be formatted.
 const LATEST: f64 = 253_402_200_000.0;
 
 /// The claims of a token.
@@ -13,7 +13,7 @@ const LATEST: f64 = 253_402_200_000.0;
 pub(super) struct Claims(Map<String, Value>);
 
 impl Claims {
-    /// Reads them without a look at the signature; `None` if the token is no JWT.
+    /// Reads the claims without checking the signature; `None` if the token is not a JWT.
     pub(super) fn read(token: &[u8]) -> Option<Self> {
         let claims = jsonwebtoken::dangerous::insecure_decode_claims(token);
         claims.ok().map(Self)
@@ -35,7 +35,7 @@ impl Claims {
         members.iter().filter_map(Value::as_str)
     }
 
-    /// The URL of its issuer. Google documents that it may leave out the scheme of its own.
+    /// The URL of the token's issuer. Google documents that its tokens may omit the URL's scheme.
     pub(super) fn issuer(&self) -> &str {
         match self.text("iss").unwrap_or_default() {
             "accounts.google.com" => "https://accounts.google.com",
@@ -49,7 +49,7 @@ impl Claims {
         self.text("client_id").filter(|_| is_such)
     }
 
-    /// Whether this is an address of which the provider says that anybody could have entered it.
+    /// Whether `name` is the claim `email`, and the provider marked the address as not verified.
     pub(super) fn is_unverified(&self, name: &str) -> bool {
         let is_false = |given: &Value| *given == false || *given == "false";
         name == "email" && self.get("email_verified").is_some_and(is_false)
@@ -104,7 +104,8 @@ pub(super) fn members(value: &Value) -> &[Value] {
     }
 }
 
-/// Names may have dots of their own, as in `kubernetes.io.namespace`, so the longest one that exists comes first.
+/// Looks up a dotted path. Claim names may contain dots themselves, as in `kubernetes.io.namespace`, so the longest
+/// existing name is tried first.
 fn find<'c>(object: &'c Map<String, Value>, path: &str) -> Option<&'c Value> {
     let whole = object.get(path).filter(|value| !value.is_null());
     whole.or_else(|| {

@@ -18,7 +18,7 @@ pub(super) const JSON: &str = "application/json";
 /// The media types of a set of keys. Kubernetes offers only the second.
 const KEY_SET: &str = "application/json, application/jwk-set+json";
 
-/// What a provider says of itself. Those that only issue tokens to programs have no endpoints.
+/// A provider's OpenID discovery document. Providers that only issue tokens to programs have no sign-in endpoints.
 #[derive(Debug, Deserialize)]
 pub(super) struct Discovery {
     pub(super) issuer: String,
@@ -29,11 +29,11 @@ pub(super) struct Discovery {
     pub(super) token_endpoint_auth_methods_supported: Option<Vec<String>>,
 }
 
-/// What one fetch brings.
+/// The documents that one fetch returns.
 #[derive(Debug)]
 pub(super) struct Documents {
     pub(super) discovery: Discovery,
-    /// Each is read by itself, so that one of an unknown kind does not spoil the others.
+    /// The keys as raw JSON. Each is parsed separately, so that a key of an unknown kind does not spoil the others.
     pub(super) keys: Vec<Value>,
 }
 
@@ -41,9 +41,10 @@ pub(super) struct Documents {
 #[derive(Debug)]
 pub(super) struct Http {
     issuer: String,
-    /// Whether the issuer itself has `http`. No other provider may name such an address.
+    /// Whether the issuer's own URL uses `http`. Only then may the provider name other `http` addresses.
     allows_http: bool,
-    /// For other machines, for loopback, and for loopback without TLS. Loading certificates takes time and can fail.
+    /// The HTTP clients for other machines, for loopback, and for loopback without TLS. Each is created on first use,
+    /// since loading certificates takes time and can fail.
     clients: [OnceLock<Result<Client, String>>; 3],
 }
 

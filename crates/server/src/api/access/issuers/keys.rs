@@ -1,4 +1,4 @@
-//! The public keys of a provider.
+//! The public keys of an identity provider, with which the signatures of its JWTs are checked.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,7 +17,7 @@ use serde_json::Value;
 pub(super) struct Key {
     jwk: Jwk,
     decoding: DecodingKey,
-    /// Ends the tokens that were verified with it.
+    /// Set when the provider stops publishing the key. That invalidates the cached tokens which were verified with it.
     is_withdrawn: AtomicBool,
 }
 
@@ -49,7 +49,7 @@ impl Key {
 
     fn has_signed(&self, token: &[u8], algorithm: Algorithm) -> bool {
         let only = self.jwk.common.key_algorithm;
-        // The claims are checked apart, by the node's clock.
+        // The claims are checked separately, against the node's clock.
         let mut signature_only = Validation::new(algorithm);
         signature_only.required_spec_claims.clear();
         signature_only.validate_exp = false;
@@ -79,7 +79,8 @@ fn canonical(written: &Value) -> Option<Value> {
 pub(super) struct KeySet(Vec<Arc<Key>>);
 
 impl KeySet {
-    /// The set with these members that follows this one. Keys that it lacks are withdrawn.
+    /// Builds the next key set from freshly fetched `members`. Keys that are no longer among them are marked as
+    /// withdrawn.
     pub(super) fn followed_by(&self, members: &[Value]) -> Self {
         let keys = members.iter().filter_map(Key::read);
         let keys = keys.take(limits::ISSUER_KEYS).map(|key| {

@@ -1,7 +1,7 @@
-//! What a node knows of one identity provider, and when it asks again.
+//! Caches the discovery document and the keys of one identity provider, and refreshes them.
 //!
-//! One task makes all fetches. A request only orders one and waits for it, so a client that goes away cannot cut
-//! short the one fetch of its minute.
+//! One background task makes all fetches. A request only asks for (*orders*) a fetch and waits for it. Requests may
+//! cause only one fetch a minute, and this way a client that disconnects cannot cancel it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,13 +51,13 @@ pub(super) struct Published {
 
 #[derive(Clone, Debug, Default)]
 struct State {
-    /// It outlasts fetches that fail.
+    /// The result of the last successful fetch. A failed fetch leaves it unchanged.
     published: Option<Arc<Published>>,
     /// Why the last fetch has failed.
     failure: Option<Arc<str>>,
     /// Whether a fetch is ordered or under way.
     is_fetching: bool,
-    /// When a request has last ordered one.
+    /// When a request last asked for a fetch.
     ordered: Option<Instant>,
 }
 
@@ -67,7 +67,7 @@ impl State {
         published.is_some_and(|published| !published.keys.is_empty())
     }
 
-    /// The time until the next fetch that nobody orders.
+    /// The time until the next periodic fetch.
     fn pause(&self) -> Duration {
         match (self.has_keys(), &self.failure) {
             (false, _) => limits::ISSUER_RETRY,
@@ -83,7 +83,7 @@ impl State {
     }
 }
 
-/// A key, and the publication that it is a part of.
+/// A key, and the published documents that contain it.
 type Signer = (Arc<Published>, Arc<Key>);
 
 impl Provider {
@@ -103,12 +103,12 @@ impl Provider {
         }
     }
 
-    /// Whether this is its URL, with or without a slash at the end.
+    /// Whether `url` is the provider's URL, with or without a trailing slash.
     pub(super) fn is_at(&self, url: &str) -> bool {
         self.url == url.trim_end_matches('/')
     }
 
-    /// What it has published, as soon as the first attempt to fetch that is over.
+    /// The provider's published documents. Waits until the first attempt to fetch them is over.
     pub(super) async fn published(&self) -> Result<Arc<Published>, ApiError> {
         let is_tried = |state: &State| state.published.is_some() || state.failure.is_some();
         let state = self.when(is_tried).await;
@@ -218,7 +218,7 @@ impl Provider {
     }
 }
 
-/// Ends a fetch.
+/// Records the result of a fetch.
 fn take(state: &mut State, fetched: Result<Documents, String>) {
     state.is_fetching = false;
     state.failure = match fetched {

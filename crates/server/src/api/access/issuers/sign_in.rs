@@ -20,7 +20,8 @@ use crate::token::issuer::Client;
 
 /// The scopes beside `openid` that are asked for by default, as far as the provider has them.
 const SCOPES: [&str; 3] = ["email", "profile", "groups"];
-/// What is encoded in the id and the secret of a client. It is little, since some providers do not decode them.
+/// The characters that are percent-encoded in a client's id and secret. They are few, since some providers do not
+/// decode them.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
@@ -100,7 +101,7 @@ async fn describe(name: &str, client: &Client, provider: &Provider) -> SignInPro
     let mut described = SignInProvider::new(name.to_owned(), client.id.clone());
     if let Ok(published) = provider.published().await {
         let discovery = &published.discovery;
-        // The page goes there, so it must be no script.
+        // The page navigates to this URL, so it must not be a script URL.
         let endpoint = discovery.authorization_endpoint.clone();
         described.authorization_endpoint =
             endpoint.filter(|url| provider.http.address(url).is_ok());
@@ -168,7 +169,7 @@ fn with_form(
         .body(form.finish())
 }
 
-/// The ID token of an answer, or the provider's reason against it.
+/// The ID token from the provider's response, or the provider's reason for refusing it.
 fn id_token(exchanged: Exchanged, client: &Client) -> Result<String, ApiError> {
     let Some(error) = exchanged.error else {
         let missing =

@@ -1,4 +1,5 @@
-//! Remembers which groups each run asks, so that an inbox need not read the runs of other groups with every poll.
+//! Caches which approver groups each run is waiting for. An approver's list of approvals (the *inbox*) then need not
+//! read the runs of other groups on every poll.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,7 +14,8 @@ struct Asked {
     groups: Vec<Arc<str>>,
 }
 
-/// What the searches of this node have found. It only spares reads, and never shows an approval to anybody.
+/// This node's cache of the groups that each run asks. It only saves reads, and never decides that an approval is
+/// shown.
 #[derive(Debug, Default)]
 pub(in crate::api) struct AskedGroups(Mutex<BTreeMap<Position, Asked>>);
 
@@ -35,7 +37,7 @@ impl AskedGroups {
         let groups = BTreeSet::from_iter(approvers.flat_map(|it| it.groups.iter().cloned()));
         let (seq, groups) = (run.seq, Vec::from_iter(groups));
         let mut runs = self.lock();
-        // Nothing else removes the runs that have stopped waiting.
+        // Clearing the full cache is the only way in which runs that stopped waiting are removed.
         if runs.len() >= limits::KEPT_ASKING_RUNS {
             runs.clear();
         }

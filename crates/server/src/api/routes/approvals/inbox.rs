@@ -1,6 +1,8 @@
-//! What a caller with only the role `approve` gets from the routes of waits, files and decisions.
+//! The approver's *inbox*: the restricted handlers that serve waits, files and decisions to a caller who has only the
+//! role `approve`.
 //!
-//! Each response is made of the approvals of its groups alone. Any other run, step or file looks as if it did not exist.
+//! Each response is built only from the approvals of the caller's groups. Any other run, step or file looks as if it
+//! did not exist.
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
@@ -32,7 +34,7 @@ pub(in crate::api) async fn list(
     decider: &Decider,
     query: WaitQuery,
 ) -> Result<Response, ApiError> {
-    // A filter would tell the labels of a run.
+    // Filtering by labels would reveal the labels of a run.
     if !query.labels.is_empty() {
         let detail = "the role approve sees no labels; leave the parameter label out";
         return Err(ApiError::new(ErrorType::Forbidden, detail));
@@ -114,7 +116,7 @@ async fn search(
     Ok(None)
 }
 
-/// `GET /files/{id}`, for a file of an open approval, which may be known to be in `run`.
+/// `GET /files/{id}`, for a file of an open approval. `run` is the approval's run, if that is known.
 pub(in crate::api) async fn file(
     api: &Api,
     decider: &Decider,
@@ -147,7 +149,8 @@ pub(in crate::api) async fn file(
     files::respond(api, file, Some(&tenant), headers).await
 }
 
-/// The id of a run if one of its open approvals has a file in an argument that only a payload has whole.
+/// The run's id if one of its open approvals has `file` in an argument that was truncated, so that only the payload has
+/// all of it.
 async fn among_cut_arguments(
     api: &Api,
     decider: &Decider,
@@ -208,7 +211,7 @@ pub(in crate::api) async fn decide(
         // Somebody has decided otherwise, or the caller is excluded.
         ErrorKind::Conflict if has("by") => error.into(),
         ErrorKind::Forbidden if has("approvers") => error.into(),
-        // These name the status of the run, or other steps.
+        // These errors would reveal the status of the run, or other steps.
         ErrorKind::Conflict | ErrorKind::Forbidden | ErrorKind::NotInRun | ErrorKind::NotFound => {
             ApiError::new(ErrorType::Conflict, "this approval is not open any more")
         }

@@ -1,4 +1,4 @@
-//! The previews of a fork and of a bulk action.
+//! The response bodies for the preview of a fork and of a bulk action.
 
 use crane_router::PossibleEffect;
 use serde::Serialize;

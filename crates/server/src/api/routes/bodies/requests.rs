@@ -1,4 +1,5 @@
-//! The requests that start or change runs. Handlers read their parts one by one.
+//! The bodies of requests that start or change runs. Handlers read their *parts*, the groups of members that extend a
+//! released type, one by one.
 
 use crane_core::bulk::{BulkAction, EffectAction};
 use crane_core::limits;

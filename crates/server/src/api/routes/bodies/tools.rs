@@ -1,4 +1,4 @@
-//! Tools as workers declare them and as users see them.
+//! The bodies that describe tools, as workers declare them and as users see them.
 
 use crane_actors::runtime::ToolView;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! The responses to workers.
+//! The bodies of the responses to workers.
 
 use std::sync::Arc;
 

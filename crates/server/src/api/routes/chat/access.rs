@@ -1,4 +1,5 @@
-//! Who may use a chat: the holder of a pass that this store has made, and that is still valid.
+//! Authenticates chat requests. A page must present a *pass*, the encrypted token for one thread, that was issued with
+//! this store and is still valid.
 
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ use crate::api::access::streams::{Owner, Slot};
 use crate::api::http::error::ApiError;
 use crate::api::state::Api;
 
-/// The pass of a request. It is checked before any of the body is read.
+/// Extracts the pass of a request. It is checked before any of the body is read.
 #[derive(Debug)]
 pub(super) struct Holder(pub(super) Arc<Pass>);
 
@@ -104,7 +105,7 @@ pub(super) async fn covered(
     Ok(run.map_err(refusal::of)?.filter(|run| pass.covers(run)))
 }
 
-/// The turn that holds the line of the pass's thread.
+/// The thread's current turn, for which later turns wait (the *holder* of its line).
 pub(super) async fn holder_of(api: &Api, pass: &Pass) -> Result<Option<RunId>, ApiError> {
     let holder = api.node.runtime().thread_holder(&pass.thread).await;
     holder.map_err(refusal::of)

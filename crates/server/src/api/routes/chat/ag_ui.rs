@@ -94,8 +94,8 @@ async fn post_run(
     Ok(room::hold(stream::respond(api, pass, plan, encoder), slot))
 }
 
-/// Does what was posted. The client must answer its interrupts in every request until a run has finished, so answers
-/// can come beside a message that counts too.
+/// Carries out what was posted, and returns which turns the response follows. The client must answer its interrupts in
+/// every request until a run has finished, so a request can have both answers and a new message.
 async fn act(
     api: &Api,
     pass: &Pass,
@@ -107,7 +107,8 @@ async fn act(
         has_decided: !posted.decisions.is_empty(),
         ..Plan::default()
     };
-    // With both, the client lacks the rest of an answer before its last message.
+    // With both decisions and a new message, the client lacks the rest of an answer before that message. It then gets
+    // no baseline, and so a snapshot.
     if is_answered || !plan.has_decided {
         plan.baseline = posted.message.is_some().then_some(baseline);
     }

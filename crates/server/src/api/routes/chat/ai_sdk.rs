@@ -69,7 +69,7 @@ async fn post_message(
 ) -> Result<Response, ApiError> {
     let (posted, decided) = request::parse(&member::read(&api, request).await?)?;
     let target = Box::pin(send::act(&api, &pass, posted)).await?;
-    // No stream of this protocol can correct a message of the user.
+    // The message was edited elsewhere, and this protocol has no way to correct a user's message in a stream.
     if target.as_ref().is_some_and(|it| it.is_outdated) {
         return Err(refusal::conflict(send::OTHER_CONTENT));
     }

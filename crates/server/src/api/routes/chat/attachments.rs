@@ -1,6 +1,6 @@
-//! The files of a message: decoding them, knowing them again, and storing them.
+//! Decodes and stores the files attached to a chat message, and recognizes them when the message is posted again.
 //!
-//! A page sends contents. The node fetches no address for it, and takes no file that the page merely names.
+//! A page must send the contents. The node fetches no URL for it, and accepts no file that the page merely names.
 
 use std::borrow::Cow;
 
@@ -25,9 +25,9 @@ pub(super) struct Attachments(Vec<Attachment>);
 
 #[derive(Debug)]
 enum Attachment {
-    /// A content, with its value as it would be with another id.
+    /// New content, with a draft of its reference whose id is not final.
     New(FileRef, Vec<u8>),
-    /// The address of a file, which counts only if the message has had that file before.
+    /// The URL of a stored file. It is accepted only if the message had that file when it was sent before.
     Linked(FileId),
     /// A file that the message has had before.
     Known(FileRef),
@@ -50,7 +50,8 @@ impl Attachments {
         self.0.is_empty()
     }
 
-    /// Finds those that are among the `earlier` files of the message. Returns whether it has just these again.
+    /// Marks the attachments that are among the message's `earlier` files as known. Returns whether the message has
+    /// exactly those files again.
     pub(super) async fn recognize(
         &mut self,
         store: &Files,
@@ -73,7 +74,7 @@ impl Attachments {
         Ok(self.0.len() == earlier.len() && self.0.iter().zip(earlier).all(is_at))
     }
 
-    /// What the input will say of the files, apart from the ids of the new ones.
+    /// The file references that the run's input will have. The ids of new files are not final.
     pub(super) fn drafts(&self) -> Result<Vec<FileRef>, ApiError> {
         let draft = |(index, attachment): (usize, &Attachment)| match attachment {
             Attachment::New(file, _) | Attachment::Known(file) => Ok(file.clone()),
@@ -82,7 +83,8 @@ impl Attachments {
         self.0.iter().enumerate().map(draft).collect()
     }
 
-    /// Stores the new ones for a tenant, and returns all. `stored` gets the id of each, also if a later one fails.
+    /// Stores the new files for a tenant, and returns the references of all. The id of each stored file is added to
+    /// `stored`, even if a later one fails.
     pub(super) async fn store(
         &self,
         store: &Files,
@@ -161,8 +163,8 @@ fn read(file: PostedFile) -> Result<Attachment, String> {
     Ok(Attachment::New(draft, content))
 }
 
-/// The media type and the content of what follows `data:` (RFC 2397). Browsers write the `given` type there as it is, also
-/// with a comma, as in that of a recording.
+/// Parses the media type and the content that follow `data:` (RFC 2397). Browsers copy the `given` type there
+/// unescaped, even if it contains a comma, as the type of a recording can.
 fn data_url<'a>(rest: &'a str, given: &str) -> Result<(&'a str, Vec<u8>), String> {
     let behind = rest.strip_prefix(given).unwrap_or(rest);
     let (_, data) = behind.split_once(',').ok_or(ONLY_DATA)?;

@@ -1,4 +1,5 @@
-//! A page's yes or no to the approvals that its pass may confirm.
+//! Sends a chat page's decisions on the approvals that its pass may confirm, and rejects approvals that the user
+//! abandoned.
 
 use std::collections::BTreeSet;
 
@@ -68,13 +69,14 @@ pub(super) async fn answer(
             decision.reason.as_deref(),
         ));
     }
-    // An answer to an approval that is over changes nothing. These come first, so a refused request has no effect.
+    // A decision on an approval that is no longer open changes nothing. Those are sent first, so that a refused request
+    // has no effect.
     answers.sort_by_key(|(is_open, ..)| *is_open);
     let mut has_decided = false;
     for (is_open, approval, is_approved, reason) in answers {
         match send(api, pass, (run.id, approval), is_approved, reason).await {
             Ok(()) => has_decided |= is_open,
-            // An earlier answer of this request has ended it, or somebody else has. The stream shows which.
+            // An earlier decision in this request closed the approval, or somebody else did. The stream shows which.
             Err(error) if has_decided && is_over(&error) => {}
             Err(error) if is_over(&error) => {
                 let detail = "the approval is over, or was decided otherwise; reload the chat";
@@ -86,7 +88,7 @@ pub(super) async fn answer(
     Ok(Some(run.id))
 }
 
-/// Rejects the open approvals that the page has given up.
+/// Rejects the open approvals that the page cancelled without deciding.
 pub(super) async fn give_up(
     api: &Api,
     pass: &Pass,
@@ -112,8 +114,8 @@ pub(super) async fn give_up(
     .await
 }
 
-/// Rejects the approvals that the user has passed over by typing the message of this run, while that waits.
-/// Returns whether there were any.
+/// Rejects the approvals that the user skipped by typing a new message, whose run `message` is still waiting. Returns
+/// whether there were any.
 pub(super) async fn pass_over(api: &Api, pass: &Pass, message: RunId) -> Result<bool, ApiError> {
     let holder = holder_of(api, pass)
         .await?

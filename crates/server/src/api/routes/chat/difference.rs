@@ -1,4 +1,5 @@
-//! The difference between an answer and what a page has of it.
+//! Computes what a chat stream has to send: the difference between the current answer and the *baseline*, which records
+//! what the page already has of it.
 //!
 //! A page can only be told that parts were added, that a text has grown or ended, and that a call has moved on. Any
 //! other difference is [`Diverged`], and the stream starts over.
@@ -7,7 +8,7 @@ use std::hash::{DefaultHasher, Hasher as _};
 
 use crane_core::run::view::chat::{Answer, Call, CallState, Part, Status, Text};
 
-/// One thing that a page lacks.
+/// One update that the page has not received yet.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Change<'a> {
     /// There is a new text, of which the page has nothing yet.
@@ -18,19 +19,20 @@ pub(super) enum Change<'a> {
     TextEnds(&'a Text),
     /// There is a new call, which the page takes as running.
     CallBegins(&'a Call),
-    /// The call has left this stage.
+    /// The call has left the given stage, and has a new state.
     CallMoves(&'a Call, Stage),
     /// The answer has this status.
     Status(Status),
 }
 
-/// How far a call is on a page.
+/// The state of a tool call as the page knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
     Running,
     /// It asks for the approval whose id has this [`digest`].
     Asking(u64),
-    /// The page has answered its approval. The AI SDK posts that again as long as a response leaves it so.
+    /// The page has answered the call's approval. The AI SDK keeps posting that answer until a response changes the
+    /// call's state.
     Answered,
     Ended,
 }
@@ -68,7 +70,7 @@ enum Had {
     },
 }
 
-/// Stands for a text in comparisons within one process.
+/// Hashes a text for comparisons within one process.
 pub(super) fn digest(text: &str) -> u64 {
     let mut hasher = DefaultHasher::new();
     hasher.write(text.as_bytes());
@@ -132,7 +134,7 @@ impl Baseline {
         }
     }
 
-    /// Tells what the page lacks of `answer`, and counts that as sent. What has not changed is not read.
+    /// Reports each change that the page lacks of `answer`, and records it as sent. Unchanged parts are not read.
     pub(super) fn advance<'a>(
         &mut self,
         answer: &'a Answer,
@@ -233,7 +235,8 @@ impl Had {
             return Err(Diverged);
         }
         let now = Stage::of(&call.state);
-        // The page knows that its answer lets the call run, but must not be left with that answer.
+        // The page knows that its approval lets the call run, so this update can wait. But the response must not end
+        // with the call still `Answered`.
         let can_wait = *stage == Stage::Answered && now != Stage::Ended && !status.is_at_rest();
         if *stage == now || can_wait {
             return Ok(());

@@ -1,4 +1,4 @@
-//! What a stream asks of a protocol.
+//! The trait `Encoder`, through which a chat stream writes its events in one of the protocols, AG-UI or the AI SDK's.
 
 use std::fmt::Write as _;
 
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::difference::Change;
 
-/// Stands for the error of a call, whose own text a page never gets.
+/// The generic text for a failed call. A page never gets the real error.
 pub(super) fn error_text(state: &CallState) -> &'static str {
     match state {
         CallState::Unanswered => "The call has ended without a result, and may have taken effect.",
@@ -22,14 +22,14 @@ pub(super) fn source(source: &Source) -> Value {
     Value::from_iter(members.filter_map(|(name, text)| Some((name, text.clone()?))))
 }
 
-/// How much one response can tell its client.
+/// How much one response can carry in a protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reach {
     /// One answer.
     Answer,
     /// Any number of answers, each from its start.
     Answers,
-    /// Also snapshots of so many turns, which replace all that the client has.
+    /// Any number of answers, and also snapshots of this many turns, which replace all messages that the client has.
     Snapshots(usize),
 }
 
@@ -61,7 +61,7 @@ impl Cut {
 pub(super) trait Encoder: Send + Sync {
     fn reach(&self) -> Reach;
 
-    /// What the response begins with.
+    /// Writes the start of the response.
     fn open(&mut self, _out: &mut String) {}
 
     /// The changes that follow are those of this answer.
@@ -69,13 +69,13 @@ pub(super) trait Encoder: Send + Sync {
 
     fn change(&mut self, change: Change<'_>, out: &mut String);
 
-    /// This response has no more changes of the answer.
+    /// Called when this response has no more changes for the answer.
     fn rest(&mut self, answer: &Answer, out: &mut String);
 
     /// Replaces the client's messages; called only with [`Reach::Snapshots`].
     fn snapshot(&mut self, _messages: Vec<Value>, _out: &mut String) {}
 
-    /// What the response ends with.
+    /// Writes the end of the response.
     fn close(&mut self, cut: Option<Cut>, out: &mut String);
 }
 

@@ -1,4 +1,5 @@
-//! `GET /chat/files/{id}`: the files of a thread and of its shown calls, for its page.
+//! `GET /chat/files/{id}`: serves a chat page the files of its thread, and those returned by the tool calls that it may
+//! see. A file's URL has a *proof*, a credential for that one file, so that it works without the pass.
 
 use axum::extract::{RawQuery, State};
 use axum::http::HeaderMap;
@@ -22,14 +23,14 @@ pub(super) fn routes() -> Routes {
     Routes::default().at_root(handlers!(get_chat_file))
 }
 
-/// The address of a file that needs no header, so that it works in `<img src>`. It is valid as long as the pass.
+/// A URL for the file that needs no header, so that it works in `<img src>`. It is valid as long as the pass.
 pub(super) async fn url(api: &Api, pass: &Pass, file: FileId) -> Result<String, ApiError> {
     let proof = api.node.runtime().file_proof(pass, file).await;
     let (proof, node) = (proof.map_err(refusal::of)?, passes::public_url(api).await?);
     Ok(address(&node, file, &proof))
 }
 
-/// Has a pass show such an address with each file that its calls return.
+/// Sets up the pass so that each file which a shown call returns is given such a URL.
 pub(super) async fn link(api: &Api, pass: &mut Pass) -> Result<(), ApiError> {
     if pass.sight.tools.is_empty() && pass.sight.confirm.is_empty() {
         return Ok(());
@@ -44,7 +45,7 @@ fn address(node: &str, file: FileId, proof: &str) -> String {
     format!("{node}{PATH}files/{file}?proof={proof}")
 }
 
-/// The file that such an address names, whichever pass it was made for.
+/// The file that a URL from `url` names, whichever pass it was made for.
 pub(super) fn named_by(url: &str) -> Option<FileId> {
     let (folder, file) = url.split('?').next()?.rsplit_once("files/")?;
     folder.ends_with(PATH).then(|| file.parse().ok())?
@@ -111,7 +112,7 @@ async fn get_chat_file(
 /// Whether a call that the pass shows has returned the file, in any turn.
 async fn is_shown(api: &Api, pass: &Pass, tenant: &Tenant, file: FileId) -> Result<bool, ApiError> {
     let (store, mut before) = (api.node.runtime().files(), None);
-    // An id that is made up costs no search.
+    // Check first that the file exists, so that a made-up id causes no search.
     store.record_for(file, tenant).await?;
     loop {
         let page = history::turns(api, pass, before, limits::CHAT_PAGE);
@@ -129,7 +130,8 @@ async fn is_shown(api: &Api, pass: &Pass, tenant: &Tenant, file: FileId) -> Resu
     }
 }
 
-/// Whether the file comes from a call of this turn. Without a pass, a proof says that it was shown.
+/// Whether a call of this turn returned the file. With a pass, the call must also be visible to it. Without one, the
+/// request's proof already shows that.
 async fn returns(
     api: &Api,
     run: RunId,
@@ -158,7 +160,7 @@ fn has_output(message: &Message, file: FileId) -> bool {
     matches!(message, Message::Answer(answer) if answer.parts.iter().any(has))
 }
 
-/// What a valid proof of this file allows.
+/// Validates a proof for this file, and returns what it grants.
 async fn proven(api: &Api, file: Option<FileId>, proof: &str) -> Result<FileGrant, ApiError> {
     let forged = || {
         access::unauthorized("the proof is not one of this file; use the URL as the message has it")

@@ -1,4 +1,5 @@
-//! `GET /chat/messages`, and the pages of turns that streams read too. They come from the record alone.
+//! `GET /chat/messages`, and the paged reading of a thread's turns, which streams use too. The messages are built only
+//! from stored events, without live text.
 
 use axum::extract::{RawQuery, State};
 use axum::http::{HeaderValue, StatusCode};
@@ -85,7 +86,8 @@ async fn get_messages(
     Ok(response)
 }
 
-/// The latest turns of the pass's workflow below `before`, oldest first, and the `before` of those that are older.
+/// The latest turns of the pass's workflow below the number `before`, oldest first, and the `before` for the next older
+/// page.
 pub(super) async fn turns(
     api: &Api,
     pass: &Pass,
@@ -98,7 +100,8 @@ pub(super) async fn turns(
         let (mut turns, next) = read.map_err(refusal::of)?;
         let all = turns.len();
         turns.retain(|turn| is_shown(pass, turn));
-        // Without turns of other workflows, only large values have made it short.
+        // If no turn of another workflow was filtered out, the page can be short only because of large values, so stop
+        // reading.
         let is_enough = all > 0 && turns.len() == all;
         found.extend(turns.into_iter().rev());
         before = next;
@@ -119,7 +122,7 @@ pub(super) async fn turns(
     Ok((found, before))
 }
 
-/// Whether a turn of the pass's thread is one of its workflow.
+/// Whether a turn of the pass's thread belongs to the pass's workflow.
 pub(super) fn is_shown(pass: &Pass, turn: &SentTurn) -> bool {
     let workflow = turn.workflow.as_ref();
     workflow.is_some_and(|name| name.as_str() == &*pass.workflow)
@@ -209,7 +212,7 @@ impl Page {
         Ok(page)
     }
 
-    /// Its messages in the form of a protocol.
+    /// Encodes the page's messages in the given protocol.
     pub(super) async fn encode(
         self,
         api: &Api,

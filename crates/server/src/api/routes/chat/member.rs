@@ -1,5 +1,6 @@
-//! Reads the body of a protocol one level at a time. A client may post its whole history, of which little counts, so
-//! what nobody asks for is only skipped. Each value knows its place, for errors.
+//! A lazy JSON reader for chat requests, which parses one level at a time. A client may post its whole history, of
+//! which little is used, so values that nobody asks for are only skipped. Each value knows its path, for error
+//! messages.
 
 use std::collections::BTreeMap;
 
@@ -82,7 +83,7 @@ impl<'a> Member<'a> {
 }
 
 impl<'a> Object<'a> {
-    /// The object that a body is.
+    /// Reads the top-level object of a body.
     pub(super) fn of_body(bytes: &'a [u8]) -> Result<Self, ApiError> {
         let text = serde_json::from_slice(bytes).map_err(|error| {
             let detail = format!("cannot read the body as JSON: {error}");

@@ -1,17 +1,18 @@
-//! What a page asks for with a POST, in a form that both protocols share.
+//! What a chat page asks for with a POST, in a form that both protocols, AG-UI and the AI SDK's, are parsed into.
 
 use crane_core::{RunId, limits};
 
-/// All that counts in the body of a request.
+/// The parts of a request body that the server uses.
 #[derive(Debug, Default)]
 pub(super) struct Posted {
     /// The last message of the user.
     pub(super) message: Option<PostedMessage>,
-    /// Answers to approvals. If one of them approves or rejects, the message does not count.
+    /// Answers to approvals. If one of them approves or rejects, the message is ignored.
     pub(super) decisions: Vec<Decision>,
     /// Whether the message is to be answered anew.
     pub(super) regenerate: bool,
-    /// Whether the page shows that the thread has had the message. If it is gone, it then stays gone.
+    /// Whether the request shows that the thread already received the message. If the message is gone since, it is then
+    /// not sent again.
     pub(super) was_received: bool,
 }
 
@@ -27,12 +28,13 @@ pub(super) struct PostedMessage {
     pub(super) id: String,
     pub(super) text: String,
     pub(super) files: Vec<PostedFile>,
-    /// Whether the client says that it may have edited the message. Other content is otherwise an old copy, or a slip.
+    /// Whether the client says that it may have edited the message. Otherwise, different content under a known id is an
+    /// outdated copy or a mistake.
     pub(super) is_edit: bool,
 }
 
 impl PostedMessage {
-    /// One that is not called an edit.
+    /// Creates a message that is not marked as an edit.
     pub(super) fn new(id: String, text: String, files: Vec<PostedFile>) -> Self {
         Self {
             id,
@@ -43,7 +45,7 @@ impl PostedMessage {
     }
 }
 
-/// A file in such a message.
+/// A file that is attached to a posted message.
 #[derive(Debug)]
 pub(super) struct PostedFile {
     pub(super) content: Content,
@@ -65,20 +67,21 @@ pub(super) enum Content {
 pub(super) struct Decision {
     /// The id under which the page has seen the approval.
     pub(super) approval: String,
-    /// `None` if the page has given the approval up: that rejects it if it is open, and is ignored otherwise.
+    /// `None` if the page cancelled the approval without deciding. That rejects it if it is open, and is ignored
+    /// otherwise.
     pub(super) approved: Option<bool>,
     pub(super) reason: Option<String>,
 }
 
-/// What the response to a POST follows.
+/// The turn that the response to a POST streams.
 #[derive(Debug)]
 pub(super) struct Target {
-    /// The turn. It may wait, be joined, or have been removed by retention.
+    /// The turn's run. It may be queued, have joined another turn, or have been removed by retention.
     pub(super) run: RunId,
     /// The user's message whose answer is sent from its start; `None` after answers to approvals.
     pub(super) message: Option<String>,
-    /// Whether the message has rejected approvals, so that an earlier answer goes on.
+    /// Whether sending the message rejected open approvals, so that an earlier answer continues.
     pub(super) has_passed_over: bool,
-    /// Whether the turn has replaced another, and has other content than the page has posted.
+    /// Whether the message was edited since, so that its turn has other content than the page posted.
     pub(super) is_outdated: bool,
 }

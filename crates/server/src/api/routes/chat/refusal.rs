@@ -1,4 +1,4 @@
-//! Errors as a page gets them.
+//! Converts errors into ones that are safe to show to a chat page.
 //!
 //! The runtime's errors are written for a backend, and may quote inputs, labels, the key of a thread or the names of
 //! steps. So a page gets only their kind, with a text that is written here.
@@ -9,7 +9,7 @@ use crane_router::{ErrorKind, RouteError};
 
 use crate::api::http::error::ApiError;
 
-/// An error of the runtime or the router.
+/// Converts an error of the runtime or the router for a page.
 pub(super) fn of(error: impl Into<RouteError>) -> ApiError {
     let error: RouteError = error.into();
     let (error_type, detail) = match error.kind {
@@ -70,7 +70,7 @@ pub(super) fn invalid(path: &str, message: impl Into<String>) -> ApiError {
     }])
 }
 
-/// Only the findings about the text and the files are about the page's own data.
+/// Converts a validation error. Only the findings about the text and the files concern the page's own data.
 fn of_findings(error: &RouteError) -> ApiError {
     let all = serde_json::from_value::<Vec<Finding>>(error.details["errors"].clone());
     let own = all.unwrap_or_default().into_iter().filter_map(|found| {

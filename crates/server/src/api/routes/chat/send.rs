@@ -1,4 +1,5 @@
-//! What a POST of a page makes happen, in either protocol.
+//! Carries out a chat page's POST in either protocol: it decides approvals, answers a question, or starts or replaces a
+//! turn.
 //!
 //! ```text
 //!   answers to approvals ────────────────────────────> their run continues
@@ -34,7 +35,7 @@ use crate::api::state::Api;
 pub(super) const OTHER_CONTENT: &str = "the chat has another message with this id; reload it, use a new id, or ask \
                                         for an edit with messageId (AI SDK) or forwardedProps.regenerate (AG-UI)";
 
-/// Does what a page has posted, and returns what the response follows; `None` if it has posted nothing to follow.
+/// Carries out what a page posted, and returns the turn that the response streams; `None` if there is none.
 pub(super) async fn act(
     api: &Api,
     pass: &Pass,
@@ -75,7 +76,8 @@ fn irreplaceable(why: Irreplaceable) -> ApiError {
     refusal::conflict(&ThreadRefusal::Irreplaceable(why).to_string())
 }
 
-/// A message on its way into its thread. Methods return `None` where another request has come between.
+/// The state of delivering one message to its thread. The methods for one attempt return `None` if a concurrent request
+/// got there first.
 struct Sending<'a> {
     api: &'a Api,
     pass: &'a Pass,
@@ -121,7 +123,7 @@ impl<'a> Sending<'a> {
         })
     }
 
-    /// The turn that has the message; `None` if the thread has had it, and it is gone.
+    /// Delivers the message, and returns the turn that has it; `None` if the thread received it earlier and it is gone.
     async fn deliver(
         &mut self,
         mut regenerate: bool,
@@ -129,7 +131,8 @@ impl<'a> Sending<'a> {
     ) -> Result<Option<RunId>, ApiError> {
         let (api, pass) = (self.api, self.pass);
         for _ in 0..limits::POSTED_TRIES {
-            // The holder first: if the message answers it meanwhile, one of the later reads shows that.
+            // Read the current turn first. If the message answers that turn's question in the meantime, one of the
+            // later reads shows it.
             let holder = holder_of(api, pass).await?;
             let known = api.node.runtime().memory().reading(self.known()).await?;
             let run = match known {
@@ -145,14 +148,15 @@ impl<'a> Sending<'a> {
             if run.is_some() {
                 return Ok(run);
             }
-            // The other request has made the new answer.
+            // A concurrent request already started the new answer.
             regenerate = false;
         }
-        // Its run exists, and the thread does not list it any more.
+        // The message's run exists, but the thread no longer lists it.
         Err(taken())
     }
 
-    /// The turn with a message of this id, without its values, and whether that message is the same.
+    /// Looks up the turn that has a message with this id. Returns it without its values, and whether that message has
+    /// the same content.
     async fn known(&mut self) -> Result<Option<(SentTurn, bool)>, ApiError> {
         let (api, pass) = (self.api, self.pass);
         let known = api.node.runtime().sent_turn(&pass.thread, &self.id).await;
@@ -173,7 +177,8 @@ impl<'a> Sending<'a> {
         Ok(Some((turn, is_equal)))
     }
 
-    /// The thread has had a message with this id.
+    /// Handles a message whose id the thread already knows: a repeat, an outdated copy, an edit or a request to
+    /// regenerate.
     async fn again(
         &mut self,
         turn: &SentTurn,
@@ -187,12 +192,12 @@ impl<'a> Sending<'a> {
             if !is_own || turn.run == pass.thread.run_of_message(&self.id, None) {
                 return Err(refusal::conflict(OTHER_CONTENT));
             }
-            // A page that connects again must not take back what another one has edited.
+            // A page that reconnects must not undo an edit that another page made.
             self.is_outdated = true;
             return Ok(Some(turn.run));
         }
         if is_equal && !regenerate {
-            // The first request may have been cut off before it got so far.
+            // The first request may have been cut off before it rejected the open approvals.
             if !turn.status.is_ended() && holder != Some(turn.run) {
                 self.has_passed_over |= decide::pass_over(api, pass, turn.run).await?;
             }
@@ -225,7 +230,8 @@ impl<'a> Sending<'a> {
         Ok(own(&history::recorded(self.api, self.pass, &run).await?))
     }
 
-    /// Ends the turn that is to be replaced. Its line repeats these checks, but only when the turn has been stopped.
+    /// Checks that a turn may be replaced, and cancels it. The thread repeats these checks at the submission, but by
+    /// then the turn is already stopped.
     async fn make_way(&self, turn: &SentTurn, holder: Option<RunId>) -> Result<(), ApiError> {
         let (api, pass) = (self.api, self.pass);
         let refuse = |why| Err(irreplaceable(why));
@@ -270,7 +276,7 @@ impl<'a> Sending<'a> {
         Ok(())
     }
 
-    /// The thread has not had the message.
+    /// Handles a message that is new to the thread: it answers the open question, or else starts a turn.
     async fn first(&mut self, holder: Option<RunId>) -> Result<Option<RunId>, ApiError> {
         if let Some(run) = covered(self.api, self.pass, holder).await? {
             if run.has_sent(&self.id) {
@@ -282,7 +288,7 @@ impl<'a> Sending<'a> {
         }
         self.check(None)?;
         let run = self.submit(None).await?;
-        // A turn that has come since has no approval that the user could have seen.
+        // If there was no current turn before, one that started since has no approval that the user could have seen.
         if let Some((run, _)) = run.zip(holder) {
             self.has_passed_over |= decide::pass_over(self.api, self.pass, run).await?;
         }
@@ -328,7 +334,7 @@ impl<'a> Sending<'a> {
             .request(self.pass.sent(&self.id, replaces), &self.text, files)
     }
 
-    /// All checks of a new turn that need no look at its line.
+    /// Makes all checks of a new turn that do not depend on the thread's other turns.
     fn check(&self, replaces: Option<RunId>) -> Result<(), ApiError> {
         self.api.admit()?;
         let (runtime, files) = (self.api.node.runtime(), self.files.drafts()?);
@@ -336,7 +342,8 @@ impl<'a> Sending<'a> {
             let problem = "this chat takes no files, since its workflow has no parameter \"files\"; send only text";
             return Err(refusal::invalid("files", problem));
         }
-        // The submission repeats these checks, so they are needed only before something else is done.
+        // The submission repeats these checks, so they are needed here only before files are stored or a turn is
+        // cancelled.
         if files.is_empty() && replaces.is_none() {
             return Ok(());
         }
@@ -364,7 +371,7 @@ impl<'a> Sending<'a> {
         let submitted = Box::pin(submitted).await;
         let is_unused = match &submitted {
             Ok(run) => run.is_none(),
-            // After a failure the run may still come. A sweep removes the files if it does not.
+            // After a server error the run may still be created, so the files stay. A sweep removes them if it is not.
             Err(error) => error.error_type.status() < 500,
         };
         if is_unused && let Err(error) = Box::pin(store.discard(&stored)).await {

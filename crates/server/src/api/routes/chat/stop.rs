@@ -58,7 +58,7 @@ async fn post_chat_stop(
     Holder(pass): Holder,
     request: Request,
 ) -> Result<Response, ApiError> {
-    // No token of the API is needed here, and an id is short.
+    // The limit is small, since this route needs no API token and the body has only a short id.
     let limit = BodyLimit::fixed(limits::PASS_BYTES);
     let ChatStop { turn } = body::read_options(request, limit).await?;
     if !(1..=limits::MESSAGE_ID_BYTES).contains(&turn.len()) {
@@ -98,7 +98,7 @@ async fn find(api: &Api, pass: &Pass, id: &str) -> Result<Option<Run>, ApiError>
     }
 }
 
-/// Whether it was open.
+/// Stops the turn that has this run's message. Returns whether it was still open.
 async fn stop(api: &Api, pass: &Pass, mut run: Run) -> Result<bool, ApiError> {
     for _ in 0..limits::POSTED_TRIES {
         if run.sent().is_none() {
@@ -112,7 +112,7 @@ async fn stop(api: &Api, pass: &Pass, mut run: Run) -> Result<bool, ApiError> {
             Some(turn) => turn,
             None => match Box::pin(cancel(api, pass, run.id)).await {
                 Ok(()) => return Ok(true),
-                // It has ended or joined another turn meanwhile.
+                // The run ended or joined another turn in the meantime.
                 Err(error) if error.kind == ErrorKind::Conflict => run.id,
                 Err(error) => return Err(refusal::of(error)),
             },
@@ -125,7 +125,8 @@ async fn stop(api: &Api, pass: &Pass, mut run: Run) -> Result<bool, ApiError> {
     Ok(false)
 }
 
-/// Cancels a run so that it keeps its text, unless a node of the cluster could not read that yet.
+/// Cancels a run and records the text that it has streamed so far. If a node of the cluster is too old to read that, it
+/// is a plain cancel.
 async fn cancel(api: &Api, pass: &Pass, run: RunId) -> Result<(), RouteError> {
     let (router, by) = (api.node.router(), pass.name());
     match api.node.runtime().check_option("stop").await {

@@ -1,4 +1,5 @@
-//! The life of a response that streams answers, in either protocol.
+//! Streams a chat's answers to a page, in either protocol. The response follows a list of turns (its *plan*), and sends
+//! what the page lacks of each. An answer is *at rest* when it has ended or waits for the page.
 //!
 //! ```text
 //!   next turn of the plan ──> tell what the page lacks ──> at rest? ── the run has ended ──> next turn, or the end
@@ -55,7 +56,7 @@ struct Stream {
     _subscriber: Subscriber,
 }
 
-/// The response that follows `plan`, at most until the pass expires.
+/// Builds the response that streams the turns of `plan`, at most until the pass expires.
 pub(super) fn respond(
     api: Api,
     pass: Arc<Pass>,
@@ -171,7 +172,7 @@ impl Stream {
         self.tell(Box::new(turn)).await
     }
 
-    /// Waits for news of the turn, and tells them.
+    /// Waits for new events or text of the turn, and sends the resulting changes.
     async fn listen(&mut self, mut turn: Box<Turn>, comment: Instant) -> Result<(), Cut> {
         turn.count(&self.memory());
         let is_waiting = turn.sent.is_none();
@@ -188,7 +189,7 @@ impl Stream {
             biased;
             () = sleep_until(comment) => self.out.push_str(COMMENT),
             frames = turn.hear(&self.api) => {
-                // The events end before the run does if it is erased.
+                // If the run is erased, its event stream ends before the run does.
                 let frames = frames?.ok_or(Cut::Lost)?;
                 return self.memory().reading(self.follow(turn, frames)).await;
             }
@@ -205,7 +206,7 @@ impl Stream {
         self.tell(turn).await
     }
 
-    /// Tells what the page lacks of a turn, and keeps the turn if more is to come.
+    /// Sends what the page lacks of a turn, and keeps following the turn if more is to come.
     async fn tell(&mut self, mut turn: Box<Turn>) -> Result<(), Cut> {
         loop {
             let sent = turn.sent.take();
@@ -231,14 +232,14 @@ impl Stream {
                 return Ok(());
             }
             self.encoder.rest(answer, &mut self.out);
-            // A later answer of a run comes after the page has answered a question.
+            // A run has a further answer only after the page answered a question.
             self.plan.has_decided |= answer.id != turn.wanted.run.to_string();
             match later.map(|later| Which::Named(later.id.clone())) {
                 Some(later) if self.encoder.reach() != Reach::Answer => turn.wanted.answer = later,
                 None if turn.has_ended() => {
                     return Box::pin(self.look_behind(turn.wanted.run)).await;
                 }
-                // What waits behind a turn that asks can begin only after the page has answered.
+                // Turns that are queued behind a turn that asks can begin only after the page has answered.
                 Some(_) | None => {
                     self.plan.turns.clear();
                     return Ok(());
@@ -247,7 +248,7 @@ impl Stream {
         }
     }
 
-    /// Tells what the page lacks of one answer, and returns what it has then.
+    /// Sends what the page lacks of one answer, and returns the page's new baseline.
     async fn tell_answer(
         &mut self,
         turn: Current<'_>,
@@ -280,7 +281,8 @@ impl Stream {
         sent.advance(answer, &mut |change| encoder.change(change, out))
     }
 
-    /// Adds the messages that have waited for the page's answer to the plan, once their turn has ended.
+    /// After the turn `run` has ended, adds to the plan the messages that were queued while it waited for the page's
+    /// answer.
     async fn look_behind(&mut self, run: RunId) -> Result<(), Cut> {
         if std::mem::take(&mut self.plan.has_decided) && self.plan.turns.is_empty() {
             let behind = plan::behind(&self.api, &self.pass, run).await?;
@@ -321,7 +323,7 @@ impl Stream {
             }
             let behind = page.turns.get(found.unwrap_or(0) + 1..).unwrap_or_default();
             self.plan.add_unfinished(behind);
-            // The client appends new parts behind the messages that wait.
+            // The client would append new parts after the queued messages, so it needs another snapshot later.
             self.is_stale = !turn.has_ended && !behind.is_empty();
         }
         let messages = page.encode(&self.api, &self.pass, Format::AgUi).await?;

@@ -103,7 +103,8 @@ async fn export(auditor: Auditor, api: &Api, id: RunId) -> Result<Response, ApiE
     answer::json(StatusCode::OK, &case)
 }
 
-/// What plans and models see of a tool. A workflow has nothing that would start its runs.
+/// The declaration of a tool for an exported case, with only what plans and models see. A workflow's schedule and hook
+/// are left out, so that nothing starts its runs.
 fn declaration(view: &ToolView) -> ToolDeclaration {
     let tool = tool_view::tool(view);
     ToolDeclaration {

@@ -1,4 +1,5 @@
-//! The stream itself: pieces as they come, a comment now and then, an end.
+//! The body of a run's server-sent event stream: the events as they arrive, the progress of steps, and periodic
+//! keep-alive comments.
 
 use std::convert::Infallible;
 
@@ -17,11 +18,11 @@ use crate::life::{Life, Phase};
 
 /// Sent from time to time, so that no proxy closes an idle stream.
 const COMMENT: &[u8] = b": still here\n\n";
-/// Sent to a reader that was too slow. It has no id: the reader's own last one counts.
+/// Sent to a reader that was too slow. It has no id, so the reader keeps the id of its last event.
 const LAGGED: &[u8] =
     b"event: lagged\ndata: {\"detail\":\"too slow; continue with Last-Event-ID\"}\n\n";
 
-/// Counts a reader for as long as it is there.
+/// Counts one reader in the gauge of subscribers until it is dropped.
 #[derive(Debug)]
 pub(in crate::api) struct Subscriber(Gauge);
 
@@ -55,7 +56,7 @@ struct Stream {
 pub(super) fn body(api: &Api, run: RunId, tail: Tail) -> Body {
     let every = limits::STREAM_HEARTBEAT;
     let mut comments = tokio::time::interval_at(Instant::now() + every, every);
-    // A reader that takes nothing for a minute needs no four comments.
+    // A reader that stalls for a minute should not then get four comments at once.
     comments.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let stream = Stream {
         run,
@@ -97,7 +98,7 @@ impl Stream {
             Ok(StreamItem::Frames(bytes)) => Some((bytes, true)),
             Ok(StreamItem::Lagged) => Some((Bytes::from_static(LAGGED), false)),
             Ok(StreamItem::Ended) => None,
-            // The reader asks again, and the status of that answer reports the error.
+            // The reader reconnects, and the status of that response reports the error.
             Err(error) => {
                 let (detail, cause) = (error.message, error.cause);
                 tracing::warn!(run_id = %self.run, detail, cause, "a stream of events was cut short");

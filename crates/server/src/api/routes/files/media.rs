@@ -7,10 +7,10 @@ use crane_core::limits;
 
 use crate::api::http::error::{ApiError, shorten};
 
-/// The type of a content of which nothing is known.
+/// The media type of unknown content.
 const BYTES: &str = "application/octet-stream";
 
-/// The types that follow from the ends of names.
+/// Media types by file extension.
 const BY_EXTENSION: &[(&str, &str)] = &[
     ("csv", "text/csv"),
     (
@@ -81,7 +81,7 @@ pub(super) fn type_of(headers: &HeaderMap, name: &str) -> Result<String, ApiErro
 /// empty or generic, the type follows from the file's `name`.
 pub(in crate::api) fn normalized(given: &str, name: &str) -> Option<String> {
     let essence = essence(given);
-    // What clients send that were not told a type.
+    // Clients send these types by default, when nobody gave them one.
     if matches!(
         essence.as_str(),
         "" | BYTES | "application/x-www-form-urlencoded"
@@ -96,8 +96,8 @@ pub(in crate::api) fn normalized(given: &str, name: &str) -> Option<String> {
     })
 }
 
-/// The type under which a file is sent. A page or a script would keep its power in a `blob:` address or a `<script>`,
-/// whatever other headers the response has, so those are sent as mere bytes.
+/// The media type with which a file is served. HTML or a script could still run from a `blob:` URL or a `<script>`,
+/// whatever other headers the response has, so those are served as plain bytes.
 pub(super) fn served_as(media_type: &str) -> &str {
     let essence = essence(media_type);
     let kind = essence.rsplit(['/', '+']).next().unwrap_or_default();
@@ -107,7 +107,7 @@ pub(super) fn served_as(media_type: &str) -> &str {
     if is_active { BYTES } else { media_type }
 }
 
-/// Whether a browser may show it in place: a picture made of pixels.
+/// Whether a browser may display the type inline, which is allowed only for raster images.
 pub(super) fn is_shown(media_type: &str) -> bool {
     matches!(
         essence(media_type).as_str(),

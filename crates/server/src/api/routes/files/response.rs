@@ -53,7 +53,8 @@ pub(super) async fn of(
     // A download has one chunk in memory at a time.
     clients::room((range.end - range.start).min(CHUNK_BYTES as u64) as usize).await;
     let mut parts = Box::pin(files.stream(record, range));
-    // Only before the head can a failure be told; later it breaks the connection.
+    // The first chunk is read before the headers are sent, so that a failure gets an error status. A later failure can
+    // only break the connection.
     let first = parts.next().await.transpose()?;
     let rest = parts.map_err(move |error| {
         tracing::warn!(%file, %error, "a download was cut short");
@@ -63,7 +64,7 @@ pub(super) async fn of(
     head.body(body).map_err(ApiError::internal)
 }
 
-/// The name is there twice: in plain letters for old clients, and in full (RFC 6266).
+/// The value of `Content-Disposition`. It has the name twice: in ASCII for old clients, and in full (RFC 6266).
 fn disposition(record: &FileRecord) -> String {
     let kind = match media::is_shown(&record.media_type) {
         true => "inline",

@@ -1,4 +1,5 @@
-//! The life of a follow link's stream. It may end at any time, since the next one begins with the current status.
+//! The body of a follow link's event stream. It may end at any time, since the browser reconnects and the next stream
+//! begins with the current status.
 
 use std::convert::Infallible;
 

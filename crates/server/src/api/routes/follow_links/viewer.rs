@@ -1,4 +1,5 @@
-//! What the holder of a follow link gets to see.
+//! Turns a run's events into the few messages that the holder of a follow link may see. A follow link lets a browser
+//! watch one run without an API token.
 //!
 //! ```text
 //!   events ──fold──> the run ──> status, open questions, result      whenever one of them has changed

@@ -1,4 +1,4 @@
-//! The arguments of a call that waits for its approval, as names and values.
+//! Shows the arguments of a call that waits for approval on the page of an answer link, as a list of names and values.
 
 use crane_core::Address;
 use crane_core::event::WaitKind;
@@ -16,7 +16,8 @@ use crate::api::state::Api;
 /// Calls with their steps.
 pub(super) type Calls = Vec<(Address, CallToApprove)>;
 
-/// The calls among the open waits of the view that `token` has led to. [`LinkView`] is released, and cannot have them.
+/// The calls that wait for approval in the view that `token` led to. [`LinkView`] is a released type, and cannot get a
+/// field for them.
 pub(super) async fn calls(api: &Api, token: &str, view: &LinkView) -> Result<Calls, ApiError> {
     if view.open.iter().all(|wait| wait.kind != WaitKind::Approval) {
         return Ok(Calls::new());

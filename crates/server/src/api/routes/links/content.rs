@@ -1,7 +1,7 @@
-//! The body that is posted to a link, by its content type.
+//! Decodes the body that is posted to an answer link, according to its content type.
 //!
-//! Who waits at a link cannot change what a service sends. So everything is taken that JSON can hold without a loss,
-//! by the rules that the `http` tool has for responses.
+//! The author of a waiting run cannot change what an outside service sends. So this accepts everything that JSON can
+//! hold without loss, by the rules that the `http` tool applies to responses.
 
 use std::convert::Infallible;
 
@@ -62,8 +62,8 @@ pub(super) async fn read(
     let kind = media_type(&content_type);
     let bytes = body::collect(headers, body, limit).await?;
     match kind.essence() {
-        // `curl -d` calls JSON a form, and `requests` gives a string no type. A real form has these characters
-        // percent-encoded.
+        // `curl -d` labels JSON as a form, and `requests` sends a string without a type. A real form would have
+        // percent-encoded the characters of JSON.
         FORM | "" if let Some(data) = unlabeled_json(&kind, &bytes) => Ok(Content::Data(data)),
         FORM => urlencoded(&kind, &bytes),
         _ if bytes.is_empty() && kind.essence() != TEXT => Ok(Content::Data(json!({}))),

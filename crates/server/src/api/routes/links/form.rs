@@ -1,4 +1,4 @@
-//! Forms made from JSON Schemas: which fields there are, and the JSON that their text stands for.
+//! Builds the HTML form of an answer link from the answer's JSON Schema, and converts the submitted text back to JSON.
 //!
 //! ```text
 //!   {"properties": {"sum": {"type": "number"}}}  ──> a field "sum", a number  ──> {"sum": 80}
@@ -16,7 +16,7 @@ use serde_json::{Map, Value, json};
 
 /// The name of the only field, where the data is not an object.
 pub(super) const ONLY: &str = "answer";
-/// What the names of fields begin with that are not data.
+/// The prefix of the page's own hidden fields, which are not part of the answer.
 pub(super) const OWN: &str = "crane-";
 /// Longer strings get several lines.
 const LINE_CHARS: u64 = 100;
@@ -36,7 +36,7 @@ pub(super) struct Field<'s> {
 /// How a field is filled in.
 #[derive(Debug, PartialEq)]
 pub(super) enum Control<'s> {
-    /// A line of text, of this type of an `input`.
+    /// One line of text, in an `input` of this type.
     Line(&'static str),
     /// Lines of text.
     Lines,
@@ -45,7 +45,7 @@ pub(super) enum Control<'s> {
         is_whole: bool,
     },
     YesNo,
-    /// One of these.
+    /// A choice among these values.
     Choice(&'s [Value]),
     /// Everything else, as JSON.
     Json,
@@ -204,7 +204,7 @@ fn yes_or_no(text: &str) -> Option<bool> {
     }
 }
 
-/// What is answered with a form.
+/// Converts a submitted form into the answer for a wait.
 pub(super) fn data(
     kind: WaitKind,
     schema: Option<&Value>,
@@ -247,7 +247,7 @@ pub(super) fn data(
     data.collect()
 }
 
-/// A form that answers no question as an object. A repeated name has a list.
+/// Converts a form that answers no question into a JSON object. A repeated name becomes a list.
 pub(super) fn members(given: Vec<(String, String)>, files: Vec<(String, Value)>) -> Value {
     let texts = given.into_iter().map(|(name, text)| (name, text.into()));
     let sent = by_name(texts.chain(files)).into_iter();
@@ -285,7 +285,7 @@ fn of_approval(name: String, sent: Vec<Value>) -> Option<(String, Value)> {
     Some((name, value))
 }
 
-/// What is answered with plain text.
+/// Converts plain text into the answer for a wait.
 pub(super) fn text(kind: WaitKind, schema: Option<&Value>, text: &str) -> Value {
     if kind == WaitKind::Approval {
         let approved = yes_or_no(text).map_or_else(|| json!(text), Value::Bool);

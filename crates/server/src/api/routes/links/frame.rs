@@ -1,4 +1,4 @@
-//! What all pages behind links share: their frame, their styles, and the headers that protect a link.
+//! The layout, styles and security headers that all pages of answer links share.
 
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::Response;
@@ -7,7 +7,7 @@ use super::html::Html;
 
 const STYLES: &str = include_str!("page.css");
 
-/// Where a matter stands, in a few words above the heading.
+/// The state of the question, shown in a few words above the heading.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Standing {
     Open(&'static str),
@@ -81,11 +81,11 @@ pub(super) fn page(
     protect(response)
 }
 
-/// Adds what keeps a link where it is: nobody stores the response, and other sites do not learn its address.
+/// Adds the headers that keep a link secret: nobody caches the response, and other sites do not learn its address.
 pub(super) fn protect(mut response: Response) -> Response {
     const HEADERS: [(HeaderName, &str); 4] = [
         (header::CACHE_CONTROL, "no-store"),
-        // The page's own form needs it: without a referrer browsers send no origin either.
+        // The page's own form needs the referrer: without one, browsers send no origin either.
         (header::REFERRER_POLICY, "same-origin"),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (HeaderName::from_static("x-robots-tag"), "noindex"),

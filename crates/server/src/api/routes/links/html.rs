@@ -1,9 +1,9 @@
-//! HTML that no text can break out of: tags and names of attributes are constants of the program, and
-//! everything else is escaped.
+//! A small HTML builder that prevents injection: tags and attribute names are constants of the program, and everything
+//! else is escaped.
 
 use crate::output::foreign;
 
-/// HTML in the making.
+/// An HTML text that is being built.
 #[derive(Debug, Default)]
 pub(super) struct Html(String);
 
@@ -70,7 +70,7 @@ impl Html {
                 '>' => self.0.push_str("&gt;"),
                 '"' => self.0.push_str("&quot;"),
                 '\'' => self.0.push_str("&#39;"),
-                // HTML has no way to write it.
+                // HTML cannot represent a NUL character.
                 '\0' => self.0.push('\u{fffd}'),
                 other => self.0.push(other),
             }

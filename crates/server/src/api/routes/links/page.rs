@@ -1,5 +1,5 @@
-//! The pages behind links: they work on a phone and without JavaScript, and load nothing but the images of their
-//! question.
+//! The HTML pages of answer links, on which a person answers a run's question or approval. They work on a phone and
+//! without JavaScript, and load nothing but the images of their question.
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
@@ -26,7 +26,7 @@ pub(super) struct Refused<'a> {
     pub(super) findings: &'a [Finding],
 }
 
-/// The page of a link. With `step` that of one wait, where several are open.
+/// The page of a link. If several waits are open, `step` selects one of them.
 pub(super) fn show(
     status: StatusCode,
     (view, calls): (&LinkView, &Calls),
@@ -38,7 +38,7 @@ pub(super) fn show(
             let question = asked(wait, calls);
             page(status, asking(wait.kind), title(&question), |html| {
                 question.write(html);
-                // The question of a rewound run outlasts its deadline.
+                // The question of a rewound run can stay open past its deadline, which is then not shown.
                 if let Some(until) = wait.until.filter(|at| *at > Clock::system().now()) {
                     html.classed(
                         "p",
@@ -129,7 +129,7 @@ fn closed(status: StatusCode, view: &LinkView, refused: Refused<'_>) -> Response
             let mut response = page(status, soon, "The question is not open yet", |html| {
                 html.line("p", "This page looks again every five seconds.");
             });
-            // The message with the link was faster than the run.
+            // The person got the link before the run reached its question, so reload the page.
             let headers = response.headers_mut();
             headers.insert(header::REFRESH, HeaderValue::from_static("5"));
             response
@@ -251,8 +251,8 @@ fn time(at: Timestamp) -> String {
     }
 }
 
-/// The form for an answer. It names the very wait that it shows, and without one a key: a second click
-/// counts for nothing else.
+/// Writes the form for an answer. A hidden field names the exact wait, or holds an idempotency key if none is open, so
+/// that a second click cannot answer another question.
 fn form(
     html: &mut Html,
     kind: WaitKind,

@@ -18,12 +18,12 @@ use super::html::Html;
 const FILE_START: &str = "{\"$file\":";
 /// The images that every browser shows, and that hold no script.
 const IMAGES: [&str; 4] = ["image/png", "image/jpeg", "image/gif", "image/webp"];
-/// Further files are only offered.
+/// How many images are displayed. Further files are only offered as links.
 const SHOWN_IMAGES: usize = 12;
 /// A longer first line is not a heading.
 const HEADING_CHARS: usize = 160;
 
-/// A question, taken apart.
+/// A question, split into its text, files and arguments.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Question {
     /// Its text with the names of files in place of their JSON, and without the files at its end.

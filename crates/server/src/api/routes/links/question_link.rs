@@ -14,7 +14,7 @@ use crate::api::http::error::ApiError;
 use crate::api::routes::plans::failed;
 use crate::api::state::Api;
 
-/// The link is forged, or its run was removed: nobody learns which.
+/// The error for a link that is forged or whose run was removed. It does not reveal which.
 pub(in crate::api) fn unknown() -> ApiError {
     let detail = "this link is not valid: it is incomplete, or its run was removed";
     ApiError::new(ErrorType::NotFound, detail)
@@ -35,7 +35,7 @@ pub(super) async fn view(api: &Api, token: &str) -> Result<LinkView, ApiError> {
     Ok(view_of(&grant, &run))
 }
 
-/// Sends an answer, and returns the run and what the link leads to then.
+/// Sends an answer, and returns the run and what the link shows afterward.
 pub(super) async fn answer(
     api: &Api,
     token: &str,
@@ -58,7 +58,7 @@ pub(super) async fn answer(
         Ok(_) => Ok((grant.run, view)),
         Err(error) => Err(match error.kind {
             ErrorKind::NotFound => unknown(),
-            // These errors name steps, and who has answered.
+            // These errors would reveal steps, and who answered.
             ErrorKind::Conflict | ErrorKind::NotInRun | ErrorKind::Forbidden => closed(),
             _ => error.into(),
         }),

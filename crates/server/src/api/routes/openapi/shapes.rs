@@ -1,4 +1,4 @@
-//! Shapes that are written by hand: a derive cannot express them.
+//! The OpenAPI schemas (*shapes*) that are written by hand, because no derive can express them.
 
 use crane_api_types::RunSelection;
 use crane_core::run::OpenWaits;
@@ -87,8 +87,7 @@ pub(super) fn not_null(schema: &mut Value) {
     }
 }
 
-/// Marks objects without known members as open: some generators of clients leave out
-/// what does not mention its members.
+/// Marks objects without known members as open, since some client generators leave out an object that lists no members.
 pub(super) fn open_objects(schema: &mut Value) {
     match schema {
         Value::Object(members) => {

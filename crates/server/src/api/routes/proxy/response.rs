@@ -73,8 +73,8 @@ impl Refused {
 pub(super) enum OnBreak {
     /// Its own connection breaks.
     Disconnect,
-    /// The body ends with a byte that no UTF-8 has. An SDK takes a broken connection for a failure of Crane, and repeats
-    /// the request.
+    /// The body ends with a byte that is invalid in UTF-8. This is for SDKs, which would take a broken connection for a
+    /// failure of Crane, and repeat the request.
     Mark,
     /// The body ends with an error event, for an SDK that does not know that byte.
     Event,
@@ -104,12 +104,12 @@ impl OnBreak {
     }
 }
 
-/// The response that a reader brings. It begins with the first bytes of the body, so that a failure before them has
-/// its own status.
+/// Builds the response from a reader. It waits for the first bytes of the body, so that a failure before them gets its
+/// own status.
 pub(super) async fn follow(route: &str, mut reader: ProxyReader, on_break: OnBreak) -> Response {
     let (first, by) = (reader.read().await, reader.by.take());
     let Chunk { head, bytes, end } = first;
-    // A break is one however soon it comes.
+    // A broken stream is reported as a break, even if it breaks in its first chunk.
     let mut headers = head.iter().flat_map(|head| &head.headers);
     let may_break = !matches!(on_break, OnBreak::Event)
         && headers.any(|(name, value)| name == "content-type" && value.contains("event-stream"));
@@ -147,7 +147,7 @@ pub(super) async fn follow(route: &str, mut reader: ProxyReader, on_break: OnBre
     response
 }
 
-/// The body behind its first chunk, which has had this `end`.
+/// The rest of the body after its first chunk. `end` is set if the body ended with that chunk.
 fn rest(
     route: String,
     reader: ProxyReader,
@@ -162,7 +162,7 @@ fn rest(
                 return Some((Ok(bytes), (route, reader, end)));
             };
             let last = on_break.ending(&route, end.err()?);
-            // The server sends what it has while the body waits, and drops it at an error.
+            // Yield so that the server flushes its buffer, which it would drop at an error.
             tokio::task::yield_now().await;
             Some((last, (route, reader, Some(Ok(())))))
         },

@@ -77,7 +77,7 @@ pub(super) async fn post_bulk(
     (order.key, order.by) = (key, caller.name);
     let router = api.node.router();
     if let Some(expect) = expect.filter(|_| !is_preview) {
-        // The job may land on any node, and an earlier one does not know this action.
+        // The job may run on any node, and a node of an earlier version does not know this action.
         if matches!(instead, Some(EffectAction::GuardedRetry)) {
             let checked = Box::pin(api.node.runtime().check_option(guard::GUARD)).await;
             checked.map_err(RouteError::from)?;
@@ -128,7 +128,7 @@ async fn bulk_preview(
     }
 }
 
-/// The order of a request, the action that takes the place of its own, and `expect`.
+/// Parses a request into its `BulkOrder`, the action that replaces the order's own if there is one, and `expect`.
 fn read_order(
     mut members: Map<String, Value>,
 ) -> Result<(BulkOrder, Option<EffectAction>, Option<usize>), ApiError> {
@@ -141,7 +141,7 @@ fn read_order(
     }
     let is_fail = action == Some(EffectAction::FailCalls.as_str());
     if is_fail {
-        // Both answers select their runs in the same way.
+        // `fail` selects its runs in the same way as `repeat`.
         members.insert("action".to_owned(), BulkAction::Repeat.as_str().into());
     }
     let (asked, is_guarded) = guard::read::<BulkRequest>(members)?;
@@ -195,7 +195,7 @@ pub(in crate::api) fn read_filter(filter: &Value) -> Result<(Filter, Criteria), 
     let mut query = Vec::new();
     for (name, value) in &pairs {
         let name = if name == "labels" { "label" } else { name };
-        // A slip must not select more runs.
+        // A misspelled filter must not be ignored, which would select more runs.
         if !known.contains(&name) {
             return Err(invalid(
                 &format!("filter.{}", shorten(name)),

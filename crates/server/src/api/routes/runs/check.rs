@@ -1,4 +1,5 @@
-//! `POST /runs/{id}/mark-checked`. It changes no event of the run, so every node handles it without the run's owner.
+//! `POST /runs/{id}/mark-checked`, with which a person records that they checked an ended run's unknown outcomes or
+//! remaining undos. It changes no event of the run, so every node handles it without the run's owner.
 
 use axum::Extension;
 use axum::extract::{Request, State};

@@ -131,7 +131,7 @@ async fn post_retry(
 ) -> Result<Response, ApiError> {
     let members = body::read_options(request, api.limits.request_bytes).await?;
     let (options, is_guarded) = guard::read::<Box<RetryOptions>>(members)?;
-    // They would raise a budget, make up the output of a step, or repeat a payment.
+    // These options would let a bound caller raise a budget, make up the output of a step, or repeat a payment.
     if let Some(scope) = &sender.scope
         && *options != RetryOptions::default()
     {
@@ -197,7 +197,8 @@ async fn post_undo(
     request: Request,
 ) -> Result<Response, ApiError> {
     let options: UndoOptions = body::read_options(request, api.limits.request_bytes).await?;
-    // The rule for a bound caller is stricter, and its advice is the one that such a caller can follow.
+    // A bound caller skips this check. The router applies a stricter one, whose error gives advice that such a caller
+    // can follow.
     if options.refuse_unknown_outcomes && sender.scope.is_none() {
         let checked = Box::pin(api.node.router().guard_undos(id)).await;
         checked.map_err(|error| about(id, error.into()))?;
@@ -246,7 +247,7 @@ async fn post_skip_timer(
     apply(&api, id, RunCommand::SkipTimer, sender).await
 }
 
-/// The error, with the run that it is about if it is in no state for what was asked.
+/// Adds the run's id to the details of a conflict.
 pub(super) fn about(id: RunId, error: ApiError) -> ApiError {
     match error.error_type {
         ErrorType::Conflict => {

@@ -50,7 +50,7 @@ fn plan_text(bytes: &[u8]) -> Option<&str> {
     message.plan.map(RawValue::get)
 }
 
-/// `bytes` with `null` in place of their part `part`.
+/// Copies `bytes`, and replaces the subslice `part` with `null`.
 fn with_null_for(part: &str, bytes: &[u8]) -> Vec<u8> {
     let start = part.as_ptr().addr() - bytes.as_ptr().addr();
     [&bytes[..start], b"null", &bytes[start + part.len()..]].concat()

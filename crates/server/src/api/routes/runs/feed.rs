@@ -33,7 +33,7 @@ use crate::life::Phase;
 
 const COMMENT: &str = ": still here\n\n";
 const LAGGED: &str = r#"{"detail":"changes were lost; list the runs again"}"#;
-/// The id of every event for a bound caller. The cursor counts the changes of all tenants.
+/// The id of every event for a bound caller. The real cursor is hidden, since it counts the changes of all tenants.
 const NO_CURSOR: &str = "0";
 /// A pause is at least so many times as long as the reads before it, which are slow for large runs.
 const REST: u32 = 4;
@@ -63,7 +63,7 @@ pub(super) async fn get_feed(
     if let Some(scope) = &scope {
         scope.narrow(&mut filter, &mut search).await?;
     }
-    // No store selects these runs, so the search checks its part too.
+    // These runs do not come from a query of the store, so the search has to check the filter's conditions too.
     let statuses = filter.statuses.iter().map(|status| status.as_str().into());
     search.statuses = statuses.collect();
     search.labels.extend(filter.labels);

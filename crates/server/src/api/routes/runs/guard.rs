@@ -1,4 +1,5 @@
-//! Reading a request that may have `refuse_unknown_outcomes`.
+//! Reads the option `refuse_unknown_outcomes` (the *guard*) from the body of a retry or a bulk action. With the guard,
+//! a run is not retried if that would repeat a call that may have had an effect.
 
 use crane_core::plan::Finding;
 use serde::de::DeserializeOwned;
@@ -10,7 +11,7 @@ use crate::api::routes::bodies::requests::Guard;
 
 pub(super) const GUARD: &str = "refuse_unknown_outcomes";
 
-/// The request with these members, and whether it asks for the guard.
+/// Parses a request from these members, and returns whether it has the guard.
 pub(super) fn read<T: DeserializeOwned>(
     mut members: Map<String, Value>,
 ) -> Result<(T, bool), ApiError> {

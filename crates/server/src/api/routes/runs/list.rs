@@ -129,7 +129,7 @@ impl Shown {
             let start = Instant::now();
             let texts = try_join_all(reads).await?;
             self.read_time += start.elapsed();
-            // Of some the retention has ended in between.
+            // Retention may have removed some of the runs since they were listed.
             self.texts.extend(texts.into_iter().flatten());
         }
         let text = self.texts.pop_front();
@@ -137,7 +137,7 @@ impl Shown {
         Ok(text)
     }
 
-    /// A run. Of one that is damaged the outline is shown, so that it hides no other run.
+    /// Renders one run. A damaged run is shown by its outline, so that it does not hide the others.
     async fn text(&self, run: &ListedRun) -> Result<Option<Bytes>, ApiError> {
         let router = self.api.node.router();
         let loaded = match self.summary {
@@ -174,7 +174,7 @@ fn read(query: &str) -> Result<Asked, ApiError> {
     let names = ["limit", "offset", "before", "view", "total"];
     let [limit, offset, before, view, total] = query::values(Some(query), names)?;
     let (mut filter, search) = selection::read(query)?;
-    // A parent does not show the unknown outcomes of its children.
+    // Include child runs, since a parent does not show the unknown outcomes of its children.
     if search.unknown_outcomes == Some(true)
         && filter.lineage == Lineage::TopLevel
         && (filter.labels.iter()).all(|(key, _)| RunKind::index_of(key).is_none())

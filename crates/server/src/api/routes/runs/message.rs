@@ -1,5 +1,6 @@
-//! From a document to a run message: which fields there are and of what type, and which plan is stored
-//! under a name. The runtime checks everything else, and all errors are reported together.
+//! Converts the parsed body of a submission (a *run message*) into a request for the runtime. It checks the fields and
+//! their types, and looks up a stored plan by its name. The runtime checks everything else, and all errors are reported
+//! together.
 
 use bytes::Bytes;
 use crane_actors::Runtime;
@@ -93,7 +94,7 @@ pub(super) async fn read(
     Err(ApiError::invalid(&findings))
 }
 
-/// A field that is there; `null` counts as absent.
+/// Removes and returns a field; `null` counts as absent.
 fn take(fields: &mut Map<String, Value>, name: &str) -> Option<Value> {
     fields.shift_remove(name).filter(|value| !value.is_null())
 }
@@ -107,7 +108,7 @@ fn take_text(
         Value::String(text) => Some(text),
         other => {
             findings.push(must_be(name, "a string", &other));
-            // Stands in for what is wrong already, so that it does not count as missing too.
+            // A placeholder for a field that is already reported as wrong, so that it is not also reported as missing.
             Some("?".to_owned())
         }
     }
@@ -162,7 +163,8 @@ pub(in crate::api) fn delayed(
     Ok(Some(Box::new(terms)))
 }
 
-/// A workflow with its settings. A plan has its own, so for any other run these fields stay unknown.
+/// Takes the fields of a workflow run. A plan has its own `budget` and `timeout`, so for any other run these stay
+/// behind as unknown fields.
 fn take_workflow(
     fields: &mut Map<String, Value>,
     findings: &mut Vec<Finding>,
@@ -174,7 +176,7 @@ fn take_workflow(
     }))
 }
 
-/// The plan that has the name now. The node that executes the run may have another one of that name.
+/// Resolves the name of a stored plan now, since the node that executes the run may have another plan of that name.
 async fn take_stored_plan(
     fields: &mut Map<String, Value>,
     runtime: &Runtime,

@@ -1,4 +1,4 @@
-//! For whom a request starts a run, and from which other run.
+//! Reads who is behind a new run: the person on whose behalf it is started, and the run whose code started it.
 
 use std::sync::Arc;
 
@@ -22,12 +22,13 @@ use crate::api::state::Api;
 const ON_BEHALF_OF: &str = "on_behalf_of";
 /// The header with the run whose code makes a request.
 const STARTED_BY: &str = "crane-started-by";
-/// The header that tells the request from the others of that run, in the same way after a rewind.
+/// The header that distinguishes a request from the other requests of the starting run. Its value is the same after a
+/// rewind.
 const SEED: &str = "crane-reference-seed";
 /// Earlier SDKs name that run only in this label, and only without a key.
 const STARTED_BY_LABEL: &str = "started_by";
 
-/// What a request says of the people behind it.
+/// The person and the starting run that a request names.
 #[derive(Debug)]
 pub(in crate::api) struct Askers {
     on_behalf_of: Option<Arc<str>>,
@@ -82,7 +83,7 @@ impl Askers {
         Ok((askers, rest))
     }
 
-    /// Adds them to a request that has its labels and its submitter.
+    /// Adds the person and the starting run to a submission, which must already have its labels and its submitter.
     pub(in crate::api) async fn add_to(
         self,
         request: &mut submit::Request,

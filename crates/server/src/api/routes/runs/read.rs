@@ -1,4 +1,4 @@
-//! One run, its graph, and one of its steps.
+//! The routes that read one run, its graph, and one of its steps.
 
 use axum::extract::{RawQuery, State};
 use axum::http::StatusCode;
@@ -110,7 +110,7 @@ pub(super) async fn get_graph(
     if view.is_some() && under.is_none() {
         let calls = graph(Some(DrawingOptions::OWN_CALLS.to_owned()));
         match router.inspect(id, calls).await {
-            // It is the run of a plan, or an older node owns it.
+            // The run belongs to a plan, or an older node owns it, so fall back to the ordinary graph.
             Err(error) if error.kind == crane_router::ErrorKind::NotInRun => {}
             drawn => return Ok(answer::respond(StatusCode::OK, drawn?)),
         }

@@ -92,7 +92,7 @@ pub(super) fn of_pairs(mut pairs: Vec<(String, String)>) -> Result<(Filter, Crit
         lineage: match asked.parent {
             Some(parent) => Lineage::ChildrenOf(parent),
             None if asked.id_prefix.is_some() || asked.forked_from.is_some() => Lineage::Any,
-            // A parent does not show the questions and the undos of its children.
+            // Include child runs, since a parent does not show the questions and the undos of its children.
             None if asked.waits_for_outcome || asked.failed_undos == Some(true) => Lineage::Any,
             None => Lineage::TopLevel,
         },

@@ -161,7 +161,8 @@ pub(super) async fn post_answer(
     let Some(scope) = scope.filter(|_| may_repeat_a_call(&signal.data)) else {
         return send(&api, caller, run, signal, StatusCode::OK).await;
     };
-    // As mere data, it still answers a question, but it neither repeats a call nor makes up its output.
+    // Sent as plain data, a bound caller's answer still answers a question, but can neither repeat a call nor make up
+    // its output.
     signal.kind = SignalKind::Data;
     let sent = send(&api, caller, run, signal, StatusCode::OK).await;
     sent.map_err(|error| match error.error_type {
@@ -216,7 +217,8 @@ async fn decide(
     send(api, caller, run, signal, StatusCode::OK).await
 }
 
-/// Takes `by` and `groups` out of a decision, and makes a testing kit that person.
+/// Takes `by` and `groups` out of a decision, and lets the testing kit decide as that person. Any other caller may not
+/// send them.
 fn stand_in(decider: &mut Decider, given: &mut Value) -> Result<(), ApiError> {
     let take = |name| {
         given
@@ -244,7 +246,7 @@ fn stand_in(decider: &mut Decider, given: &mut Value) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// The step, or one certain question of it.
+/// The target of a signal: the step, or with `since` one particular question of that step.
 fn receiver(step: String, request: &Request) -> Result<SignalTo, ApiError> {
     let [since] = query::values(request.uri().query(), ["since"])?;
     let invalid = |_| ApiError::parameter("since", "must be a time such as 2026-01-31T08:00:00Z");
@@ -274,7 +276,7 @@ fn kind(caller: &Principal) -> SignalKind {
     }
 }
 
-/// What identifies a repeated signal. The same webhook may go to several names.
+/// The idempotency key of a signal. It includes the signal's name, since the same webhook may go to several names.
 fn signal_key(headers: &HeaderMap, name: &str) -> Result<Option<u128>, ApiError> {
     let key = match key::read(headers, key::IDEMPOTENCY)? {
         Some(key) => Some(key),
@@ -302,7 +304,7 @@ async fn send(
     match api.node.router().signal(run, signal).await {
         Ok(summary) => Ok(answer::respond(status, summary)),
         Err(error) => {
-            // Only the run knows that its step asks for an approval.
+            // Only the run knows that its step asks for an approval, so the missing role can be reported only now.
             if error.kind == ErrorKind::Forbidden && error.details["approvers"].is_null() {
                 roles::permit(caller, Role::Operate)?;
             }

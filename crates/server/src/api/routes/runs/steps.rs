@@ -44,7 +44,7 @@ pub(super) async fn get_steps(
 ) -> Result<Response, ApiError> {
     let mut query = read(query.as_deref().unwrap_or_default())?;
     let limit = query.limit;
-    // One more than the page has shows whether another one follows.
+    // One extra step shows whether another page follows.
     query.limit += 1;
     let text = api.node.router().steps(run, query).await?;
     let mut steps: Vec<&RawValue> = serde_json::from_slice(&text).map_err(ApiError::internal)?;

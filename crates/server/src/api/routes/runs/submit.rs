@@ -1,4 +1,4 @@
-//! `POST /runs`: the way in.
+//! `POST /runs`: submits a new run, and optionally waits for its end.
 //!
 //! ```text
 //!   body ──> document ──> run message ──> Router::route_submit (durable) ──> 201, or 200 for a known key
@@ -121,7 +121,7 @@ pub(super) async fn post_run(
     Ok(respond(accepted.await?, created))
 }
 
-/// Gets a run accepted, and responds with it.
+/// Submits a run, and responds with it.
 pub(in crate::api) async fn accept(
     api: &Api,
     request: submit::Request,

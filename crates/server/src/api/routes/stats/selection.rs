@@ -1,4 +1,5 @@
-//! The part of `GET /stats` that a filter or `by` asks for.
+//! The part of `GET /stats` that computes statistics from stored runs, when the query has a filter or groups runs with
+//! `by`.
 
 use std::time::Duration;
 
@@ -60,7 +61,8 @@ fn grouping(text: &str) -> Result<Grouping, ApiError> {
 }
 
 impl Selected {
-    /// Adds its figures to those of the nodes, and lets the points count its runs.
+    /// Adds the selection's statistics to the response, and replaces the counts in its time series with those of the
+    /// selected runs.
     pub(super) async fn add_to(self, stats: &mut Stats, api: &Api) -> Result<(), ApiError> {
         let query = Query {
             filter: self.filter,
@@ -90,7 +92,7 @@ impl Selected {
             key,
             figures: view(tally),
         });
-        // Stored runs are older than any node.
+        // These counts come from the store, so they do not begin at the start of a node.
         stats.since = None;
         stats.selection = Some(Selection {
             total: view(figures.total),

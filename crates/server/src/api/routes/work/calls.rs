@@ -1,4 +1,5 @@
-//! `POST /work/calls`: all that the functions of workflows say and read.
+//! `POST /work/calls`: the route through which a worker reports what its workflow functions do, and reads the results
+//! of their calls.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -106,7 +107,7 @@ fn parse(bytes: &[u8]) -> Result<Sent, ApiError> {
     })
 }
 
-/// Refuses a request for what no run could record. All else that is wrong with a call fails only that call.
+/// Refuses a request that no run could record. Any other problem with a call fails only that call.
 fn check(caller: &Principal, session: &str, entries: &[Entry]) -> Result<(), ApiError> {
     let mut check = FieldCheck::default();
     check.name("session", Some(session));
@@ -166,7 +167,7 @@ fn check(caller: &Principal, session: &str, entries: &[Entry]) -> Result<(), Api
     check.finish()
 }
 
-/// Refuses the texts of an entry that do not have their form.
+/// Refuses the malformed strings of an entry.
 fn check_forms(entry: &Entry, mut refuse: impl FnMut(&str, &str)) {
     let mut keys = entry.proxy.iter().map(|opening| &opening.key_sha256);
     if keys.any(|key| !is_sha256(key)) {

@@ -29,7 +29,8 @@ use crate::token::principal::Principal;
 use crate::token::role::Role;
 
 const MILLISECOND: Duration = Duration::from_millis(1);
-/// A function is not replayed sooner than this after a failure, so a shorter time would wait for nothing.
+/// The shortest `outage` that a workflow may declare. A function is not replayed sooner than this after a failure, so a
+/// shorter time would have no effect.
 const SHORTEST_OUTAGE: Duration = Duration::from_secs(1);
 
 pub(super) fn routes() -> Routes {
@@ -82,7 +83,7 @@ async fn put_tool(
         .frontend()
         .declare(&name, &declaration, &schema)
         .await?;
-    // A schedule starts runs, which a worker cannot do otherwise.
+    // A change of the schedule is audited, since it starts runs, which a worker cannot do otherwise.
     if schedule(&declaration) != before {
         auditor.record(
             "put_schedule",
@@ -101,7 +102,8 @@ async fn put_tool(
     respond(&api, &name, hash.as_deref())
 }
 
-/// Workflows with the same name of their thread read and write one state, so the token must be valid for that name.
+/// Checks that the token is valid for the name of the workflow's thread, since all workflows with that thread name read
+/// and write the same state.
 fn permit_thread(caller: &Principal, declaration: &Declaration) -> Result<(), ApiError> {
     let workflow = declaration.workflow.as_ref();
     match workflow.and_then(|workflow| workflow.thread.as_ref()?["name"].as_str()) {

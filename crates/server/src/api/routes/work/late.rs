@@ -1,4 +1,5 @@
-//! Calls that outlast their attempts: the report of a timeout, and a result that comes afterward.
+//! The routes for a call that outlasts its attempt: a worker reports the timeout, and sends the result that comes
+//! afterward.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! From what a worker sends to what the router takes; all errors are reported together.
+//! Validates a worker's poll, and converts it into the router's types. All errors are reported together.
 
 use std::fmt::Debug;
 use std::ops::RangeInclusive;
@@ -85,7 +85,7 @@ pub(super) fn parse(body: Option<&Json>) -> Result<WorkRequest, ApiError> {
 
 /// Reads JSON text that must be an object of this type.
 pub(super) fn parse_object<T: DeserializeOwned>(text: &str) -> Result<T, ApiError> {
-    // Lists would do for objects otherwise.
+    // serde would otherwise accept a list in place of an object.
     let parsed = match text.starts_with('{') {
         true => crane_core::json::parse(text).map_err(|error| error.to_string()),
         false => Err("must be an object".to_owned()),
@@ -99,7 +99,7 @@ pub(super) fn parse_object<T: DeserializeOwned>(text: &str) -> Result<T, ApiErro
     })
 }
 
-/// The request without its results, and these.
+/// Validates a poll, and splits it into the worker's update and the results of its tasks.
 pub(super) fn read(
     api: &Api,
     caller: &Principal,
@@ -222,7 +222,7 @@ fn code_version(sent: &HeaderValue, check: &mut FieldCheck) -> Option<Arc<str>> 
     version.map(Arc::from)
 }
 
-/// With the identity of the caller, so that another one cannot act for the session.
+/// The session's id, prefixed with the caller's identity so that no other caller can act for the session.
 pub(super) fn session_id(caller: &Principal, session: &str) -> SessionId {
     format!("{}/{session}", caller.identity()).into()
 }

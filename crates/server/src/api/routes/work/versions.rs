@@ -43,7 +43,8 @@ async fn get_versions(State(api): State<Api>) -> Result<Response, ApiError> {
         }
     }
     let figures = open_runs(&api, None).await?;
-    // Figures list only so many groups, and a version that has workers must not seem to have no runs.
+    // The statistics list a limited number of groups. If some were cut off, count each version that has workers
+    // separately, so that it does not seem to have no runs.
     for (name, version) in all.iter_mut().filter(|_| figures.more_groups > 0) {
         version.open_runs = open_runs(&api, Some(name.clone())).await?.total.runs;
     }

@@ -1,4 +1,5 @@
-//! AG-UI's form of a chat: messages, and the events of one run of an agent. Each part of an answer is a message.
+//! Encodes a chat in the AG-UI protocol: its messages, and the events of one agent run. Each part of an answer becomes
+//! its own message.
 
 use std::collections::HashSet;
 
@@ -14,11 +15,11 @@ const DENIED: &str = "The call was denied.";
 /// Writes the events of one response.
 #[derive(Debug, Default)]
 pub(in crate::api::routes::chat) struct EventEncoder {
-    /// The client's ids of the thread and of this response, which are only returned.
+    /// The client's ids for the thread and for this response, which are only echoed back.
     ids: (String, String),
     /// How many turns a snapshot has.
     turns: usize,
-    /// The digests of the ids of the client's messages in its order, without those of results.
+    /// Hashes of the ids of the client's messages, in the client's order, without tool results.
     order: Vec<u64>,
     /// The texts that have begun and not ended, and whether each is reasoning.
     open: Vec<(String, bool)>,
@@ -27,7 +28,7 @@ pub(in crate::api::routes::chat) struct EventEncoder {
     pub(super) receipt: Receipt,
     /// The id of the posted message, if the response is to begin with its receipt.
     pub(super) received: Option<String>,
-    /// The status and the open approvals of the last answer that has come to rest.
+    /// The status and the open approvals of the last answer that ended or stopped to ask.
     last: Option<(Status, Vec<Value>)>,
 }
 
@@ -45,7 +46,7 @@ impl EventEncoder {
         }
     }
 
-    /// Begins a text unless it is open. One that has come in a snapshot keeps its content.
+    /// Starts a text message unless it is already open. A text that the client got in a snapshot keeps its content.
     fn open_text(&mut self, text: &Text, out: &mut String) {
         let id = &text.id;
         if self.open.iter().any(|(open, _)| open == id) {
@@ -61,7 +62,7 @@ impl EventEncoder {
         write(&start, out);
     }
 
-    /// Ends this text if it is open, or all that are.
+    /// Ends the text `only` if it is open, or all open texts if it is `None`.
     fn end_texts(&mut self, only: Option<&Text>, out: &mut String) {
         let is_meant = |(id, _): &mut (String, bool)| only.is_none_or(|only| only.id == *id);
         for (id, is_reasoning) in self.open.extract_if(.., is_meant) {
@@ -141,7 +142,8 @@ impl Encoder for EventEncoder {
         self.end_texts(None, out);
         let placed = messages.iter().filter(|message| message["role"] != "tool");
         let order = Vec::from_iter(placed.filter_map(|message| message["id"].as_str().map(digest)));
-        // The client leaves the messages that it has in their places, and appends the others.
+        // The client keeps the messages that it has in their positions and appends the others, so a wrong order has to
+        // be cleared first.
         let all: HashSet<&u64> = order.iter().collect();
         let kept = self.order.iter().filter(|id| all.contains(id));
         let mut event = json!({ "type": "MESSAGES_SNAPSHOT", "messages": [] });
@@ -149,7 +151,8 @@ impl Encoder for EventEncoder {
         let has_reasoning = messages.iter().any(|it| it["role"] == "reasoning");
         let had_reasoning = std::mem::replace(&mut self.has_reasoning, has_reasoning);
         if had_reasoning && (is_misplaced || !has_reasoning) {
-            // It drops its reasoning only for a snapshot that has some. That message is then made one that it can drop.
+            // The client drops its reasoning only for a snapshot that has reasoning. So send a placeholder with that
+            // role, and then change its role to one that the client can drop.
             for role in ["reasoning", "assistant"] {
                 event["messages"] = json!([{ "id": "crane.reset", "role": role, "content": "" }]);
                 write(&event, out);
@@ -197,7 +200,7 @@ fn role(text: &Text) -> &'static str {
     }
 }
 
-/// A message, or the event that ends it, with the sources of its text.
+/// Adds the sources of `text` to a message, or to the event that ends it.
 fn with_sources(mut value: Value, text: Option<&Text>) -> Value {
     if let Some(text) = text.filter(|text| !text.sources.is_empty()) {
         value["metadata"]["sources"] = text.sources.iter().map(source).collect();

@@ -1,5 +1,6 @@
-//! A client sends and reconnects with the same request, and an erased thread remembers nothing. So the client keeps a
-//! receipt for the user's last message in its `state`, which it returns with every request.
+//! Keeps a reconnecting AG-UI client from sending an erased message again. The client sends and reconnects with the
+//! same request, and an erased thread remembers nothing. So the server puts a *receipt*, the id of the user's last
+//! message, into the client's `state`, which the client returns with every request.
 
 use serde_json::json;
 
@@ -9,10 +10,10 @@ use crate::api::routes::chat::posted::is_message_id;
 
 const MEMBER: &str = "craneReceived";
 
-/// What a client's state says about the messages that the thread has had.
+/// The receipt in a client's `state`, which says which message the thread received last.
 #[derive(Debug, Default)]
 pub(super) struct Receipt {
-    /// Whether the state is an object. The protocol allows any value, and the others cannot take a member.
+    /// Whether the state is an object. The protocol allows any value, but only an object can hold the receipt.
     has_place: bool,
     message: Option<String>,
 }
@@ -29,7 +30,7 @@ impl Receipt {
         }
     }
 
-    /// The id of the latest such message.
+    /// The id of the last message that the thread received, according to the client.
     pub(super) fn message(&self) -> Option<&str> {
         self.message.as_deref()
     }

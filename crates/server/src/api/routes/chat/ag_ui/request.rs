@@ -1,4 +1,5 @@
-//! Reads AG-UI's `RunAgentInput`: the user's last message, what the client has behind it, and the answers to interrupts.
+//! Parses AG-UI's `RunAgentInput`: the user's last message, the part of its answer that the client already has, and the
+//! answers to interrupts.
 
 use crane_core::run::view::chat::run_of_id;
 use crane_core::{RunId, limits};
@@ -9,19 +10,19 @@ use crate::api::routes::chat::difference::{Baseline, Stage, digest};
 use crate::api::routes::chat::member::{List, Object};
 use crate::api::routes::chat::posted::{Content, Decision, Posted, PostedFile, PostedMessage};
 
-/// All that counts in a body.
+/// The parts of a request body that the server uses.
 #[derive(Debug, Default)]
 pub(in crate::api::routes::chat) struct Input {
     pub(in crate::api::routes::chat) posted: Posted,
-    /// What the client has behind the user's last message.
+    /// What the client already has of the answer to the user's last message.
     pub(in crate::api::routes::chat) baseline: Baseline,
     /// `threadId` and `runId`.
     pub(in crate::api::routes::chat) ids: (String, String),
     /// How many messages of the user the client has.
     pub(in crate::api::routes::chat) turns: usize,
-    /// The digests of the ids of its latest messages, without those of results.
+    /// Hashes of the ids of the client's latest messages, without tool results.
     pub(in crate::api::routes::chat) order: Vec<u64>,
-    /// Whether it has reasoning from a turn.
+    /// Whether the client has a reasoning message that came from a turn.
     pub(in crate::api::routes::chat) has_reasoning: bool,
     pub(super) receipt: Receipt,
 }
@@ -48,7 +49,7 @@ pub(in crate::api::routes::chat) fn parse(bytes: &[u8]) -> Result<Input, ApiErro
     Ok(input)
 }
 
-/// An id that is kept only to be returned.
+/// Reads an id that is only echoed back to the client.
 fn echoed(body: &Object<'_>, name: &str) -> Result<String, ApiError> {
     let id = body.optional_string(name)?.unwrap_or_default();
     let most = limits::CHAT_ECHOED_BYTES;
@@ -64,7 +65,7 @@ fn read_messages(messages: &List<'_>, input: &mut Input) -> Result<(), ApiError>
         let message = message?;
         let (id, role) = (message.string("id")?, message.string("role")?);
         input.has_reasoning |= role == "reasoning" && run_of_id(&id).is_some();
-        // A bare UUID may be the client's own.
+        // A bare UUID may be an id that the client made up, so it does not prove an answer.
         let is_part = run_of_id(&id).is_some() && id.parse::<RunId>().is_err();
         has_answer = role != "user" && (has_answer || is_part);
         if role != "tool" {
@@ -91,7 +92,7 @@ fn read_messages(messages: &List<'_>, input: &mut Input) -> Result<(), ApiError>
 
 fn add_to_baseline(message: &Object<'_>, baseline: &mut Baseline) -> Result<(), ApiError> {
     match message.string("role")?.as_str() {
-        // That is the client's own.
+        // The client added this reasoning itself.
         "reasoning" if run_of_id(&message.string("id")?).is_none() => {}
         "assistant" | "reasoning" => {
             if let Some(text) = message

@@ -1,4 +1,4 @@
-//! The AI SDK's form of a chat: UI messages, and the parts of a UI message stream that versions 6 and 7 both know.
+//! Encodes a chat for the AI SDK: UI messages, and the parts of a UI message stream that versions 6 and 7 both know.
 
 use crane_core::run::view::chat::{Answer, Call, CallState, Part, Status, Text, UserMessage};
 use serde_json::{Value, json};
@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use crate::api::routes::chat::difference::{Change, Stage};
 use crate::api::routes::chat::encoder::{Cut, Encoder, Reach, error_text, source, write};
 
-/// Writes a UI message stream. The client of a POST builds one message, and that of a resume one for each `start`.
+/// Writes a UI message stream. The client builds one message from the response to a POST, and one for each `start` when
+/// it resumes.
 pub(in crate::api::routes::chat) struct PartEncoder {
     reach: Reach,
     /// The status that the client has.
@@ -26,7 +27,8 @@ impl Encoder for PartEncoder {
     }
 
     fn begin(&mut self, answer: &Answer, out: &mut String) {
-        // Only `finish` says that an answer is at rest, so that one which is cut off does not look whole.
+        // Only `finish` reports that an answer has ended or stopped to ask, so that an answer which is cut off does not
+        // look complete.
         self.status = match answer.status.is_at_rest() {
             true => Status::Running,
             false => answer.status,
@@ -48,7 +50,7 @@ impl Encoder for PartEncoder {
                 json!({ "type": format!("{}-delta", kind(text)), "id": text.id, "delta": delta })
             }
             Change::TextEnds(text) => {
-                // They come first, so that a page whose text is done has all of them.
+                // The sources come before the end of the text, so that a page whose text is done has all of them.
                 sources(text).for_each(|part| write(&part, out));
                 json!({ "type": format!("{}-end", kind(text)), "id": text.id })
             }

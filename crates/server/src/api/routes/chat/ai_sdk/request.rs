@@ -1,12 +1,13 @@
-//! Reads what the AI SDK posts. Only one message counts: the user's last one, or the answer whose approvals the page has
-//! decided.
+//! Parses what the AI SDK posts. Only one message of the posted history is used: the user's last one, or the answer
+//! whose approvals the page decided.
 
 use crate::api::http::error::ApiError;
 use crate::api::routes::chat::difference::{Baseline, Stage, digest};
 use crate::api::routes::chat::member::Object;
 use crate::api::routes::chat::posted::{Content, Decision, Posted, PostedFile, PostedMessage};
 
-/// What a body asks for. With decisions it also has the id of their answer, and what the page has of that.
+/// Parses a body. If it has decisions, this also returns the id of the answer that they belong to, and what the page
+/// has of that answer.
 pub(in crate::api::routes::chat) fn parse(
     bytes: &[u8],
 ) -> Result<(Posted, Option<(String, Baseline)>), ApiError> {
@@ -38,7 +39,7 @@ pub(in crate::api::routes::chat) fn parse(
     }
 }
 
-/// The message that counts.
+/// Picks the one message of the history that the request is about.
 fn subject<'a>(body: &Object<'a>, regenerate: bool) -> Result<Object<'a>, ApiError> {
     if let (None, Some(only)) = (body.get("messages"), body.get("message")) {
         return only.object();
@@ -76,7 +77,7 @@ fn user_message(message: &Object<'_>, named: Option<&str>) -> Result<PostedMessa
                 media_type: part.optional_string("mediaType")?,
                 name: part.optional_string("filename")?,
             }),
-            // These are the page's own, and the AI SDK shows them to no model either.
+            // Data parts belong to the page, and the AI SDK does not show them to a model either.
             kind if kind.starts_with("data-") => {}
             _ => return Err(part.refuse("type", "must be \"text\" or \"file\"")),
         }
@@ -113,7 +114,7 @@ fn read_answer(message: &Object<'_>, decisions: &mut Vec<Decision>) -> Result<Ba
             baseline.push_call(part.string("toolCallId")?, None, stage);
         }
     }
-    // A response that changes nothing would make `sendAutomaticallyWhen` post the same again.
+    // Refuse, because a response that changes nothing would make `sendAutomaticallyWhen` post the same request again.
     if decisions.is_empty() {
         let problem =
             "has no answer to an approval; send a message of the user, or resume the stream";

@@ -1,5 +1,6 @@
-//! Watches the turn that holds a thread's line while a new message waits behind it. If that turn asks the chat page a
-//! question, the message would wait forever, so the response to the message has to show the question.
+//! Watches a thread's current turn (the *holder* of its line, or queue) while a new message waits behind it. If that
+//! turn asks the chat page a question, the message would wait forever, so the response to the message has to show the
+//! question.
 
 use bytes::Bytes;
 use crane_actors::passes::Pass;
@@ -15,10 +16,10 @@ use crate::api::state::Api;
 /// What a response knows of the turn that holds the line.
 #[derive(Default)]
 pub(super) enum Watch {
-    /// Nothing, or the line is between two holders.
+    /// The holder is not known, or the thread is between two turns.
     #[default]
     Unknown,
-    /// It is the turn that the response waits for.
+    /// The holder is the turn that this response waits for.
     Own,
     Other(Box<Live>),
 }
@@ -63,7 +64,7 @@ impl Watch {
         Ok(None)
     }
 
-    /// Takes what [`Watch::hear`] has returned.
+    /// Processes what [`Watch::hear`] returned.
     pub(super) async fn read(&mut self, frames: Option<Bytes>) -> Result<(), RouteError> {
         match (&mut *self, frames) {
             (Self::Other(holder), Some(frames)) => holder.read(&frames, None).await?,

@@ -1,4 +1,5 @@
-//! Which turns a response follows.
+//! Decides which turns of a thread a chat response streams, and in which order. That list is the response's `Plan`,
+//! which has nothing to do with the plan of a run.
 
 use std::collections::VecDeque;
 
@@ -14,16 +15,17 @@ use crate::api::routes::chat::posted::Target;
 use crate::api::routes::chat::{access, history};
 use crate::api::state::Api;
 
-/// What a response has to tell.
+/// The turns that a response streams, and what the page already has.
 #[derive(Debug, Default)]
 pub(in crate::api::routes::chat) struct Plan {
     /// The turns, in their order.
     pub(in crate::api::routes::chat) turns: VecDeque<Wanted>,
     /// What the page has of the first answer, if that is known.
     pub(in crate::api::routes::chat) baseline: Option<Baseline>,
-    /// Whether the page has answered approvals. The messages that have waited for that have no response any more.
+    /// Whether the page answered approvals. The responses to messages that were queued behind those have ended, so this
+    /// response has to stream their answers.
     pub(in crate::api::routes::chat) has_decided: bool,
-    /// Whether an earlier answer on the page goes on because of the message, and only a resume can bring that.
+    /// Whether the message made an earlier answer on the page continue, which the page can get only by resuming.
     pub(in crate::api::routes::chat) lacks_earlier: bool,
 }
 
@@ -42,7 +44,7 @@ pub(in crate::api::routes::chat) struct Wanted {
 pub(in crate::api::routes::chat) enum Which {
     First,
     Last,
-    /// The one behind this message of the user, or the last if the turn does not show that.
+    /// The answer after this message of the user, or the last answer if the turn does not show that message.
     After(String),
     /// The one with this id.
     Named(String),
@@ -77,7 +79,7 @@ impl Wanted {
 }
 
 impl Plan {
-    /// Adds the unfinished ones of these turns, which a snapshot shows behind the current one.
+    /// Adds those of `turns` that are unfinished. They are the turns that a snapshot shows after the current one.
     pub(super) fn add_unfinished(&mut self, turns: &[(RunId, Vec<Message>)]) {
         let is_finished = |message: &Message| matches!(message, Message::Answer(it) if it.status.is_at_rest() && it.status != Status::Asking);
         let latest = turns.len().saturating_sub(limits::CHAT_RESUMED_TURNS);
@@ -90,8 +92,8 @@ impl Plan {
     }
 }
 
-/// The plan for a page that connects again: the turn that holds the line or else the latest, and those behind it. Without
-/// snapshots it also has the turns for which that one has waited, since the page may have missed their ends.
+/// The plan for a page that reconnects: the thread's current turn or else its latest, and the turns queued after it.
+/// Without snapshots it also has the turns that the current one waited for, since the page may have missed their ends.
 pub(in crate::api::routes::chat) async fn resume(
     api: &Api,
     pass: &Pass,
@@ -113,7 +115,7 @@ pub(in crate::api::routes::chat) async fn resume(
         plan.turns.extend(turn);
         return Ok(plan);
     };
-    // With so many open turns, the holder may be older than all of these.
+    // With this many open turns, the current turn may be older than all that were read.
     if open == Some(0) && older.is_some() {
         let holder = access::holder_of(api, pass).await?;
         let holder = holder.filter(|holder| turns.iter().all(|turn| turn.run != *holder));
@@ -129,7 +131,7 @@ pub(in crate::api::routes::chat) async fn resume(
     Ok(plan)
 }
 
-/// The messages of pages that have waited behind a turn, and get answers of their own.
+/// The turns of chat messages that were queued behind `run`, and that get answers of their own.
 pub(super) async fn behind(api: &Api, pass: &Pass, run: RunId) -> Result<Vec<Wanted>, ApiError> {
     let (turns, _) = history::turns(api, pass, None, limits::CHAT_RESUMED_TURNS + 1).await?;
     let mut turns = turns.iter().skip_while(|turn| turn.run != run);

@@ -1,4 +1,5 @@
-//! One turn that a response follows: its run, which is kept current, and the messages that follow from it.
+//! One turn that a chat response streams: a copy of its run that is kept current from the run's events, and the chat
+//! messages computed from it.
 
 use bytes::Bytes;
 use crane_actors::chat::{Transcript, of_kept};
@@ -19,7 +20,7 @@ use crate::api::state::Api;
 pub(super) struct Live {
     followed: Followed,
     tail: Option<Tail>,
-    /// Bytes of the frames since the run was loaded.
+    /// How many bytes of event frames were read since the run was loaded.
     heard: usize,
 }
 
@@ -42,7 +43,7 @@ pub(super) struct Current<'a> {
 }
 
 impl Current<'_> {
-    /// Its messages, with those of the user as they are among the `recorded` ones.
+    /// The turn's messages, with the content of the user's messages filled in from `recorded`.
     pub(super) fn with_words(self, mut recorded: Vec<Message>) -> Vec<Message> {
         recorded.retain(|message| matches!(message, Message::User(_)));
         let whole = |message: &Message| {
@@ -124,7 +125,8 @@ impl Live {
                 break;
             }
         }
-        // Events bring whole values, such as the conversation in each request to a model. A loaded run only names them.
+        // Events carry whole values, such as the conversation in each request to a model, while a loaded run only
+        // refers to them. So the run is reloaded after enough bytes.
         self.heard += if followed.run.seq == seq {
             0
         } else {
@@ -177,10 +179,11 @@ impl Turn {
         }
     }
 
-    /// Counts the answers that it keeps while it waits. A transcript has each of them twice.
+    /// Charges the answers that the turn keeps while it waits to the node's memory. They count double, since a
+    /// transcript has two copies.
     pub(super) fn count(&mut self, memory: &Memory) {
         let bytes: usize = self.messages().iter().map(history::size).sum();
-        // Renewing it for each piece of text would look like progress to the work that waits for room.
+        // Renewing the charge for each piece of text would look like progress to other work that waits for memory.
         if is_large(bytes.abs_diff(self.counted.as_ref().map_or(0, |(bytes, _)| *bytes))) {
             self.counted = Some((bytes, memory.charge(2 * bytes)));
         }
@@ -190,7 +193,7 @@ impl Turn {
         self.run().is_none_or(|run| run.status().is_ended())
     }
 
-    /// Whether the turn did not begin with its message, so that earlier answers may have grown since.
+    /// Whether the turn was queued before it started, so that earlier answers may have grown in the meantime.
     pub(super) fn has_waited(&self) -> bool {
         self.run()
             .is_some_and(|run| run.started_at != Some(run.created_at))
@@ -216,7 +219,7 @@ impl Turn {
         self.messages().iter().any(|message| message.id() == id)
     }
 
-    /// The wanted answer, and those behind it.
+    /// The wanted answer, and the answers after it.
     pub(super) fn answers(&self) -> impl Iterator<Item = &Answer> + Send {
         let messages = self.messages();
         let is_answer = |message: &Message| matches!(message, Message::Answer(_));
