@@ -9,8 +9,9 @@
 //! ```
 //!
 //! An SDK starts this command, and reads one line of JSON: a [`Greeting`], or `{"error": TEXT}`. When the script exits
-//! normally, the SDK writes the line `done`, which removes the note. Every process that counts as alive holds a file
-//! lock, so nothing has to be cleaned up after `kill -9`.
+//! on its own, even with an error, the SDK writes the line `done`, which removes the note. It leaves that line out if
+//! the next process should continue the runs, as after Ctrl-C. Every process that counts as alive holds a file lock, so
+//! nothing has to be cleaned up after `kill -9`.
 
 mod keeper;
 mod node;

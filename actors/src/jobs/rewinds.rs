@@ -1,5 +1,6 @@
-//! Wakes all unfinished runs after a *rewind*, when the store has gone back to an earlier state such as a backup. The
-//! rewind leaves a *mark* in the store, and each run must record that mark, and later its clearing, in its own journal.
+//! Wakes the unfinished runs that have yet to record a *rewind*, in which the store went back to an earlier state such
+//! as a backup. The rewind leaves a *mark* in the store. Each run that it concerns records that mark, and later its
+//! clearing, in its own journal.
 //!
 //! Once all runs of a shard have done so, the row `woken/SHARD` beside the marks says that. Until then, each new owner
 //! of the shard starts over.

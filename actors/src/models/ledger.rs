@@ -1,5 +1,6 @@
-//! The ledger enforces daily spending limits for each value of a label, such as a tenant. A call reserves its highest
-//! possible cost first, and settles the real cost afterward. The accounts are rows that all nodes of a store share.
+//! The ledger enforces daily spending limits for each value of a label, such as a tenant. A call first reserves the
+//! cost of its estimated input and its longest output, and settles the real cost afterward. The accounts are rows that
+//! all nodes of a store share.
 //!
 //! ```text
 //!   DAY/LABEL=HASH              an account: what is spent, and what is reserved

@@ -58,10 +58,12 @@ pub(crate) struct AttemptText {
     key: TextKey,
     pub(crate) step: Address,
     pub(crate) attempt: Attempt,
-    /// The number of its first piece, if a worker streams it: the next owner of a run has only the later pieces.
+    /// The number of the first piece that this node received from the worker. After a takeover it may be above 0,
+    /// because the earlier pieces went to the former owner.
     pub(crate) first: u64,
     text: Mutex<String>,
-    /// So many bytes at its end may begin a secret, and are shown only if the attempt succeeds.
+    /// The number of trailing bytes that are withheld because they may be the start of a secret. They are shown only if
+    /// the attempt succeeds.
     withheld: AtomicUsize,
     has_ended: AtomicBool,
     /// Whether it takes no more pieces. The lock of `text` orders this flag.

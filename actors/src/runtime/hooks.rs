@@ -127,8 +127,8 @@ impl Runtime {
         Ok((values, cause))
     }
 
-    /// Decides whether a webhook starts a run, is a duplicate or is ignored, or returns which expression of its hook
-    /// failed. `body` is the parsed body.
+    /// Decides whether a webhook starts a run, is a duplicate, is a challenge to answer or is ignored, or returns which
+    /// expression of its hook failed. `body` is the parsed body.
     ///
     /// # Errors
     /// When the store fails.

@@ -1,5 +1,5 @@
-//! Finds the [`Lineage`] of a new run: what it inherits from the run that causes it, so that it repeats no at-most-once
-//! call after a *rewind*, such as the restore of a backup.
+//! Finds the [`Lineage`] of a new run: what it inherits from the run that causes it, so that it knows which
+//! at-most-once calls are in doubt after a *rewind*, such as the restore of a backup.
 //!
 //! The lineage says whether the run may already have existed in the lost time, and has the *seed* from which its calls'
 //! references are derived. A child run or a delivery gets its lineage with its request.

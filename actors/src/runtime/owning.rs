@@ -1,5 +1,6 @@
 //! Opens, closes and stops shards on a node that owns them under a lease ([`super::Owning::Leased`]). A *fence* is a
-//! shard with the epoch in which the node may write to it. *Hot* runs are those that were active on the previous owner.
+//! shard with the epoch in which the node may write to it. *Hot* runs are those that were active, or waiting for a
+//! slot, on the previous owner.
 //!
 //! ```text
 //!   open_shard ──> open ── close_shard ──> closing ──> gone      steps end or are cut off, journaled

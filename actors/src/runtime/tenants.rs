@@ -92,13 +92,13 @@ impl Runtime {
         }
     }
 
-    /// Whether the id of a request's run depends on its tenant, so that it takes [`Runtime::keyed_id`] to find it.
+    /// Whether the run's id is derived from both the idempotency key and the tenant. If so, use [`Runtime::keyed_id`].
     pub fn has_key_of_tenant(&self, request: &Request) -> bool {
         request.key.is_some() && request.id.is_none() && self.tenant_label().is_some()
     }
 
-    /// The id of the run of a request with a key. A run from before the store had tenants keeps its key for its own
-    /// tenant.
+    /// The run's id for a request with an idempotency key. If a run was created with this key before the store had
+    /// tenants, and belongs to the same tenant, this is that run's id.
     ///
     /// # Errors
     /// When the store fails.

@@ -1,6 +1,6 @@
 //! Reads and stops threads, and puts new messages into them. Each message is a run that waits in the thread's queue
-//! (its *line*) until it becomes the running *turn*, also called the *holder*. A *pass* is a chat page's token for one
-//! thread.
+//! (its *line*) until it becomes the running *turn*, also called the *holder*, or joins that turn. A *pass* is a chat
+//! page's token for one thread.
 
 use std::sync::Arc;
 

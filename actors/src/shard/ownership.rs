@@ -1,5 +1,5 @@
 //! Keeps a shard actor in step with the logical shards that its node owns. A *term* is one period of owning a shard, in
-//! one epoch. *Hot* runs were active on the previous owner, and are resumed first.
+//! one epoch. *Hot* runs were active, or waiting for a slot, on the previous owner, and are resumed first.
 //!
 //! ```text
 //!   open_shard, stop_shard, fenced ──> ShardTerms (the truth) ──> Owned ──> reconcile

@@ -95,8 +95,8 @@ pub struct AssignedTask {
 pub struct CallTerms(pub(crate) String);
 
 impl CallTerms {
-    /// Builds the JSON text. `when_reads` is included even if the list is empty, because its presence tells the worker
-    /// that the node accepts validated inputs.
+    /// Builds the JSON text. The call of a tool has `when_reads` even if the list is empty, because its presence tells
+    /// the worker that the node accepts validated inputs. A workflow's function has none.
     pub(crate) fn new(
         reference: &str,
         approval: Option<Value>,

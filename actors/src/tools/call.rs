@@ -1,4 +1,4 @@
-//! Makes one call of a tool that runs inside the node, for a step's attempt or for a dry run. It checks the input,
+//! Makes one call of a tool that this node calls itself, for a step's attempt or for a dry run. It checks the input,
 //! waits for a permit from the tool's *gate* (circuit breaker, concurrency and rate limits), calls the tool, and
 //! reports the outcome to the gate.
 

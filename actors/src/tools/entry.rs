@@ -185,7 +185,7 @@ impl ToolEntry {
         Ok(self.counted(admission, request, permit))
     }
 
-    /// Adds a call that got its permit without queueing to its tenant's count of calls in progress.
+    /// Adds a call to its tenant's count of calls in progress, if its permit was not granted by the queue.
     fn counted(
         &self,
         admission: &Admission,

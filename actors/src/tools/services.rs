@@ -1,6 +1,5 @@
 //! The shared state of the runtime's tools layer: what is needed to call a tool, to compile a plan, and to rebuild
-//! (*fold*) a run from its events. Each layer of the runtime has a `Services` struct that extends the one of the layer
-//! below.
+//! (*fold*) a run from its events. This `Services` struct extends the one of the layer below.
 
 use std::ops::Deref;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Counts the steps that sleep until their tool's circuit breaker closes or its pause ends. They have left the tool's
-//! queue, so that their runs need no slot, but operators should still see them among the waiting calls.
+//! Counts the steps that sleep while their tool's circuit breaker is open or the tool is paused. They have left the
+//! tool's queue, so that their runs need no slot, but operators should still see them among the waiting calls.
 //!
 //! This is only in memory: after a start or a handover, a step is counted again when it next asks its tool.
 

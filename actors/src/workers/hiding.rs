@@ -10,7 +10,8 @@ use crane_core::{Json, json, limits, number};
 
 use crate::ports::secrets::Secrets;
 
-/// Normalizes and masks every part of an entry that the journal would store.
+/// Prepares an entry for the journal by normalizing its JSON and masking secrets. Recorded `values`, and the inputs of
+/// calls that are not local, are not masked.
 pub(super) fn hide_in(secrets: &Secrets, entry: &mut Entry) {
     for result in &mut entry.results {
         result.is_changed = hide_end(secrets, &mut result.output, &mut result.error);
@@ -56,7 +57,8 @@ pub(super) fn error_log(secrets: &Secrets, sent: &[Arc<str>]) -> Vec<Arc<str>> {
     sent.iter().map(hide).collect()
 }
 
-/// Normalizes and masks an output or an error. Returns whether the stored output differs from the one that was sent.
+/// Normalizes and masks an output or an error. Returns whether a reader would get an output with other content than was
+/// sent.
 fn hide_end(secrets: &Secrets, output: &mut Option<Json>, error: &mut Option<RaisedError>) -> bool {
     if let Some(error) = error {
         error.message = error_text(secrets, error.message.take());

@@ -21,7 +21,7 @@ use crate::triggers::services::Services;
 /// What a worker says about a call whose attempt may be over.
 #[derive(Debug)]
 pub struct Report {
-    /// The id and the attempt of a local call, if the task is a function.
+    /// If the task is a workflow's function: the id and attempt of the call that ran in its process.
     call: Option<(Arc<str>, Attempt)>,
     end: End,
 }
@@ -38,7 +38,7 @@ enum End {
 pub enum Keeping {
     /// The result is stored with its run.
     Kept,
-    /// The call may be repeated, or has a result, or its run is gone.
+    /// The result is not stored: the call is safe to repeat, its outcome is known, or its run is gone.
     NotNeeded,
     /// The attempt has not ended.
     TooEarly,
@@ -51,7 +51,7 @@ impl Report {
         Self { call, end }
     }
 
-    /// The report in the end of a task, if that says what has happened.
+    /// Converts the result of a task. Returns `None` if it does not show whether the call took effect.
     pub(super) fn of_task(end: &TaskEnd) -> Option<Self> {
         let result = match end {
             TaskEnd::Output(output) => Ok(output.clone()),
@@ -61,7 +61,7 @@ impl Report {
         Some(Self::new(None, result))
     }
 
-    /// The report in the result of a local call, if that says what has happened.
+    /// Converts the result of a local call. Returns `None` if it does not show whether the call took effect.
     pub(super) fn of_call(sent: &CallResult) -> Option<Self> {
         let result = match &sent.error {
             None => Ok(sent.output.clone().unwrap_or_else(Json::null)),
@@ -92,7 +92,8 @@ pub(super) fn keep(
     Box::pin(async move { Ok(all.await?.concat()) })
 }
 
-/// Keeps refused results. Returns false if the store is away, so that their worker has to send them again.
+/// Stores results that the node refused as too late. Returns false if that fails, so that their worker has to send them
+/// again.
 pub(super) async fn keep_refused(services: &Services, reports: Vec<(TaskId, Report)>) -> bool {
     if !reports.is_empty()
         && let Err(error) = keep(services, reports).await

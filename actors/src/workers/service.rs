@@ -105,7 +105,7 @@ impl TaskService {
     }
 
     /// Verifies a task token, and returns its attempt. Returns `None` if the token is invalid, or belongs to an attempt
-    /// with the same numbers in a period that a rewind (a restore of the store) has lost.
+    /// with the same numbers in a period that the store has lost (a *rewind*).
     pub(super) async fn open(&self, seal: &TaskSeal, token: &str) -> Result<Option<TaskId>, Error> {
         let (services, opened) = (&self.0.services, seal.open(token));
         let Some(id) = opened.filter(|_| seal.is_old(token)) else {

@@ -1,5 +1,5 @@
 //! Takes over shards that have no owner, or whose owner is dead. The store must first declare an owner dead, and the
-//! table shows when a node asks it to. A *life* is one generation of a node's lease.
+//! overview below shows when a node asks for that. A *life* is one generation of a node's lease.
 //!
 //! ```text
 //!   row's owner             before it is taken

@@ -34,7 +34,7 @@ pub struct Events {
     run: RunId,
     /// The last event that was returned.
     last: Seq,
-    /// Whether that event ended a round of the run (its first execution, or a retry).
+    /// Whether that event ended a round of the run, such as its first execution or a retry.
     is_terminal: bool,
     stream: Option<Messages>,
     outage: Outage,

@@ -101,7 +101,7 @@ pub trait ToolCatalog {
     /// As [`ToolCatalog::check_input`], for any schema that has passed [`ToolCatalog::check_schema`].
     fn check_data(&self, schema: &Value, data: &Value) -> Vec<(String, String)>;
 
-    /// When a worker's tool last changed whether it is idempotent, or first declared that; `None` for a tool that runs
+    /// Since when this node has known a worker's tool as idempotent, or as not idempotent; `None` for a tool that runs
     /// in the node.
     fn delivery_since(&self, _tool: &str) -> Option<crate::Timestamp> {
         None

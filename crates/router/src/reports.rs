@@ -49,7 +49,7 @@ enum Topic {
     /// The statistics of the one tenant in the list, or of all tenants if it is empty. An `Option` could not
     /// distinguish the default tenant from `None`.
     Tenants(Vec<Tenant>),
-    /// The threads whose series of runs (their *line*) changed since the cursor.
+    /// The ids (*lines*) of the threads that changed since the cursor.
     Lines(ChangeCursor),
 }
 
@@ -77,8 +77,8 @@ pub(crate) async fn send_hint(cluster: &dyn ClusterView, shard: ShardId, hint: H
     }
 }
 
-/// The thread lines that other nodes changed since `cursor`, and whether that list is complete: it is only if every
-/// node that can write reported all its changes.
+/// The ids (*lines*) of the next threads that other nodes changed after `cursor`, and whether no change can have been
+/// missed, which takes a report without gaps from every node that can write.
 pub(crate) async fn changed_lines(
     cluster: &dyn ClusterView,
     cursor: &mut ChangeCursor,

@@ -225,7 +225,7 @@ impl Routing {
             | Request::Payload(_)
             | Request::Message(_)
             | Request::Family(_) => {}
-            // Only the run's owner can validate a link.
+            // Validating a link is left to the run's owner.
             Request::Link(_) => {}
         }
         Err(RouteError::undelivered(run, request, why))

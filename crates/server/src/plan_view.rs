@@ -1,4 +1,5 @@
-//! Renders stored plans and their schedules as JSON, the same for the command line and the API.
+//! Renders plans outside of a run, including stored plans and their schedules, as the same JSON for the command line
+//! and the API.
 
 use std::sync::Arc;
 

@@ -126,7 +126,8 @@ impl Keeper {
         }
     }
 
-    /// Releases the node. If this was its last user, waits until the node has ended and the directory is free.
+    /// Releases the node. If this was the last user of a node that scripts started, waits up to `CLOSING` for the node
+    /// to end and free the directory.
     pub(super) async fn leave(self) {
         let until = Instant::now() + CLOSING;
         let _ = self.users.unlock();

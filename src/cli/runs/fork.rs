@@ -189,7 +189,7 @@ impl Forking {
             }
             Box::pin(self.confirm(client, source)).await?;
             let (fork, exists) = Box::pin(self.fork(client, source, key.as_deref())).await?;
-            // Without a key of ours the key is random, so an existing fork comes from this command's own earlier
+            // If `key` is `None`, a random key was sent, so an existing fork comes from this command's own earlier
             // attempt.
             let is_existing = exists && key.is_some();
             if is_existing {

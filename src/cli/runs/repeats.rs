@@ -34,8 +34,8 @@ impl Guard {
         }
     }
 
-    /// Sends `request` with the node's guard on, and again with it off if the user confirms. The inner error is any
-    /// other refusal.
+    /// Sends `request` with the node's guard on, unless this is `Repeats`, and again with it off if the user confirms.
+    /// The inner error is any other refusal.
     pub(super) async fn send<T>(
         self,
         client: &Client,

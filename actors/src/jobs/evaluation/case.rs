@@ -171,7 +171,8 @@ impl CaseWork<'_> {
         Box::pin(self.part(part, request)).await
     }
 
-    /// Runs all scorers on a run. A scorer that fails is named in `reason`, unless `reason` is already set.
+    /// Runs all scorers on a run if it has completed; any other run gets no scores. A scorer that fails is named in
+    /// `reason`, unless `reason` is already set.
     async fn scores(&mut self, run: &Record, reason: &mut Option<String>) -> Result<Scores, Stop> {
         let mut scores = Scores::new();
         if run.status != RunStatus::Completed {

@@ -122,8 +122,8 @@ pub(crate) fn own_secrets(model: &dyn Model, request: &ProxyRequest) -> Vec<Stri
 pub(crate) struct ReplacedKeys(Mutex<HashMap<Arc<str>, String>>);
 
 impl ReplacedKeys {
-    /// Returns warnings about the caller's headers and key that the entry `name` drops. `own` has the entry's
-    /// configured headers.
+    /// Notes a request that the entry `name` sends, and returns warnings about the caller's headers and key that the
+    /// entry drops. `own` has the entry's configured headers.
     pub(crate) fn follow(
         &self,
         name: &Arc<str>,

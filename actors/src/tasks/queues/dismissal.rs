@@ -1,5 +1,5 @@
-//! Remembers *dismissed* sessions, whose worker process is known to be dead. Their tasks count as lost at once, without
-//! waiting for their leases to expire.
+//! Remembers *dismissed* sessions, whose worker process is known to be dead. The next sweep counts their tasks as lost,
+//! without waiting for their leases to expire.
 
 use std::collections::HashMap;
 

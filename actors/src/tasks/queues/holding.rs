@@ -81,8 +81,8 @@ impl TaskQueues {
         unknown.append(&mut outdated);
         unknown.retain(|(_, token)| !session.stops.contains_key(token));
         session.held_elsewhere = unknown.len() + relay.map_or(0, |relay| relay.held_elsewhere);
-        // Only a poll proves that a task is missing. Any other request may have been sent while a response with tasks
-        // was in flight.
+        // Only a poll's omissions count. Any other request may have been sent while a response with tasks was in
+        // flight. Even a poll may be an old, delayed one: see `take_back`.
         if !is_poll {
             return unknown;
         }
@@ -100,8 +100,9 @@ impl TaskQueues {
         unknown
     }
 
-    /// Handles the tasks that a poll omitted. Those that never arrived are kept to be sent again, as far as the poll
-    /// has free slots, and the rest are taken back.
+    /// Handles the tasks that a poll omitted. It gives up those that may have arrived, or whose token is outdated.
+    /// Those that never arrived are kept to be sent again as far as the poll has free slots, and otherwise go to
+    /// `take_back`.
     fn miss(
         &mut self,
         update: &WorkerUpdate,

@@ -1,5 +1,5 @@
-//! The state that a node keeps for each worker *session* (one start of a worker process), and how each request of the
-//! worker updates it.
+//! The state that a node keeps for each worker *session* (the id under which a worker polls and holds tasks), and how
+//! each request of the worker updates it.
 //!
 //! The node that the worker polls is its *frontend*. If that is another node, it relays the requests, and this node
 //! sends it *hints* when there is work. A *function* is a task that executes a workflow's code.

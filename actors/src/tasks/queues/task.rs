@@ -179,8 +179,9 @@ impl Holder {
         (session.and_then(|id| id.split_once('/'))).is_some_and(|(_, name)| name.starts_with(TIMED))
     }
 
-    /// When the node stops waiting for a result. This can be up to a lease after the timeout, because a result that was
-    /// ready in time may be delayed by an outage of this node, or by a network outage that only the worker sees.
+    /// When the node stops waiting for a result. One that was ready in time may be delayed by an outage of this node,
+    /// or by a network outage that only the worker sees. So the node waits at least a lease after its own outage or
+    /// takeover, and a lease after the timeout if the worker reports timeouts itself.
     fn gives_up_at(&self) -> Timestamp {
         let after_outage = Some(self.known_at).filter(|at| *at > self.lease.taken_at);
         let extended = after_outage.max(self.is_timed().then_some(self.until));
@@ -369,7 +370,8 @@ impl AttemptEnd {
             Event::CodeDiverged { .. } => (TaskOutcome::Diverged, None),
             Event::StepAttemptLost { .. } => (TaskOutcome::Lost, None),
             Event::StepCancelled { .. } => (TaskOutcome::Cancelled, None),
-            // The worker asked for approval before it ran the tool, and learns of the end from the response.
+            // Before running the tool, the worker asked whether its validated input may run. It learns of the end from
+            // the response.
             Event::StepAttemptFailed { error, .. } if error.kind == ErrorKind::Rejected => {
                 (TaskOutcome::Released, None)
             }

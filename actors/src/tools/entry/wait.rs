@@ -66,7 +66,7 @@ impl ToolEntry {
     async fn borrow(self: &Arc<Self>, admission: &Admission, request: Request<'_>) -> CallPermit {
         loop {
             let Some(line) = admission.line(request) else {
-                // No lender has a slot now, but one may get a slot when it runs again.
+                // No lender has a slot that this call needs, but one may get such a slot when it runs again.
                 tokio::time::sleep(limits::QUICK_TASK).await;
                 continue;
             };

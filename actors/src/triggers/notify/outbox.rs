@@ -1,6 +1,6 @@
 //! Appends a batch of events (a *turn*) that causes notifications, with the outbox pattern. It writes an outbox row
-//! (`Mark`), appends the batch, creates the runs that deliver the notifications, and deletes the row. If any of that
-//! fails, the sweeper finds the row later.
+//! (`Mark`), appends the batch, creates the runs that deliver the notifications, and deletes the row. If something
+//! fails once the row is written, the sweeper finds the row later.
 
 use std::sync::Arc;
 

@@ -38,7 +38,7 @@ pub struct ScheduleState {
     created_at: Timestamp,
     /// When a user has last changed it.
     pub(crate) changed_at: Timestamp,
-    /// All ticks up to this time were handled: started or skipped.
+    /// No tick up to this time remains to be handled.
     pub(crate) done_until: Timestamp,
 }
 

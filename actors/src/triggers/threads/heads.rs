@@ -1,8 +1,8 @@
 //! A cache of the *head* rows (the main row of each thread) that this node recently wrote, or read under the thread's
 //! lock. It saves round trips to the store.
 //!
-//! A cached head may be stale, which is safe: every write is conditional on the head from which it started, and then
-//! fails.
+//! A cached head may be stale. That is safe, because a write is conditional on the head from which it started, and
+//! fails if that head is stale.
 
 use std::sync::Mutex;
 

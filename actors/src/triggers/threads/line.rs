@@ -48,7 +48,8 @@ pub(super) struct Line<'a> {
     turn: Option<OwnedMutexGuard<()>>,
 }
 
-/// Repeats an attempt that reads and changes a thread, for as long as it conflicts with another node's write.
+/// Repeats an attempt that reads and changes a thread if it conflicts with another node's write. It fails after
+/// `limits::ROW_TRIES` conflicts.
 pub(super) async fn change<T, F>(attempt: impl Fn() -> F) -> Result<T, ReadError>
 where
     F: Future<Output = Result<T, ReadError>>,

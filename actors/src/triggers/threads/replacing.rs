@@ -1,8 +1,8 @@
 //! Supports regenerating or editing the latest message of a chat thread. The new turn *replaces* the old one, and
 //! starts from the same `Handover`: the state and the interrupted messages that the old turn got.
 //!
-//! The thread's stored data (its `Line`) changes only when the new turn has ended and is saved (*settled*), since until
-//! then its run may never be created.
+//! The old turn is undone in the thread's stored data (its `Line`) only when the new turn has ended and is saved
+//! (*settled*), since the new turn's run may never be created.
 
 use std::collections::BTreeMap;
 

@@ -8,7 +8,7 @@ use crane_store::Error;
 use super::line::Line;
 use crate::triggers::services::Services;
 
-/// A message whose run has ended.
+/// A message that a turn took before the turn was retried. The message's own run has ended.
 #[derive(Clone, Debug)]
 pub(crate) struct Message {
     pub(crate) run_id: RunId,
@@ -40,8 +40,8 @@ pub(crate) async fn waiting_messages(
         return Ok(waiting);
     };
     let entries = line.entries(0, limits::QUEUED_RUNS).await?;
-    // Read these after the queue's entries, so that a message which is being cancelled appears in at least one of the
-    // two.
+    // Read the unhandled messages after the queue. A cancel moves a message from the queue to that list, so this order
+    // cannot miss it.
     let open = Line::peek(services, line.id)
         .await?
         .open(usize::MAX)
@@ -58,7 +58,7 @@ pub(crate) async fn waiting_messages(
             });
         }
     }
-    // In such a thread, a new message cancels the turn instead of joining it.
+    // If a new message cancels the thread's running turn, that turn takes no queued messages.
     if thread.claim().cancels {
         return Ok(waiting);
     }

@@ -21,7 +21,7 @@ pub(super) struct AccountKey {
     pub(super) cap: Arc<str>,
     tenant: Tenant,
     /// False for the separate queue of calls that borrowed their caller's place. They must not wait behind calls that
-    /// need a place, so they are checked against the main account's buckets first.
+    /// need a place, so they draw on the main account's buckets ahead of those calls.
     pub(super) takes_places: bool,
 }
 

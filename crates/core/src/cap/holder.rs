@@ -252,7 +252,7 @@ impl Holder {
     pub fn release(&mut self, taken: Taken, tokens: Option<u64>) {
         // Only the owner that granted the call charged its buckets, so a later owner gets no refund.
         let has_paid = taken.epoch.is_some() && taken.epoch == self.epoch;
-        // A call that was already reported as started is not refunded, since the bucket may have refilled.
+        // Once a call was reported as started, it does not go back into the bucket of calls, which may have refilled.
         let is_unused = tokens.is_none() && has_paid && taken.seq == self.seq;
         let extra = signed(tokens.unwrap_or(0)) - signed(taken.tokens);
         self.change(taken.claim, |claim| {

@@ -1,9 +1,9 @@
 //! The messages between a node and the owner of the caps (cluster-wide limits). The node sends a `Report`, one at a
 //! time, and the owner's `Reply` contains *grants*: short-lived permits for calls.
 //!
-//! Concurrency slots in use (*places*) are reported as totals, so a lost message cannot leak one. Only refunds to a
-//! token bucket are sent as differences, and losing one errs toward fewer calls. Clocks differ, so times are sent as
-//! durations.
+//! Concurrency slots in use (*places*) are reported as totals, so a lost message cannot leak one. Refunds to the
+//! buckets of calls and tokens are sent as differences, and losing one errs toward fewer calls. Clocks differ, so times
+//! are sent as durations.
 
 use std::sync::Arc;
 use std::time::Duration;

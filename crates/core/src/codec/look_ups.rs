@@ -14,7 +14,7 @@ use crate::run::{Execution, LookUpNumber, Run};
 const LAST_ATTEMPT: u32 = u32::MAX / 2;
 
 impl Execution {
-    /// The attempt number that represents the look-up in its task.
+    /// The attempt number that the task of this attempt or look-up carries.
     pub(crate) fn pack(self) -> Attempt {
         match self {
             Self::Attempt(attempt) => attempt,

@@ -1,5 +1,5 @@
-//! Encodes a [`RunMessage`] for another node. Every release can read a [`Signal`], so each message is sent as a signal
-//! with a reserved key.
+//! Encodes a [`RunMessage`] for another node. Every release can read a [`Signal`], so each message travels as one. An
+//! ordinary signal is sent unchanged, and the other messages get a reserved key.
 //!
 //! | message | key | receiver | data |
 //! |---|---|---|---|

@@ -28,9 +28,9 @@ pub struct Report {
     pub cost: Cost,
     /// How each score has changed.
     pub scores: BTreeMap<String, ScoreChange>,
-    /// The thresholds of the order.
+    /// The configured thresholds, and whether each was met.
     pub thresholds: Vec<Threshold>,
-    /// All cases, as the order has them.
+    /// All cases, in the sequence in which the evaluation's settings list them.
     pub cases: Vec<Case>,
 }
 

@@ -1,5 +1,5 @@
-//! The lease that is recorded when a worker takes a task. After a crash or a takeover, it tells the run's next owner
-//! which worker session holds the attempt, and how long that session may stay silent.
+//! The lease in `step_taken`, the event that records that a worker holds an attempt. After a crash or a takeover, it
+//! tells the run's next owner which worker session holds the attempt, and how long that session may stay silent.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Types for *rewinds*. A store is rewound when it loses writes that it had acknowledged, for example when a backup is
-//! restored. The store then records a *mark*, which tells the affected runs that they may already have made calls that
-//! their events no longer show.
+//! restored. An operator, or a node that notices the loss, then adds a *mark* to the store. The mark tells the affected
+//! runs that they may already have made calls that their events no longer show.
 
 use std::ops::Not;
 use std::sync::Arc;

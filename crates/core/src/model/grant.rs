@@ -71,8 +71,8 @@ impl Grant {
         }
     }
 
-    /// The terms of the approval that a call needs, or `None` if it needs none. If the entry has no `approve` of its
-    /// own, the rule that the tool `declared` decides.
+    /// The terms on which the agent wants a call approved, or `None` if the agent demands no approval. An entry without
+    /// an `approve` of its own demands one where the tool's `declared` rule, if there is one, applies.
     pub(crate) fn terms(
         &self,
         arguments: &Value,

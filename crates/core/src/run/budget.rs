@@ -205,8 +205,7 @@ impl Run {
         budget.within(&limits.max_budget)
     }
 
-    /// The event that records a run's budget at its first start, if the node's defaults or limits apply on top of the
-    /// plan's budget.
+    /// The event that records a run's budget at its first start, if that budget does not follow from the plan alone.
     pub(super) fn first_budget(&self, plan: &Plan, limits: &Limits) -> Option<Fact> {
         let budget = self.starting_budget(Some(plan), limits);
         let is_new = self.started_at.is_none()

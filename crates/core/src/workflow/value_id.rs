@@ -16,7 +16,7 @@ pub(crate) enum ValueId<'a> {
     Clock { prefix: &'a str },
     /// Whether the function leaves the interrupted turns of its thread to its agents.
     InterruptedTurns,
-    /// Marks that the SDK follows version 2 of the protocol, or a later one.
+    /// Marks that the SDK follows version 2 of the rules for what is recorded, or a later one.
     Rules,
     /// The names of the positional arguments of the call with this id.
     Parameters { call: &'a str },

@@ -24,7 +24,7 @@ pub(crate) enum Api {
 }
 
 impl Api {
-    /// The wire format that a configured model must have to serve this API.
+    /// The wire format that this API belongs to. A configured model with any wire of the same family can serve it.
     pub(crate) fn wire(self) -> Wire {
         match self {
             Self::Chat => Wire::OpenAi,

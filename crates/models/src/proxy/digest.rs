@@ -1,5 +1,5 @@
-//! Computes the *digest* of a proxied request, which is all that the run machine sees of it: its hashed pieces for
-//! matching against recorded calls, its tool results, and the tokens to reserve from budgets.
+//! Computes the *digest* of a proxied request, which is what the run machine needs of its content: its hashed pieces
+//! for matching against recorded calls, its tool results, and the tokens to reserve from budgets.
 
 use std::collections::HashMap;
 use std::sync::Arc;

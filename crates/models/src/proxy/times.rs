@@ -1,5 +1,6 @@
-//! Finds the ISO dates and times in a prompt, such as `2026-03-01T09:30:15.25+01:00` and its shorter forms. A replayed
-//! request may match a recorded one that differs only in the current time. The run decides whether a time was "now".
+//! Finds the ISO dates and times in a text of a model request, such as `2026-03-01T09:30:15.25+01:00` and its shorter
+//! forms. A replayed request may match a recorded one that differs only in the current time. The run decides whether a
+//! time was "now".
 
 use std::ops::Range;
 

@@ -1,5 +1,6 @@
 //! Extracts the *grounds* of a model's answer from its events: its reasoning, and the sources that it cites. Only the
-//! members that are named here are read, so signatures, encrypted content, quotations and file ids are never passed on.
+//! members that are named here are read, so the grounds contain no signatures, encrypted content, quotations or file
+//! ids.
 
 use std::mem::{replace, take};
 

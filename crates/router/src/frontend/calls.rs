@@ -40,7 +40,7 @@ pub(super) enum WorkCall {
     Dismiss(Dismissal),
     Enter(Entries),
     Stream(TaskTexts),
-    /// This call and the following ones go only to nodes that have promised to send hints about available tasks.
+    /// `Relay`, `Take` and `Forward` go only to nodes that have promised to send hints about available tasks.
     Relay(RelayBatch),
     Take(Box<RelayedClaim>),
     /// A worker's request that is not a poll, forwarded to the node that its session polls.

@@ -1,6 +1,6 @@
 //! Fills a worker's long poll with tasks from all nodes. The poll *claims* tasks from the nodes that have some, in
-//! round-robin order, and waits in between. A *linked* node sends a *hint* when it has tasks. Any other node is
-//! *watched* with a call that waits for them.
+//! round-robin order, and waits in between. A *linked* node sends a *hint* when it has tasks. This node, and those that
+//! responded without promising hints, are *watched* with a call that waits for tasks.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};

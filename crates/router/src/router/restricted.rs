@@ -76,8 +76,8 @@ impl Router {
             };
         }
         let open_child = self.check_family(&run).await?;
-        // A parent passes the command on to its children, possibly much later. If a child were retried by itself in the
-        // meantime, the parent would repeat calls that no check has seen.
+        // A parent passes the command on to its children, possibly much later. If a child were retried separately in
+        // the meantime, the parent would repeat calls that no check has seen.
         if run.status().is_reopenable() {
             let open = match open_child {
                 Some(child) => Some(child),

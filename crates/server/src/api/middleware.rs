@@ -158,7 +158,7 @@ impl Rules {
         let checks_model = request.method() == Method::POST
             && path.is_some_and(|path| path.starts_with("/models/") && path.ends_with("/checks"));
         if checks_model || proxy::address(request.uri().path()).is_some() {
-            // A proxied request waits for its model like any step, under that model's timeout.
+            // A proxied request or a check of a model waits for its model like any step, under that model's timeout.
             return limits::LONGEST_DURATION;
         }
         let query = request.uri().query();

@@ -17,7 +17,7 @@ pub enum OpenError {
     /// The system refused a thread.
     #[error("the store cannot be opened: {0}")]
     Thread(String),
-    /// The runs are in PostgreSQL, which only a serving node can open.
+    /// The runs are in PostgreSQL, where only serving nodes work on them.
     #[error(
         "the runs are in PostgreSQL (store.url), where only serving nodes work: ask one of them with \
          --server"

@@ -1,5 +1,6 @@
 //! Publishes this node's state by gossip: its load, its open circuit breakers, and whether it reaches its store. Also
-//! follows the breakers of the other nodes: a tool whose breaker is open there gets only trial calls here.
+//! follows the breakers of the other nodes: when a tool's breaker opens there, a closed one here becomes half-open, so
+//! that this node tests the tool itself.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Formats why a workflow is held for a person: its replay made other calls than were recorded (a *divergence*). The
-//! recorded call and the new one are shown side by side.
+//! Formats why a workflow is held for a person: its replay no longer matches the record (a *divergence*). The recorded
+//! call and the new one are shown side by side.
 //!
 //! ```text
 //!             RECORDED        NEW

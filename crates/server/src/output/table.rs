@@ -61,7 +61,7 @@ impl Table {
             is_cut = last.trim().chars().count() > chars;
             *last = one_line(last, chars);
         }
-        // Cells are filtered before the columns are measured, and so that no cell can add a line.
+        // Escape the cells here, before the columns are measured. Line ends become spaces, so that no cell adds a row.
         for cell in &mut cells {
             *cell = escaped(cell).replace(['\n', '\t'], " ");
         }

@@ -83,8 +83,8 @@ pub(crate) fn private_key(
     })
 }
 
-/// Builds a server configuration from a certificate chain and the private key of its first certificate, which a setting
-/// names.
+/// Builds a server configuration from a certificate chain and the private key of its first certificate. An error names
+/// `setting` as the one to look at.
 pub(crate) fn fitting(
     setting: &'static str,
     (cert, key): (&Path, &Path),

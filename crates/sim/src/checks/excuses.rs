@@ -1,5 +1,6 @@
-//! Records *excuses*: periods in which an injected fault may have made a machine lose work. The checks accept a
-//! repeated effect or an unknown outcome only if an excuse covers it (docs/adr/004 and 023).
+//! Records *excuses*: periods in which an injected fault may have made a machine lose work. The checks look them up to
+//! explain a repeated effect or an unknown outcome (docs/adr/004 and 023). A fault that records no excuse explains
+//! nothing.
 
 use std::ops::RangeInclusive;
 

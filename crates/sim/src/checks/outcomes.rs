@@ -1,7 +1,8 @@
 //! Compares the outcomes in a run's journal with the calls that the simulated services received.
 //!
-//! Invariants: a step's output comes from a call of that step, and every unknown outcome or lost attempt has an
-//! *excuse*, which is an injected fault that explains it.
+//! Invariants: a step's output comes from a call of that step, and every unknown outcome or lost attempt is explained.
+//! The usual explanation is an *excuse*, the record of an injected fault. A call that outlasted its timeout or the
+//! drain timeout can also explain an unknown outcome.
 
 use crane_core::plan::Step;
 use crane_core::tool::ErrorKind;

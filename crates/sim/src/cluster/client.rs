@@ -32,7 +32,8 @@ impl Answer {
 }
 
 impl Request {
-    /// Sends the request once to `node`. A status in `PASSING` counts as [`Broken::Reset`].
+    /// Sends the request once to `node`. A status in `PASSING` counts as [`Broken::Reset`], unless the caller expects
+    /// it.
     pub(crate) fn at(&self, node: Machine) -> BoxFuture<'_, Result<Answer, Broken>> {
         Box::pin(async move {
             let answer = async { self.judge(node, self.open(node).await?).await }.await;

@@ -1,4 +1,6 @@
-//! Answers a request for a filtered page of runs from the in-memory catalog.
+//! The most selective indexed criterion of the filter, a label or the kinds of waits, supplies the candidates. The
+//! other criteria are checked run by run. If none is left to check, the index's counts give the total, and only the
+//! runs on the page are read.
 //!
 //! The most selective indexed criterion of the filter, a label or the kinds of waits, supplies the candidates. The
 //! other criteria are checked run by run. If there is only one criterion, the index's counts give the total, and only

@@ -30,7 +30,7 @@ pub(crate) enum Task {
     Erase(Vec<RunId>),
     /// An erasure for which it is now known which runs it removes.
     Erased(Erasure),
-    /// Writes nothing, but tests whether a write would become durable.
+    /// Stores nothing, but tests whether a write would become durable.
     Probe,
 }
 

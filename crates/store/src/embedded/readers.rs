@@ -1,4 +1,5 @@
-//! The threads that read from disk, so that neither async callers nor the journal's thread ever block on a read.
+//! The threads that read from disk on behalf of async callers and of the journal's thread, which should not block on a
+//! read.
 //!
 //! They load runs whose events are in sled or in history, compare a repeated append with what is
 //! stored, bring a run back from history when it is reopened, and read the large table.

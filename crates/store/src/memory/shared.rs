@@ -108,7 +108,7 @@ impl SharedStore {
         }
     }
 
-    /// Sends a statement repeatedly until it is answered, for at most the duration of a lease.
+    /// Sends a statement, and repeats it after each lost reply until the duration of a lease has passed.
     fn ask<T: Send + 'static>(
         &self,
         statement: Statement<'static>,

@@ -230,8 +230,8 @@ impl Connector {
         purpose: Option<Purpose>,
     ) -> Result<(Conn, String), Problem> {
         let limit = config.get_connect_timeout().copied();
-        // The very first login may have to wake a hosted server. It can take longer, since no other host or lease is
-        // waiting.
+        // The very first login may have to wake a hosted server. With a single host it gets more time, since no other
+        // host or lease is waiting.
         let has_time = source.hosts.len() == 1 && lock(&self.last_good).is_none();
         let limit = limit.unwrap_or(self.patience() * if has_time { 5 } else { 1 });
         let mut conn = self.log_in(source, config, limit).await?;

@@ -153,8 +153,8 @@ async fn take(
         .query(sql::OWNERS, &[&wanted, &me, &owner.node.as_str(), &ttl])
         .await?;
     if rows.is_empty() {
-        // After a failover, no shard is available until the other nodes have had time to return. Pause, since the
-        // caller asks again at once.
+        // After a failover, no shard is available while a node is still awaited. Pause, since the caller asks again at
+        // once.
         tokio::time::sleep(limits::STORE_PAUSE).await;
     }
     let candidates = candidates(&rows)?;

@@ -1,5 +1,5 @@
-//! The SQL statements of the PostgreSQL store, except for those that list runs. An *incarnation* is one lease of a
-//! node, and a shard's *epoch* rises whenever its owner changes.
+//! The main SQL statements of the PostgreSQL store. Others, such as those that list runs, are in their own modules. An
+//! *incarnation* is one lease of a node, and a shard's *epoch* rises whenever its owner changes.
 //!
 //! Each statement runs in READ COMMITTED, in its own transaction. A statement that had to wait for a row lock sees the
 //! new version of that row, but of no other row (PostgreSQL 15, 13.2.1). So a condition that must hold *after* the wait
@@ -156,8 +156,8 @@ pub(crate) const UNFINISHED: &str = summaries!(
     "ORDER BY r.created_at, r.run_id"
 );
 
-/// Marks runs ($1) as having no call with an unknown outcome, unless their rows changed after the given events ($2). It
-/// skips locked rows, so it waits for no append.
+/// Marks runs ($1) as certain, which means that they have no unknown outcome and no undos left, unless their rows
+/// changed after the given events ($2). It skips locked rows, so it waits for no append.
 pub(crate) const MARK_CERTAIN: &str = "UPDATE runs SET certain_seq = seq WHERE run_id IN ( \
      SELECT r.run_id FROM runs r JOIN unnest($1::uuid[], $2::bigint[]) x (run_id, seq) USING (run_id) \
      WHERE r.seq <= x.seq FOR UPDATE OF r SKIP LOCKED)";

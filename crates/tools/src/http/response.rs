@@ -132,7 +132,7 @@ fn unexpected(
     if !may_pass(status) {
         return ToolError::permanent(message);
     }
-    // A server that sends Retry-After is healthy, and only limits the rate.
+    // A server that sends 429 with Retry-After is healthy, and only limits the rate.
     let kind = match retry_after {
         Some(_) if status == StatusCode::TOO_MANY_REQUESTS => ErrorKind::RateLimited,
         // The service behind the gateway may have carried the request out.

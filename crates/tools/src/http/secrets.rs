@@ -1,5 +1,5 @@
-//! Keeps the `http` tool from sending a secret to a host that the secret's `hosts` setting does not list. Each request
-//! is checked, also after a redirect.
+//! If a secret has a `hosts` setting, keeps the `http` tool from sending the secret to any other host. Each request is
+//! checked, also after a redirect.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -28,7 +28,7 @@ pub(super) struct Candidate {
     model: Arc<str>,
     pub(super) ready_at: Timestamp,
     failures: usize,
-    /// Whether the model's circuit breaker or a pause refused the step's last call.
+    /// Whether this model's last failure in the step was a refusal by its circuit breaker or by a pause.
     was_unavailable: bool,
 }
 
@@ -321,8 +321,8 @@ impl Prompter<'_> {
     }
 
     /// The largest number of output tokens whose `cost` fits into the budgets. Before a call accepts fewer tokens than
-    /// it wants, it waits for other calls to release their reservations. Once a lower limit has cut its answer off, it
-    /// accepts none again.
+    /// it wants, it waits for other calls to release their reservations. Once a lowered limit has cut its answer off,
+    /// the call no longer accepts fewer tokens.
     fn longest_output(
         &self,
         draft: &Draft,

@@ -1,4 +1,5 @@
-//! Judges a call again after a worker's validation has changed a value that the `when` of an approval reads.
+//! Checks again whether a call needs approval, after the worker's input validation has changed an argument that the
+//! approval's `when` condition reads.
 //!
 //! ```text
 //!   step_started ──> the validated input ─┬─ needs no approval, or has it ──> the attempt goes on, without an event
@@ -109,7 +110,8 @@ impl Run {
         Ok(())
     }
 
-    /// The terms of the question that a call must ask before it runs with `validated` in place of `input`.
+    /// The approval that a call must ask for before it runs with `validated` in place of `input`, or `None` if it needs
+    /// none.
     fn terms_for_validated(
         &self,
         step: StepIndex,

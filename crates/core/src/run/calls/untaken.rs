@@ -11,8 +11,8 @@ use crate::run::machine::context::Context;
 use crate::run::{Phase, Run, StepStatus};
 
 impl Run {
-    /// Inserts that wait at the start of a decision, for each untaken task that the decision cancels. It must come
-    /// first, since a run that is cancelling accepts no such event.
+    /// For each untaken task that a decision cancels, inserts a wait in the tool's queue at the start of that decision.
+    /// The wait must come first, since a run that is cancelling accepts no such event.
     pub(in crate::run) fn record_untaken(&self, cx: &mut Context<'_>) {
         let cancels = |fact: &Fact| {
             matches!(

@@ -3,9 +3,6 @@
 //!
 //! Both are accepted at any time during the doubt, even before `outcome_asked`. The question is not one of the run's
 //! ordinary waits, so an answer link, a chat pass, a default or a timer cannot end it.
-//!
-//! Both are accepted at any time of the doubt, also before `outcome_asked`. The question is not among the waits of the
-//! run, so nothing that ends waits can reach it: no link, pass, default or timer.
 
 use std::sync::Arc;
 

@@ -1,5 +1,6 @@
 //! Matches signals and answers with the steps that wait for them. They are sent to a name, or through an answer link to
-//! a *place*: a name within one loop item. Steps that have not been added to the run yet are looked up in the plan.
+//! a *place*: the name of a wait, optionally narrowed to a part of the run such as one loop item. Steps that have not
+//! been added to the run yet are looked up in the plan.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -408,8 +408,9 @@ fn of_tool(error: ToolError) -> ToolError {
     ToolError { kind, ..error }
 }
 
-/// The error that is recorded when no attempt follows. If an at-most-once call may have had its effect, the kind
-/// becomes `OutcomeUnknown`, since users must know that first.
+/// The error that is recorded when no attempt follows. A timeout, panic or disconnection of an at-most-once call
+/// becomes `OutcomeUnknown`, since users must know first that it may have had its effect. Other kinds stay as they are,
+/// although a `Transient` error does not rule out an effect either.
 fn for_good(delivery: Delivery, error: ToolError) -> ToolError {
     let kind = match (delivery, error.kind) {
         (Delivery::AtMostOnce, ErrorKind::Timeout | ErrorKind::Panic | ErrorKind::Disconnected) => {

@@ -2,7 +2,7 @@
 //! after the restore of a backup. The run may have made calls in the *lost time* that its journal does not show.
 //!
 //! Each such call starts an attempt that calls nothing and is in doubt at once. The real call follows only if that
-//! doubt is settled as having had no effect.
+//! doubt is settled as having had no effect, or a person orders a repeat.
 
 use super::Extent;
 use super::reach::{catch_up, has_caught_up, rewind_at};

@@ -1,5 +1,6 @@
-//! Tracks which attempts of a run began before which rewind. In a *rewind* the store lost the events of some period,
-//! the *lost time*, and it records that with a *mark*. The marks divide a run's journal into *eras*.
+//! Tracks which attempts of a run began before which rewind. In a *rewind* the store lost, or may have lost, the events
+//! of some period, the *lost time*. The store records that with a *mark*, and the marks divide a run's journal into
+//! *eras*.
 //!
 //! The lost time may have had an attempt with the same number as one that begins after the rewind, and its worker may
 //! still report. To tell the two apart, the token of a task covers the mark under which its attempt began.

@@ -1,6 +1,6 @@
-//! What a run remembers of rewinds. In a *rewind* the store lost the events of some period, the *lost time*, as after
-//! the restore of a backup, and it records that with a *mark*. This state tracks which calls were already checked for
-//! effects in the lost time. A call's *target* is its tool or workflow.
+//! What a run remembers of rewinds. In a *rewind* the store lost, or may have lost, the events of some period (the
+//! *lost time*), as after the restore of a backup. The store records that with a *mark*. This state tracks which calls
+//! were already checked for effects in the lost time. A call's *target* is its tool or workflow.
 
 use std::collections::BTreeMap;
 

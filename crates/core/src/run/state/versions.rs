@@ -1,6 +1,6 @@
 //! Tracks which code versions have run a workflow's function, to choose the worker for its next attempt. A function is
-//! *held* for a person when a version does not match its record. A workflow that another one calls runs only on a
-//! version that has made that call, so the versions of callers are tracked here too.
+//! *held* for a person when a version does not match its record. The versions of callers are tracked here too, since
+//! `workflow/callers.rs` keeps an inner workflow on its caller's version if both belong to the same program.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

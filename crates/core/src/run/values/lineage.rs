@@ -1,7 +1,7 @@
 //! What a run passes on to the runs that it causes, such as children and forks, so that they repeat no call after a
-//! *rewind*. In a rewind the store lost the events of some period (the *lost time*), so a run that looks new may have
-//! existed before and had its effects. The new run inherits the rewind, and a seed that gives its calls the same
-//! references as before.
+//! *rewind*. In a rewind the store lost, or may have lost, the events of some period (the *lost time*), so a run that
+//! looks new may have existed before and had its effects. The new run inherits the rewind. Some new runs, such as
+//! children, also get a seed that gives their calls the same references as before.
 
 use serde::{Deserialize, Serialize};
 

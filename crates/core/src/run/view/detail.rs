@@ -156,8 +156,8 @@ fn attempts(records: &[Record], step: StepIndex, is_call: bool) -> Vec<AttemptVi
 }
 
 impl Run {
-    /// Moves the start time of each plan that an agent called back to when it began to wait for approval, to match how
-    /// tools are shown. Use it only on a reader's copy of the run. `records` are all events of the run.
+    /// For each plan that an agent called, sets the start time to when the call began to wait for approval, to match
+    /// how tools are shown. Use it only on a reader's copy of the run. `records` are all events of the run.
     pub fn show_approval_times(&mut self, records: &[Record]) {
         let mut asked = BTreeMap::new();
         for record in records {

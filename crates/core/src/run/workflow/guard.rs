@@ -1,7 +1,7 @@
 //! The guard keeps a changed workflow function from repeating an effect. Calls are matched to the record by their
 //! content, so a call whose input changed looks new, and would have its effect a second time. The guard *holds* such a
-//! call, which stops the function until a person decides. It does so while a recorded call that the new one may stand
-//! for is *unreached*, meaning that this attempt has not made it.
+//! call, which stops the function until a person decides or a new code version no longer causes the hold. It does so
+//! while a recorded call that the new one may stand for is *unreached*, meaning that this attempt has not made it.
 //!
 //! It also holds a new call while the function has skipped something that the call may depend on: an approval or a
 //! question ([`questions`]), or what its SDK reports as missed.
@@ -103,7 +103,8 @@ impl Run {
     }
 
     /// Whether a dormant call is safe to repeat only as the same call, because that reuses its idempotency key or, for
-    /// a workflow, its record. False if a changed call has already passed it, which earlier releases allowed.
+    /// a workflow, its record. False if a changed call has already passed it, which earlier releases allowed: a hold
+    /// would then come too late.
     fn awaits_repeat(&self, step: StepIndex, state: &CallState, guard: Guard) -> bool {
         let site = |step| {
             self.recorded_call(step)

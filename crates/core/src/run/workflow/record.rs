@@ -76,8 +76,9 @@ impl Run {
         steps.copied().filter(|step| self.is_local(*step))
     }
 
-    /// Whether a running function or local call has to end without a report. A function whose workflow is stopped first
-    /// lets its local calls finish, like the other calls of a stopped part. In a cancellation it is aborted with them.
+    /// Whether a running function or local call has to end without a report. If its workflow is stopped, a function
+    /// lets its local calls finish before it ends, like the other calls of a stopped part. In a cancellation it is
+    /// aborted with them.
     pub(in crate::run) fn must_end(&self, step: StepIndex, is_stopped: bool) -> bool {
         match self.executor(step) {
             Executor::Node | Executor::Workflow | Executor::Proxied => false,

@@ -10,8 +10,8 @@
 //! the guard and the matching behave as in a deployment. It takes no turns, so nothing in it starts, ends or times out.
 //! When the function gets no further, [`forecast`] reads the verdict from the copy, and the replay completes with it.
 //!
-//! A suspended function runs again only when its approval has ended, so the copy's guard treats open approvals as
-//! granted. The function is not told that, and still stops at them.
+//! A suspended function runs again when its approval has ended, so the copy's guard treats open approvals as granted.
+//! The function is not told that, and still stops at them.
 //!
 //! Architecture Invariant: of what the copy decides, only the answers leave this module.
 

@@ -1,5 +1,6 @@
 //! Tracks the code version of a run and which workers its functions prefer. A function that is *held*, because it
-//! diverged from its record, is retried automatically when a version appears that has not held it yet.
+//! diverged from its record, is retried automatically when a version appears that has not held it yet. A hold for a
+//! call with an unknown outcome needs a person instead.
 
 use std::sync::Arc;
 

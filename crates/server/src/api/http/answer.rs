@@ -152,7 +152,7 @@ impl FromRequestParts<Api> for NamedInRun {
 
 /// The run with the id that a path has.
 pub(in crate::api) fn run_id(text: &str) -> Result<RunId, ApiError> {
-    // Only the canonical spelling of a UUID, which responses use, is accepted.
+    // Only the spelling of a UUID with hyphens and without braces or a prefix, which responses use, is accepted.
     let id = text.parse().ok().filter(|_| text.len() == 36);
     id.ok_or_else(|| ApiError::run_not_found(text))
 }

@@ -19,7 +19,7 @@ impl Checkpointer {
         everything: bool,
     ) -> Result<(), Error> {
         let begun = self.shared.now();
-        // Writes of rows up to this number were applied, so the journal is known to reach at least this far.
+        // The writes of rows below this number were applied, so the journal is known to reach at least this far.
         let reaches = lock(&self.shared.rows).lsn;
         let mut runs = std::mem::take(&mut self.backlog.passive);
         let bound = if everything { u32::MAX } else { target };

@@ -22,8 +22,8 @@ use crate::{Encoded, Error, Summary};
 
 /// Ended runs written to history at once.
 const ENDED_ROWS: usize = 256;
-/// The most bytes of ended runs in one write to history. Payloads count too, since a segment that they fill can be
-/// sealed only between two writes.
+/// A batch of ended runs for history is complete once it has this many bytes. Payloads count too, since a segment that
+/// they fill can be sealed only between two batches.
 const ENDED_BYTES: u64 = 4 << 20;
 /// History is synced at least after this many bytes, so that a sync never takes long.
 const SYNC_BYTES: u64 = 8 << 20;

@@ -1,6 +1,6 @@
-//! Keeps retention from removing [unchecked](crate::erasure::unchecked) runs, which ended with an unknown outcome or
-//! with undos left that nobody has looked at. Retention removes the segments of history whole and in order, so these
-//! runs are copied to the end of history, where they do not delay the removal of others.
+//! Makes retention spare [unchecked](crate::erasure::unchecked) runs for a while: those that ended with an unknown
+//! outcome or with undos left, and that nobody has checked. Retention removes the segments of history whole and in
+//! order, so these runs are copied to the end of history, where they do not delay the removal of others.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

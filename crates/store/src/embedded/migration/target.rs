@@ -19,7 +19,7 @@ const APPEND_BYTES: usize = 1 << 20;
 const QUEUED_WRITES: usize = 4_096;
 /// Bytes of events after which the runs are moved out of memory.
 const HELD_BYTES: usize = 32 << 20;
-/// The most bytes of plan text whose compiled form is cached for later runs.
+/// The cache of compiled plans starts over once their texts add up to this many bytes.
 const PLAN_BYTES: usize = 1 << 20;
 
 /// The new store.

@@ -24,7 +24,7 @@ use crate::embedded::queue::Waiter;
 use crate::embedded::{Shared, lock};
 use crate::{Append, Error};
 
-/// The payloads of one append may take at most a journal segment's size divided by this.
+/// New payload data goes into the journal with its append only if it takes at most a segment's size divided by this.
 const SEGMENT_PARTS: u64 = 16;
 
 /// The files and references that are durable in the journal, but not yet written to the payload directory.

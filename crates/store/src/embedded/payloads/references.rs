@@ -29,7 +29,7 @@ struct Counted {
 /// All references of a store.
 #[derive(Debug, Default)]
 pub(crate) struct References {
-    /// Each reference, and whether its run was already moved to history.
+    /// Each reference, and whether its run already had it when the run was moved to history.
     named: BTreeMap<(RunId, PayloadHash), bool>,
     counted: HashMap<Arc<PayloadHash>, Counted>,
     /// Files whose name may be visible before it is durable.

@@ -1,6 +1,6 @@
-//! During the startup of a replica, sets aside the history records of runs that ended before the
-//! [horizon](crate::embedded::horizon), retention's cutoff time. Those runs count as removed, although their records
-//! are still on disk.
+//! During the startup of a store that is or was a replica, sets aside the history records of runs that ended before the
+//! [horizon](crate::embedded::horizon), retention's cutoff time, and were not spared. Those runs count as removed,
+//! although their records are still on disk.
 
 use crane_core::{RunId, Seq};
 
@@ -47,8 +47,8 @@ impl Expired {
         entry.inspect(|entry| insert(catalog, entry)).is_some()
     }
 
-    /// Forgets a run whose removal the journal records. In a store without a horizon, its history record was already
-    /// removed by then.
+    /// Forgets a run whose removal the journal records. A store without a horizon needs nothing here: either retention
+    /// removed the history record first, or the run was erased and `remove_erased` forgets it.
     pub(super) fn retire(&mut self, run: RunId, catalog: &mut Catalog) {
         if self.horizon.is_some() {
             self.records.remove(&run);

@@ -1,5 +1,5 @@
-//! Copies every key-value table of an embedded store into PostgreSQL: its rows, its *receipts* (the saved results of
-//! idempotent writes), and the contents of the files that its rows describe.
+//! Copies the key-value tables of an embedded store into PostgreSQL: their rows, their *receipts* (the saved results of
+//! idempotent writes), and the contents of the files that their rows describe.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! Decides what a replay does with a call that is about to start. If the replayed run (the *source*) made an equal
-//! call, its result is reused (*kept*). Models and harmless tools may run for real. Any other call is a *miss*: it
-//! takes the source's next result of that tool if `on_miss` says so, waits if the source was cut short at that point,
-//! or makes the replay fail as *diverged*.
+//! call, its result is reused (*kept*). Models, harmless tools and steps declared with `replay="enter"` may run for
+//! real. Any other call is a *miss*: it takes the source's next result of that tool if `on_miss` says so, waits if the
+//! source was cut short at that point, or makes the replay fail as *diverged*.
 //!
 //! Calls that were already answered by following the source's agent or workflow record do not come here.
 

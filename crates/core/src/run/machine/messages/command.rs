@@ -37,8 +37,8 @@ pub enum Command {
     Open(Box<Opening>),
     /// The run got its turn in its thread, for this round.
     AdmitTurn(Round, Box<Handover>),
-    /// This run, the current turn of the thread, wants to take the receiver's message into its inbox. The command is
-    /// never refused: [`Run::joined`](crate::Run::joined) has the outcome.
+    /// The run with this id, the current turn of the thread, wants to take the receiver's message into its inbox. The
+    /// command is never refused: [`Run::joined`](crate::Run::joined) has the outcome.
     Join(crate::RunId),
     /// The turn that took this run's message has ended.
     JoinEnded(crate::RunId, JoinEnd),

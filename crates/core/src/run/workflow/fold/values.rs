@@ -1,4 +1,4 @@
-//! Folds the entries of a workflow's record that are not calls. *Drawn* values are those that the function recorded to
+//! Folds the items of a workflow's record that are not calls. *Drawn* values are those that the function recorded to
 //! get them again in a replay, such as clock readings. *Notes* are facts that the node itself adds, and that no
 //! function sees.
 

@@ -1,5 +1,6 @@
 //! Keeps a fork from repeating an effect of its source run. If the source completed an at-most-once call inside an
-//! inner workflow, and the fork calls that workflow with another input, the fork is held until a person decides.
+//! inner workflow, and the fork calls that workflow with another input, the fork is held until a person decides, or a
+//! new code version no longer makes that call.
 
 use std::collections::HashSet;
 use std::sync::Arc;

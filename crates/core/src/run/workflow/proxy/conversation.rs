@@ -5,7 +5,8 @@
 //!   one prompt fits ──> the edit is known, or a second is quiet ──> request_received with the match
 //! ```
 //!
-//! The first match for an edit waits for a second without other matches, since the recorded request may still come.
+//! The first match for an edit waits until the replay has been quiet for one second (`PROXY_QUIET`), since the recorded
+//! request may still come.
 //!
 //! If the same messages occur with several prompts, recorded or new, they are a *panel*, like several judges of one
 //! text. Nothing tells which answer belongs to which prompt, so none is reused. A judge that has already taken its own

@@ -1,6 +1,7 @@
-//! The *fence* closes the model proxy for the rest of a function's attempt once a request is refused, for example by a
-//! budget. A framework may hand the refusal to its model, record it as the error of a step, or return something else in
-//! place of the answer. So the run accepts nothing from that attempt that could be a result of the refusal.
+//! The *fence* closes the model proxy for the rest of a function's attempt when a request cannot be served in that
+//! attempt, for example because of a budget or a pause. A framework may hand the refusal to its model, record it as the
+//! error of a step, or return something else in place of the answer. So the run accepts nothing from that attempt that
+//! could be a result of the refusal.
 //!
 //! ```text
 //!   proxy_closed ──> the local calls around the request end without a result

@@ -12,8 +12,8 @@ use crate::run::{Phase, Run};
 use crate::warning::WarningKind;
 
 impl Run {
-    /// The functions that will run again, or for the first time with a known input. Use it only on a reader's copy of
-    /// the run.
+    /// The functions that will run again, or for the first time with a known input. Use it only on a copy of the run
+    /// that takes no turns.
     ///
     /// # Errors
     /// The references whose payloads it needs first: see [`Run::lend`].

@@ -1,5 +1,5 @@
-//! Restricts what a tenant-bound caller can start: only the workflows, plans and threads that are named in its `starts`
-//! setting, with an input and a time, and nothing else.
+//! Restricts what a tenant-bound caller can start: what its `starts` setting names, and the threads of the workflows
+//! named there. It can give an input and a time, but no plan or priority of its own.
 //!
 //! The runtime answers an unknown name with those that are near it. A bound caller gets no such hint.
 

@@ -11,8 +11,8 @@ pub(super) struct Posted {
     pub(super) decisions: Vec<Decision>,
     /// Whether the message is to be answered anew.
     pub(super) regenerate: bool,
-    /// Whether the request shows that the thread already received the message. If the message is gone since, it is then
-    /// not sent again.
+    /// Whether the request shows that this message was delivered before. If the thread no longer has it, it is not
+    /// submitted again.
     pub(super) was_received: bool,
 }
 
