@@ -29,6 +29,7 @@ use crate::api::state::Api;
 use crate::cluster::Cluster;
 use crate::life::Phase;
 use crate::output::{counted, seconds};
+use crate::token::Caller;
 use crate::token::principal::Principal;
 use crate::tool_view::milliseconds;
 
@@ -109,10 +110,16 @@ fn probed(answer: ProbeResult) -> Check {
         (status = SERVICE_UNAVAILABLE, description = "Unhealthy", body = Health),
     ),
 )]
-async fn get_health(State(api): State<Api>, caller: Option<Extension<Principal>>) -> Response {
+async fn get_health(
+    State(api): State<Api>,
+    caller: Option<Extension<Principal>>,
+    embedder: Option<Extension<Caller>>,
+) -> Response {
+    // A program that embeds the routes may name the caller itself, with the released type.
+    let is_authenticated = caller.is_some() || embedder.is_some();
     let runtime = api.node.runtime();
     let Probed { shards, journal } = runtime.probe().await;
-    let tools = tool_trouble(runtime, caller.is_some());
+    let tools = tool_trouble(runtime, is_authenticated);
     let mut checks = vec![
         ("application", application(api.life.phase())),
         ("shards", probed(shards)),
