@@ -100,9 +100,8 @@ impl TaskQueues {
         unknown
     }
 
-    /// Handles the tasks that a poll omitted. It gives up those that may have arrived, or whose token is outdated.
-    /// Those that never arrived are kept to be sent again as far as the poll has free slots, and otherwise go to
-    /// `take_back`.
+    /// Handles the tasks that a poll omitted. A task that may have arrived, or whose token is outdated, is given up. A
+    /// task that never arrived is kept to be sent again if the poll has a free slot, and otherwise goes to `take_back`.
     fn miss(
         &mut self,
         update: &WorkerUpdate,
