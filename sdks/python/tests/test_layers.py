@@ -89,7 +89,7 @@ def test_records_and_pickles_keep_the_class_names_of_the_releases():
     stored = {"$class": "crane._files:File", "value": file.to_json()}
     assert (pack(file, ()), unpack(stored)) == (stored, file)
     assert pickle.loads(b"ccrane._workflows.waits\nApproval\n.") is crane.Approval
-    error = recorded_errors.recorded(McpRefusal("no"), "permanent", "no")
+    error = recorded_errors.details(McpRefusal("no"))
     assert error["type"] == "crane._instrument.mcp.McpRefusal"
     assert type(recorded_errors.rebuilt(error, None)) is McpRefusal
 

@@ -19,6 +19,7 @@ import crane
 from crane._engine import recorded_errors
 from crane._engine.identity import Parameters, digest
 from crane._engine.options import Form
+from crane._protocol.failures import Failure
 from crane._serialization.values import encode
 
 pytestmark = pytest.mark.interpreter
@@ -222,7 +223,7 @@ def carrying(error: Exception) -> Exception:
 
 
 def round_trip(error: BaseException) -> Exception:
-    return recorded_errors.rebuilt(recorded_errors.recorded(error, "permanent", "the message"), "pay.1")
+    return recorded_errors.rebuilt(recorded_errors.recorded(error, Failure("permanent", "the message"), False), "pay.1")
 
 
 @pytest.mark.parametrize(
@@ -260,7 +261,7 @@ def test_permanent_comes_back_without_what_cannot_be_recorded():
 
 
 def test_large_exception_fits_the_record():
-    recorded = recorded_errors.recorded(ValueError("é" * 100_000), "permanent", "x")
+    recorded = recorded_errors.recorded(ValueError("é" * 100_000), Failure("permanent", "x"), False)
     assert len(encode(recorded["data"])) <= 4096
     assert type(recorded_errors.rebuilt(recorded, None)) is ValueError
 

@@ -7,27 +7,73 @@ import re
 from collections.abc import Mapping
 from typing import Any, Literal, Protocol
 
-# The cause of an error is a phrase at the start of its message, since older nodes refuse new kinds of errors.
+# The cause of an error is its member `cause`. Older nodes lack that member, and know the cause only as a phrase at the
+# start of the message. Messages have the phrases for every node, so that people read the same text.
 
-ReportedCause = Literal["outcome_unknown", "no_effect"]
-"""What a worker can say about the effect of a failed call: it may have had one, or it has certainly had none."""
+ReportedCause = Literal["outcome_unknown", "invalid_output", "no_effect"]
+"""What a worker can say about a failed call: it may have had an effect, its output is unusable, or it had no effect."""
 Cause = ReportedCause | Literal["expired"]
 """What has caused an error, where its kind is too coarse. `expired` means that nobody has answered a wait in time."""
 
+# The first phrase begins with the second, so it has to be tried first.
 _PHRASES: dict[Cause, str] = {
+    "invalid_output": "outcome unknown: the tool has returned an invalid output: ",
     "outcome_unknown": "outcome unknown: ",
     "no_effect": "no effect: ",
     "expired": "nobody answered within",
 }
+# With any other kind, a phrase is only the text of a user's error.
+_KINDS: dict[Cause, tuple[str, ...]] = {
+    "invalid_output": ("outcome_unknown", "disconnected"),
+    "outcome_unknown": ("outcome_unknown", "disconnected"),
+    "no_effect": ("transient",),
+    "expired": ("timeout",),
+}
+_MEMBERS: dict[str, Cause] = {
+    "invalid_output": "invalid_output",
+    "outcome_unknown": "outcome_unknown",
+    "no_effect": "no_effect",
+    "wait_expired": "expired",
+    "approval_expired": "expired",
+}
+# Long texts are cut on their way into another message.
+_QUOTED_CHARACTERS = 100
 
 
 def cause_of(error: Mapping[str, Any]) -> Cause | None:
-    """The cause of an error of the protocol, or `None` if its kind says all that is known."""
+    """The cause of a recorded error, or `None` if it has none that matters to the SDK."""
+    if member := error.get("cause"):
+        return _MEMBERS.get(member)
     message: str = error.get("message", "")
     for cause, phrase in _PHRASES.items():
-        if message.startswith(phrase):
+        if error.get("kind") in _KINDS[cause] and message.startswith(phrase):
             return cause
     return None
+
+
+def accepts_cause(task: Mapping[str, Any]) -> bool:
+    """Whether the errors of a task have the member `cause`. An older node refuses it."""
+    return "cause" in task.get("accepts", ())
+
+
+def cause_in_message(message: str) -> ReportedCause | None:
+    """The cause that a node reads in an error which a worker sends without the member `cause`."""
+    for cause, phrase in _PHRASES.items():
+        if cause != "expired" and message.startswith(phrase):
+            return cause
+    return None
+
+
+def quoted_cause(message: str, cause: ReportedCause, text: str) -> ReportedCause | None:
+    """The cause that a message takes over by beginning with the `text` of a recorded error whose outcome is unknown.
+
+    Only a text with the phrase passes its cause on, so that new and older nodes give the failure the same kind.
+    """
+    start = text[:_QUOTED_CHARACTERS]
+    has_phrases = all(one.startswith(_PHRASES["outcome_unknown"]) for one in (message, start))
+    if not (has_phrases and (message.startswith(start) or start.startswith(message))):
+        return None
+    return cause if message.startswith(_PHRASES[cause]) else "outcome_unknown"
 
 
 def detail_of(error: Mapping[str, Any], cause: ReportedCause) -> str:
@@ -36,23 +82,13 @@ def detail_of(error: Mapping[str, Any], cause: ReportedCause) -> str:
 
 
 def message_with_cause(cause: ReportedCause | None, detail: str) -> str:
-    """The message that reports a cause to the node. Without a cause, it is the detail."""
+    """The message of an error with this cause. Without a cause, it is the detail."""
     return _PHRASES[cause] + detail if cause else detail
 
 
-def invalid_output_message(reason: str) -> str:
-    """The message of a call that has returned an output which cannot be used. Its outcome counts as unknown."""
-    return message_with_cause("outcome_unknown", f"the tool has returned an invalid output: {reason}")
-
-
 def escaped_message(message: str, class_name: str) -> str:
-    """The message of an exception, changed if the node would take its words for a report of no effect."""
+    """The message of an exception, changed if an older node would take its words for a report of no effect."""
     return f"{class_name}: {message}" if message.startswith(_PHRASES["no_effect"]) else message
-
-
-def reports_unknown_outcome(result: bytes) -> bool:
-    """Whether any error in an encoded result has an unknown outcome. The result need not be valid JSON."""
-    return b'"message":"%b' % _PHRASES["outcome_unknown"].encode() in result
 
 
 # Some refusals of requests differ from others only in their words.

@@ -2,9 +2,9 @@
 
 from typing import TYPE_CHECKING, Any
 
-from .._compat import message_with_cause
 from .._errors import Error
 from .._protocol import replay_worker
+from .._protocol.failures import Failure
 from .._serialization.values import encode
 from .attempt import Attempt
 from .outbox import Entry
@@ -132,8 +132,8 @@ def refused(attempt: Attempt, entry: Entry, reason: str) -> bool:
     elif entry.results and not (result := entry.results[0]).is_replaced:
         form = result.call.form
         cause = "outcome_unknown" if form.is_once else None
-        message = message_with_cause(cause, f"cannot send the result of {form.what}: {reason}")
-        result.outcome = {"kind": "permanent", "message": message}
+        failure = Failure.caused("permanent", cause, f"cannot send the result of {form.what}: {reason}")
+        result.outcome = failure.members(attempt.accepts_cause)
         result.is_replaced, result.call.body.written = True, None
         outbox.restore(entry)
     elif entry.notes:
@@ -141,8 +141,8 @@ def refused(attempt: Attempt, entry: Entry, reason: str) -> bool:
     elif entry.calls:
         attempt.refuse(entry.calls[0], "invalid_input", f"cannot send the call of {entry.calls[0].form.what}: {reason}")
     elif entry.ends and outbox.end and outbox.end.startswith(b'{"output"'):
-        error = {"kind": "permanent", "message": f"cannot send the output of the workflow: {reason}"}
-        outbox.end = encode({"error": error})
+        failure = Failure("permanent", f"cannot send the output of the workflow: {reason}")
+        outbox.end = encode({"error": failure.members(attempt.accepts_cause)})
     else:
         return False
     attempt.push()

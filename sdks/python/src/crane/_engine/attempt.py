@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic_core import from_json, to_json
 
+from .._compat import accepts_cause
 from .._errors import Permanent
 from .._protocol.late_results import Completed
 from .._serialization.values import encode
@@ -71,6 +72,11 @@ class Attempt:
     def takes_overdue(self) -> bool:
         """Whether entries may name the bodies that go on after their timeouts."""
         return "overdue" in self.task.get("accepts", ())
+
+    @property
+    def accepts_cause(self) -> bool:
+        """Whether the errors in entries have the member `cause`."""
+        return accepts_cause(self.task)
 
     def open_record(self) -> None:
         """Takes note of a record that is complete, before the function runs."""

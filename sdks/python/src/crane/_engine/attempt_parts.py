@@ -3,6 +3,7 @@
 import time
 from typing import TYPE_CHECKING
 
+from .._protocol.verdicts import UnknownOutcome
 from .call import Call
 from .outbox import Entry
 from .scope import Scope
@@ -33,6 +34,8 @@ class Calls:
         """A heap of the calls that have ended, and wait to be handed over in the recorded order."""
         self.unread: dict[Call, None] = {}
         """The calls of the inbox whose messages the function has not got."""
+        self.unknown_outcomes: list[UnknownOutcome] = []
+        """The unknown outcomes that were raised in the function or its steps. Any thread appends without the lock."""
 
     def clear(self) -> None:
         """Drops the calls that would keep an abandoned attempt alive until the collector looks for cycles."""

@@ -5,14 +5,15 @@ import contextvars
 import logging
 import sys
 from concurrent.futures import Future
+from dataclasses import replace
 from typing import Any
 
 from pydantic_core import from_json
 
-from .._compat import message_with_cause
 from .._errors import Error, Transient
 from .._http.endpoint import path
 from .._protocol import verdicts
+from .._protocol.failures import Failure
 from .._protocol.tool_context import is_in_tool
 from .._protocol.traces import trace
 from .._serialization import frameworks, numbers
@@ -169,11 +170,17 @@ def function_failure(attempt: Attempt, error: BaseException) -> dict[str, Any]:
         details = (type(error), error, recorded_errors.own_traceback(error))
         log.warning("workflow %s of run %s failed", address, run_id, exc_info=details)
     is_transient = isinstance(error, Transient | asyncio.CancelledError) and not verdicts.is_recorded(error)
-    failure = recorded_errors.recorded(error, "transient" if is_transient else "permanent", verdicts.describe(error))
-    failure |= trace(attempt.task, recorded_errors.formatted(error), attempt.root.logged)
-    if is_transient and (pause := getattr(error, "retry_after", None)):
-        failure["retry_after"] = pause
-    return failure
+    pause = (getattr(error, "retry_after", None) or None) if is_transient else None
+    failure = Failure("transient" if is_transient else "permanent", verdicts.describe(error), retry_after=pause)
+    return _sent(attempt.root, error, failure)
+
+
+def _sent(scope: Scope, error: BaseException, failure: Failure) -> dict[str, Any]:
+    """The error of the protocol for an exception that has ended a function or a step."""
+    attempt = scope.attempt
+    failure = verdicts.with_inner_cause(failure, error, attempt.calls.unknown_outcomes)
+    traced = trace(attempt.task, recorded_errors.formatted(error), scope.logged)
+    return recorded_errors.recorded(error, failure, attempt.accepts_cause) | traced
 
 
 def start_task(call: Call, scope: Scope) -> None:
@@ -293,29 +300,30 @@ def _written(call: Call, value: object) -> _Outcome:
     except Exception as problem:
         reason = str(problem) if isinstance(problem, Unwritable) else verdicts.describe(problem)
     call.body.raised = error = TypeError(f"cannot record the output of {call.form.what}: {reason}")
+    accepts_cause = call.scope.attempt.accepts_cause
     if call.form.is_once:
         detail = f"{call.form.what} has run, but its output is lost: {reason}"
-        return {"kind": "permanent", "message": message_with_cause("outcome_unknown", detail)}
-    return recorded_errors.recorded(error, "permanent", str(error))
+        return Failure.caused("permanent", "outcome_unknown", detail).members(accepts_cause)
+    return recorded_errors.recorded(error, Failure("permanent", str(error)), accepts_cause)
 
 
 def _failure(call: Call, scope: Scope, error: BaseException) -> _Outcome:
     if scope.is_closed:
-        return {"kind": "permanent", "message": verdicts.describe(error)} if isinstance(error, Exception) else {}
+        # The route for late results takes only the message.
+        return Failure("permanent", verdicts.describe(error)).members(False) if isinstance(error, Exception) else {}
     if isinstance(error, Abandoned) and scope.attempt.root.is_closed and not call.form.is_once:
-        return {"kind": "permanent", "message": "the workflow has ended"}
+        return Failure("permanent", "the workflow has ended").members(scope.attempt.accepts_cause)
     call.body.raised = error
-    kind, message, pause = verdicts.judge(error, call.form.is_once, call.form.reconciles)
+    failure = verdicts.judge(error, call.form.is_once, call.form.reconciles)
     if is_signal := frameworks.is_signal(error):
-        kind = verdicts.final_kind(error, call.form.is_once)
+        failure = replace(failure, kind=verdicts.final_kind(error, call.form.is_once))
     if isinstance(error, asyncio.CancelledError) and call.form.is_once and not isinstance(error, Abandoned):
-        message = message_with_cause("outcome_unknown", message)
+        failure = Failure.caused(failure.kind, "outcome_unknown", failure.message, failure.retry_after)
     if not (is_signal or verdicts.is_deliberate(error) or verdicts.is_recorded(error)):
         run_id = scope.attempt.task["run_id"]
-        log.warning("attempt %d of step %s in run %s failed: %s", scope.number, scope.step, run_id, message)
-    failure = recorded_errors.recorded(error, kind, message)
-    if is_signal and not failure["data"].keys() & {"args", "packed"}:
+        log.warning("attempt %d of step %s in run %s failed: %s", scope.number, scope.step, run_id, failure.message)
+    sent = _sent(scope, error, failure)
+    if is_signal and not sent["data"].keys() & {"args", "packed"}:
         problem = f"raises a {type(error).__name__} whose content does not fit the record; keep that small and plain"
         warn(call.scope, "changed_value", f"{call.form.what} at {call.place} {problem}", scope.step)
-    failure |= trace(scope.attempt.task, recorded_errors.formatted(error), scope.logged)
-    return failure | {"retry_after": pause} if pause else failure
+    return sent

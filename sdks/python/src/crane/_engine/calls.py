@@ -11,6 +11,7 @@ from pydantic_core import from_json
 
 from .._compat import cause_of, detail_of
 from .._errors import NoEffect, upgrade_advice
+from .._protocol.verdicts import unknown_outcome
 from .._serialization import numbers
 from .._serialization.frameworks import context_member, renew_interrupt
 from .._serialization.shapes import dotted
@@ -221,6 +222,8 @@ def result(call: Call) -> Any:
     if not (call.form.has_steps or call.error.get("type")) and cause_of(call.error) == "no_effect":
         # The verdict of a look-up names no class.
         raise recorded_errors.without_retry(NoEffect(detail_of(call.error, "no_effect")))
+    if unknown := unknown_outcome(error):
+        call.scope.attempt.calls.unknown_outcomes.append(unknown)
     if call.body.raised is None:
         renew_interrupt(error)
     if call.origin:

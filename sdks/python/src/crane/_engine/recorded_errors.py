@@ -6,12 +6,15 @@ import sys
 import traceback
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import replace
 from types import TracebackType
 from typing import Any, TypeVar, cast
 
 from pydantic_core import from_json
 
+from .._compat import Cause, cause_of
 from .._errors import CallFailed, Error, Expired, OutcomeUnknown, Permanent, Rejected
+from .._protocol.failures import Failure
 from .._protocol.verdicts import RECORDED, describe, members
 from .._serialization import frameworks, packing
 from .._serialization.values import encode
@@ -50,9 +53,10 @@ class _StandIn(CallFailed):
         )
 
 
-def recorded(error: BaseException, kind: str, message: str) -> dict[str, Any]:
+def recorded(error: BaseException, failure: Failure, accepts_cause: bool) -> dict[str, Any]:
     """An error of the protocol, with what `rebuilt` needs."""
-    return {"kind": kind, "message": hidden(message)[:_MESSAGE_CHARACTERS], **details(error)}
+    sendable = replace(failure, message=hidden(failure.message)[:_MESSAGE_CHARACTERS])
+    return sendable.members(accepts_cause) | details(error)
 
 
 def details(error: BaseException) -> dict[str, Any]:
@@ -95,7 +99,9 @@ def rebuilt(error: dict[str, Any], step: str | None, original: BaseException | N
         built = _BY_KIND.get(kind, CallFailed)(message, kind=kind, type=name, step=step)
     # A frozen dataclass refuses an assignment.
     BaseException.__setattr__(built, "__cause__", cause)
-    return without_retry(built)
+    # An error inside of another one is recorded without a kind, but a `CallFailed` has its own.
+    own_kind = built.kind if isinstance(built, CallFailed) else None
+    return without_retry(built, cause_of({"kind": own_kind, **error}))
 
 
 def as_expired(error: Exception) -> Exception:
@@ -121,9 +127,9 @@ def is_cut(error: dict[str, Any]) -> bool:
     return data.get("count", 0) > len(inside) or any(map(is_cut, inside))
 
 
-def without_retry(error: E) -> E:
-    """Marks an error that another attempt of the code around it would only meet again."""
-    vars(error)[RECORDED] = True
+def without_retry(error: E, cause: Cause | None = None) -> E:
+    """Marks an error that another attempt of the code around it would only meet again, with its recorded cause."""
+    vars(error)[RECORDED] = cause
     return error
 
 

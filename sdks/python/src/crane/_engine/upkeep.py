@@ -6,6 +6,7 @@ The host's clock applies them a few dozen times a second, under its lock, so tha
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from .._protocol.failures import Failure
 from .._protocol.traces import trace
 from . import arrivals, stays, timers
 from .attempt import Attempt
@@ -184,7 +185,8 @@ def _time_out(attempt: Attempt, now: float) -> None:
             if call.watch:
                 call.watch.end(scope)
             message = f"{call.form.what} has not ended within its timeout of {call.form.timeout:g}s"
-            attempt.finish(scope, {"kind": "timeout", "message": message, **trace(attempt.task, "", scope.logged)})
+            error = Failure("timeout", message).members(attempt.accepts_cause)
+            attempt.finish(scope, error | trace(attempt.task, "", scope.logged))
             attempt.host.interrupt(scope)
 
 

@@ -1,11 +1,12 @@
 """What a worker holds and still has to report, and the requests that follow from it. No threads, no network."""
 
-from collections.abc import Collection
-from dataclasses import dataclass
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, replace
 from typing import Any
 
-from .._compat import invalid_output_message, message_with_cause, reports_unknown_outcome
+from .._compat import ReportedCause, accepts_cause, cause_in_message
 from .._serialization.values import encode, encode_plain, present
+from .failures import Failure
 
 INLINE_BYTES = 512 * 1024
 """A larger output gets a request of its own."""
@@ -13,8 +14,12 @@ _REQUEST_BYTES = 999_000
 _MESSAGE_CHARACTERS = 4_000
 
 
-class Unsure(bytes):
-    """The result of an at-most-once call that has failed, and must not become `permanent`, which denies an effect."""
+class _Failed(bytes):
+    """The encoded result of a failed attempt, with what a replacement has to say about the effect of the call."""
+
+    cause: ReportedCause | None
+    is_unsure: bool
+    """Whether the call is at most once and its error must not become `permanent`, which denies an effect."""
 
 
 def success(task: str, output: bytes) -> bytes:
@@ -22,15 +27,22 @@ def success(task: str, output: bytes) -> bytes:
     return b'{"task":%b,"output":%b}' % (encode(task), output)
 
 
-def failure(task: str, kind: str, message: str, retry_after: str | None = None, **details: object) -> bytes:
+def failed(task: Mapping[str, Any], failure: Failure, is_once: bool = False, **details: object) -> bytes:
     """Encodes the result of a failed attempt. `details` are for a workflow that has called the tool."""
-    message = message[:_MESSAGE_CHARACTERS]
-    return encode({"task": task, "error": present(kind=kind, message=message, retry_after=retry_after, **details)})
+    return _failed(task["task"], accepts_cause(task), failure, is_once, **details)
 
 
-def invalid_output(task: str, reason: str) -> bytes:
+def invalid_output(task: Mapping[str, Any], reason: str) -> bytes:
     """Encodes the result of a tool that has returned, and so has had its effect, but whose output cannot be used."""
-    return failure(task, "permanent", invalid_output_message(reason))
+    return failed(task, Failure.caused("permanent", "invalid_output", reason))
+
+
+def _failed(task: str, sends_cause: bool, failure: Failure, is_once: bool = False, **details: object) -> bytes:
+    error = replace(failure, message=failure.message[:_MESSAGE_CHARACTERS]).members(sends_cause)
+    result = _Failed(encode({"task": task, "error": error | present(**details)}))
+    result.cause = failure.cause if sends_cause else cause_in_message(failure.message)
+    result.is_unsure = is_once and failure.kind == "transient"
+    return result
 
 
 @dataclass(slots=True)
@@ -71,6 +83,8 @@ class Ledger:
         """Tasks of workflows whose steps still run. Requests name them to keep their permits. The host changes it."""
         self.results: dict[str, bytes] = {}
         self.progress: dict[str, bytes] = {}
+        self._accepting_cause: set[str] = set()
+        """The held tasks whose errors have the member `cause`."""
         self._suspects: set[str] = set()
         self._most_results: int | None = None
 
@@ -114,8 +128,11 @@ class Ledger:
         for task in tasks:
             self.held.add(task["task"])
             (self.workflows if "workflow" in task else self.running).add(task["task"])
+            if accepts_cause(task):
+                self._accepting_cause.add(task["task"])
         stopped = [stop["task"] for stop in response.get("stop", ())]
         self.held.difference_update(batch.results, batch.released, stopped)
+        self._accepting_cause &= self.held
         self.workflows.difference_update(stopped)
         self._overdue.update(stopped)
         self.released.difference_update(batch.released)
@@ -138,17 +155,19 @@ class Ledger:
     def isolate(self, batch: Batch, reason: str) -> None:
         """Handles an invalid request: each result is sent alone, and fails its step if that is invalid, too."""
         for task, result in batch.results.items():
-            self.results[task] = _replacement(task, result, reason) if task in self._suspects else result
+            sends_cause = task in self._accepting_cause
+            self.results[task] = _replacement(task, sends_cause, result, reason) if task in self._suspects else result
             self._suspects.add(task)
 
 
-def _replacement(task: str, result: bytes, reason: str) -> bytes:
+def _replacement(task: str, sends_cause: bool, result: bytes, reason: str) -> bytes:
     """A result that says as much about the effect of the call as the one that the server has refused."""
-    if result.startswith(success(task, b"")[:-1]):
-        return invalid_output(task, f"cannot send it: {reason}")
-    cause = "outcome_unknown" if reports_unknown_outcome(result) else None
-    kind = "transient" if isinstance(result, Unsure) else "permanent"
-    return failure(task, kind, message_with_cause(cause, f"cannot send the result: {reason}"))
+    if not isinstance(result, _Failed):
+        return _failed(task, sends_cause, Failure.caused("permanent", "invalid_output", f"cannot send it: {reason}"))
+    cause = "outcome_unknown" if result.cause == "invalid_output" else result.cause
+    kind = "transient" if result.is_unsure or cause == "no_effect" else "permanent"
+    failure = Failure.caused(kind, cause, f"cannot send the result: {reason}")
+    return _failed(task, sends_cause, failure, result.is_unsure)
 
 
 def _take(waiting: dict[str, bytes], room: int, most: int | None = None) -> tuple[dict[str, bytes], int]:

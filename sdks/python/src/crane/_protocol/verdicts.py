@@ -1,19 +1,24 @@
-"""What an exception of a tool means for its step: the kind of the error, and a message with all causes."""
+"""What an exception of a tool means for its step: the kind and cause of the error, and a message."""
 
 import asyncio
 import concurrent.futures
 import re
 import ssl
 import subprocess
-from collections.abc import Iterator
-from typing import cast
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
+from typing import Any, cast
 
-from .._compat import escaped_message, message_with_cause
+from .._compat import ReportedCause, escaped_message, quoted_cause
 from .._errors import CallFailed, NoEffect, OutcomeUnknown, Permanent, Transient
-from .ledger import Unsure, failure
+from .failures import Failure
+from .ledger import failed
 
 RECORDED = "__crane_recorded__"
-"""The attribute of an exception that was built from the record."""
+"""The attribute of an exception that was built from the record. Its value is the recorded cause, or `None`."""
+
+UnknownOutcome = tuple[ReportedCause, str]
+"""The cause and the text of a recorded error that says that its call may have had an effect."""
 
 # Before Python 3.11, the three timeouts are different classes.
 _TIMEOUTS = (TimeoutError, asyncio.TimeoutError, concurrent.futures.TimeoutError)
@@ -36,30 +41,50 @@ _PART_CHARACTERS = 1_000
 _MOST_PARTS = 50
 
 
-def report(task: str, error: BaseException, is_once: bool, reconciles: bool = False, **details: object) -> bytes:
+def report(
+    task: Mapping[str, Any], error: BaseException, is_once: bool, reconciles: bool = False, **details: object
+) -> bytes:
     """Encodes the result of a call that has raised the error. `is_once` is for a tool that is not idempotent."""
-    kind, message, pause = judge(error, is_once, reconciles)
-    result = failure(task, kind, message, pause, **details)
-    return Unsure(result) if is_once and kind == "transient" else result
+    return failed(task, with_inner_cause(judge(error, is_once, reconciles), error), is_once, **details)
 
 
-def judge(error: BaseException, is_once: bool, reconciles: bool = False) -> tuple[str, str, str | None]:
-    """The kind of the error, its message, and the least pause before another attempt."""
+def judge(error: BaseException, is_once: bool, reconciles: bool = False) -> Failure:
+    """The failure of an attempt that has raised the error."""
     message, inside = describe(error), _leaves(error)
     # In a group, or from an inner call, it says nothing of what the rest of the body has done.
     if isinstance(error, NoEffect) and not is_recorded(error):
-        return "transient", message_with_cause("no_effect", message), error.retry_after
+        return Failure.caused("transient", "no_effect", message, error.retry_after)
     # The words of another service must not pass for the verdict.
     message = escaped_message(message, type(error).__name__)
     if any(isinstance(one, OutcomeUnknown) and not is_recorded(one) for one in inside):
-        return "permanent", message_with_cause("outcome_unknown", message), None
+        return Failure.caused("permanent", "outcome_unknown", message)
     if all(isinstance(one, Permanent) or is_recorded(one) for one in inside):
         # The `Permanent` of an inner call does not deny an effect of this one.
         is_in_doubt = reconciles and any(map(is_recorded, inside))
-        return "transient" if is_in_doubt else final_kind(error, is_once), message, None
+        return Failure("transient" if is_in_doubt else final_kind(error, is_once), message)
     pause = next((one.retry_after for one in inside if isinstance(one, Transient) and one.retry_after), None)
     is_unknown = is_once and not isinstance(error, Transient) and _is_unanswered(error)
-    return "transient", message_with_cause("outcome_unknown" if is_unknown else None, message), pause
+    return Failure.caused("transient", "outcome_unknown" if is_unknown else None, message, pause)
+
+
+def with_inner_cause(failure: Failure, error: BaseException, met: Iterable[UnknownOutcome] = ()) -> Failure:
+    """The failure with the cause of an inner call, if it passes on the unknown outcome of that call.
+
+    Code does that by letting the recorded error propagate, or by raising another that begins with its text. Outside of
+    an `except` block nothing links the two, so `met` has the unknown outcomes that the workflow has got so far.
+    """
+    if failure.cause:
+        return failure
+    for inner, text in (*filter(None, map(unknown_outcome, _related(error))), *met):
+        if cause := quoted_cause(failure.message, inner, text):
+            return replace(failure, cause=cause)
+    return failure
+
+
+def unknown_outcome(error: BaseException) -> UnknownOutcome | None:
+    """The cause and the text of the error, if it is a recorded one whose call may have had an effect."""
+    cause = vars(error).get(RECORDED)
+    return (cause, _text(error)) if cause in ("outcome_unknown", "invalid_output") else None
 
 
 def final_kind(error: BaseException, is_once: bool) -> str:

@@ -287,7 +287,7 @@ class Runner:
         except Error as error:
             if context.cancelled:
                 return self._keep_late(job, output)
-            return invalid_output(job.id, f"cannot send its {len(output)} bytes: {error}")
+            return invalid_output(job.task, f"cannot send its {len(output)} bytes: {error}")
         for refused in response["refused"]:
             self._log_late(job, refused["reason"])
         self._session.forget(job.id)
@@ -444,16 +444,16 @@ def _is_once(tool: Tool[..., Any] | None) -> bool:
 
 def _failure(job: _Job, error: BaseException, tool: Tool[..., Any] | None) -> bytes:
     if isinstance(error, Unwritable):
-        return invalid_output(job.id, str(error))
+        return invalid_output(job.task, str(error))
     traced = trace(job.task, recorded_errors.formatted(error), job.context.logged)
     if not verdicts.is_deliberate(error):
         details = (type(error), error, _tool_traceback(error))
         job.context.logger.warning("step %s of run %s failed", job.context.step, job.context.run_id, exc_info=details)
     if job.has_succeeded:
-        return invalid_output(job.id, verdicts.describe(error))
+        return invalid_output(job.task, verdicts.describe(error))
     recorded = recorded_errors.details(error) if "called_by" in job.task else {}
     reconciles = bool(tool and tool.settings.get("reconcile"))
-    return verdicts.report(job.id, error, _is_once(tool), reconciles, **recorded, **traced)
+    return verdicts.report(job.task, error, _is_once(tool), reconciles, **recorded, **traced)
 
 
 def _tool_traceback(error: BaseException) -> TracebackType | None:
