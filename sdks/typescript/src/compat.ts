@@ -2,10 +2,11 @@
 //
 // Released nodes and SDKs know these facts only in these forms, which must not change. No other module knows them.
 
-// The cause of an error is a phrase at the start of its message, since older nodes refuse new kinds of errors.
+// The cause of an error is its member `cause`. Older nodes lack that member, and know the cause only as a phrase at the
+// start of the message. Messages have the phrases for every node, so that people read the same text.
 
-/** What a worker can say about the effect of a failed call: it may have had one, or it has certainly had none. */
-export type ReportedCause = 'outcome_unknown' | 'no_effect'
+/** What a worker can say about a failed call: it may have had an effect, its output is unusable, or it had no effect. */
+export type ReportedCause = 'outcome_unknown' | 'invalid_output' | 'no_effect'
 
 /** What has caused an error, where its kind is too coarse. 'expired' means that nobody has answered a wait in time. */
 export type Cause = ReportedCause | 'expired'
@@ -14,31 +15,63 @@ export type Cause = ReportedCause | 'expired'
 export interface WireError {
   kind: string
   message: string
+  cause?: string
 }
 
+// The first phrase begins with the second, so it has to be tried first.
 const PHRASES: Record<Cause, string> = {
+  invalid_output: 'outcome unknown: the tool has returned an invalid output: ',
   outcome_unknown: 'outcome unknown: ',
   no_effect: 'no effect: ',
   expired: 'nobody answered within',
 }
+// With any other kind, a phrase is only the text of a user's error.
+const KINDS: Record<Cause, string[]> = {
+  invalid_output: ['outcome_unknown', 'disconnected'],
+  outcome_unknown: ['outcome_unknown', 'disconnected'],
+  no_effect: ['transient'],
+  expired: ['timeout'],
+}
 const CAUSES = Object.keys(PHRASES) as Cause[]
+const REPORTED = CAUSES.filter((cause) => cause !== 'expired')
+// Long texts are cut on their way into another message.
+const QUOTED_CHARACTERS = 100
 
-/** The cause of an error, or nothing if its kind says all that is known. */
-export function causeOf(error: WireError): Cause | undefined {
-  return CAUSES.find((cause) => error.message.startsWith(PHRASES[cause]))
+/** The cause of a recorded error, or nothing if it has none that matters to the SDK. */
+export function causeOf({ kind, message, cause }: WireError): Cause | undefined {
+  if (cause === 'wait_expired' || cause === 'approval_expired') return 'expired'
+  if (cause) return REPORTED.find((one) => one === cause)
+  return CAUSES.find((one) => KINDS[one].includes(kind) && message.startsWith(PHRASES[one]))
 }
 
-/** The message that reports a cause to the node. Without a cause, it is the detail. */
+/** Whether the errors of a task have the member `cause`. An older node refuses it. */
+export function acceptsCause(task: { accepts?: string[] }): boolean {
+  return !!task.accepts?.includes('cause')
+}
+
+/** The cause that a node reads in an error which a worker sends. Without the member `cause`, it reads the message. */
+export function sentCause({ message, cause }: WireError): ReportedCause | undefined {
+  return REPORTED.find((one) => (cause ? one === cause : message.startsWith(PHRASES[one])))
+}
+
+/**
+ * The cause that a message takes over by beginning with the `text` of a recorded error whose outcome is unknown.
+ *
+ * Only a text with the phrase passes its cause on, so that new and older nodes give the failure the same kind.
+ */
+export function quotedCause(message: string, cause: ReportedCause, text: string): ReportedCause | undefined {
+  const start = text.slice(0, QUOTED_CHARACTERS)
+  const hasPhrases = [message, start].every((one) => one.startsWith(PHRASES.outcome_unknown))
+  if (!hasPhrases || !(message.startsWith(start) || start.startsWith(message))) return undefined
+  return message.startsWith(PHRASES[cause]) ? cause : 'outcome_unknown'
+}
+
+/** The message of an error with this cause. Without a cause, it is the detail. */
 export function messageWithCause(cause: ReportedCause | undefined, detail: string): string {
   return cause ? PHRASES[cause] + detail : detail
 }
 
-/** The message of a call that has returned an output which cannot be used. Its outcome counts as unknown. */
-export function invalidOutputMessage(reason: string): string {
-  return messageWithCause('outcome_unknown', `the tool has returned an invalid output: ${reason}`)
-}
-
-/** The message of a thrown error, changed if the node would take its words for a report of no effect. */
+/** The message of a thrown error, changed if an older node would take its words for a report of no effect. */
 export function escapedMessage(message: string, className: string): string {
   return message.startsWith(PHRASES.no_effect) ? `${className}: ${message}` : message
 }

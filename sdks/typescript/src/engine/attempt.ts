@@ -1,11 +1,13 @@
 // One run of a workflow's function from the top: the state that its calls, bodies and requests share.
 // No network is used here. `Execution` drives an attempt whenever the function is idle.
 
+import { acceptsCause } from '../compat.js'
 import type { ErrorClass } from '../errors.js'
 import type { Nodes } from '../http/nodes.js'
 import type { Logger } from '../protocol/logger.js'
-import type { Command, Task } from '../protocol/messages.js'
+import { type Command, type Failure, type Task, wireError } from '../protocol/messages.js'
 import type { TextSender } from '../protocol/text-sender.js'
+import { encode } from '../serialization/encode.js'
 import type { AroundStep } from './around.js'
 import { Bodies, type Outcome } from './bodies.js'
 import type { Call, Code } from './call.js'
@@ -114,6 +116,11 @@ export class Attempt {
     this.calls.begin()
     Order.load(this.root)
     this.bodies.runFunction(code)
+  }
+
+  /** The JSON of a failure, as an entry of this task has it. */
+  encodeError(failure: Failure): string {
+    return encode(wireError(failure, acceptsCause(this.task)), 'error')!
   }
 
   /** Returns the recorded value with this id, or else the next of its kind, or records a new one. */

@@ -5,7 +5,7 @@ import { Transient } from '../errors.js'
 import { describe } from '../protocol/causes.js'
 import { type Failure, invalid, type LateResult, shortened } from '../protocol/messages.js'
 import { trace } from '../protocol/traces.js'
-import { inDoubtUnlessRefused, isVerdict, verdict } from '../protocol/verdicts.js'
+import { inDoubtUnlessRefused, isVerdict, verdict, withInnerCause } from '../protocol/verdicts.js'
 import { isSignal } from '../serialization/langchain.js'
 import { InvalidOutput } from '../serialization/outputs.js'
 import { inCopyOf } from '../support/detached.js'
@@ -249,7 +249,8 @@ export class Bodies {
       return { kind: 'permanent', message: describe(error), ...more }
     }
     if (!known && !isVerdict(error)) this.#log(scope, `failed: ${inspect(error)}`)
-    const failure = known ?? { ...verdict(error, isIdempotent), ...more }
+    const failure =
+      known ?? withInnerCause({ ...verdict(error, isIdempotent), ...more }, this.attempt.calls.unknownOutcomes)
     return isIdempotent ? failure : inDoubtUnlessRefused(failure, error, scope.call?.request.body?.reconciles)
   }
 
@@ -260,7 +261,7 @@ export class Bodies {
     if (known) return known
     const failure: Failure =
       error instanceof Transient ? verdict(error, true) : { kind: 'permanent', message: describe(error) }
-    return { ...failure, ...details(error, surroundings.errors) }
+    return { ...withInnerCause(failure, this.attempt.calls.unknownOutcomes), ...details(error, surroundings.errors) }
   }
 
   #log(scope: Scope, what: string, level = ''): void {

@@ -2,8 +2,8 @@
 
 import { causeOf, expectsFlag, unknownCallOption } from '../compat.js'
 import { CraneError, misuses, Permanent } from '../errors.js'
+import type { UnknownOutcome } from '../protocol/verdicts.js'
 import { decode } from '../serialization/decode.js'
-import { encode } from '../serialization/encode.js'
 import { isSignal, renewInterrupt } from '../serialization/langchain.js'
 import type { Attempt } from './attempt.js'
 import type { Equals } from './call-ids.js'
@@ -29,6 +29,8 @@ export type Activity = 'steps' | 'calls' | 'waits' | 'none'
 export class Calls {
   /** The calls that the node must be told of. */
   readonly unsent = new Set<Call>()
+  /** The unknown outcomes that were thrown in the function or its steps. */
+  readonly unknownOutcomes: UnknownOutcome[] = []
   readonly #awaited = new Map<string, Call>()
   readonly #ended = new EndedCalls()
   /** Waits that were followed by another call. */
@@ -180,7 +182,7 @@ export class Calls {
       call.hasFailed = 'failure' in outcome
       if ('failure' in outcome) {
         if (call.scope.isOver) checkLateFailure(call)
-        result.json = `${head},"error":${encode(outcome.failure, 'error')}}`
+        result.json = `${head},"error":${this.attempt.encodeError(outcome.failure)}}`
         // The call stays open in doubt, so the node has to learn that nothing waits for it.
         if (call.request.body?.reconciles && !call.scope.open.has(call)) this.#sendCancel(call)
         continue
@@ -295,6 +297,9 @@ export class Calls {
       this.attempt.surroundings.errors,
     )
     if (hasExpired(request, error)) markExpired(rebuilt)
+    const cause = causeOf(error)
+    if (cause === 'outcome_unknown' || cause === 'invalid_output')
+      this.unknownOutcomes.push({ cause, text: rebuilt.message })
     if (isSignal(rebuilt) && !call.hasRun) call.context?.runInAsyncScope(renewInterrupt, undefined, rebuilt)
     noteFailure(call, rebuilt)
     call.fail(rebuilt)

@@ -10,7 +10,6 @@
 import { startFacts } from '../compat.js'
 import { ApiError } from '../errors.js'
 import type { Task } from '../protocol/messages.js'
-import { encode } from '../serialization/encode.js'
 import { Attempt } from './attempt.js'
 import type { Call } from './call.js'
 import type { EntrySource } from './entry-sender.js'
@@ -245,7 +244,9 @@ export class Execution implements EntrySource, Evictable {
     if (ends) {
       const state = attempt.turn?.newState === undefined ? '' : `,"state":${attempt.turn.newState}`
       const json =
-        'output' in outcome ? `{"output":${outcome.output}${state}}` : `{"error":${encode(outcome.failure, 'error')}}`
+        'output' in outcome
+          ? `{"output":${outcome.output}${state}}`
+          : `{"error":${attempt.encodeError(outcome.failure)}}`
       if (entry.add({ list: 'end', json })) entry.unreached = attempt.record.unreached
     }
     this.#addCalls(entry, calls)

@@ -2,7 +2,6 @@
 
 import { Permanent } from '../errors.js'
 import { invalid } from '../protocol/messages.js'
-import { encode } from '../serialization/encode.js'
 import type { Attempt } from './attempt.js'
 import type { Piece } from './outbox.js'
 import { warn } from './warnings.js'
@@ -27,7 +26,8 @@ export function replaceRefused(attempt: Attempt, piece: Piece, reason: string, r
     attempt.outcome = { failure: invalid(`cannot send it: ${reason}`, false) }
   } else if (piece.list === 'results' && piece.output !== undefined) {
     const { id, attempt: number, isUnique } = piece
-    const json = encode({ id, attempt: number, error: invalid(`cannot send it: ${reason}`, isUnique) }, 'result')!
+    const error = attempt.encodeError(invalid(`cannot send it: ${reason}`, isUnique))
+    const json = `{"id":${JSON.stringify(id)},"attempt":${number},"error":${error}}`
     if (piece.isAhead) {
       attempt.outbox.pieces = []
       replay()

@@ -8,6 +8,8 @@ import type { Warning } from './warnings.js'
 export interface RecordedError {
   kind: string
   message: string
+  /** Missing if it has none, or the node is of an earlier release. `causeOf` reads it. */
+  cause?: string
   type?: string
   data?: unknown
 }

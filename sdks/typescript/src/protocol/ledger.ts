@@ -1,6 +1,7 @@
 // What a worker holds and still has to report, and the requests that follow from it. No timers, no network.
 
-import { substitute, type Task, type WorkResponse } from './messages.js'
+import { acceptsCause } from '../compat.js'
+import { failed, type Failure, substitute, type Task, type WorkResponse } from './messages.js'
 
 const REQUEST_BYTES = 999_000
 
@@ -27,6 +28,8 @@ export class Ledger {
   readonly unacknowledged = new Set<string>()
   readonly results = new Map<string, string>()
   readonly progress = new Map<string, string>()
+  /** The tasks whose errors have the member `cause`. */
+  readonly #acceptingCause = new Set<string>()
   readonly #suspects = new Set<string>()
   #mostResults = Infinity
   /** Stopped tasks whose functions still run. They keep their permits on the server while requests name them. */
@@ -95,8 +98,10 @@ export class Ledger {
     const tasks = (response.tasks ?? []).filter(
       ({ task }) => !this.held.has(task) && !this.running.has(task) && !this.functions.has(task),
     )
-    for (const { task, workflow } of tasks) {
+    for (const one of tasks) {
+      const { task, workflow } = one
       this.held.add(task)
+      if (acceptsCause(one)) this.#acceptingCause.add(task)
       if (workflow) this.functions.add(task)
       else this.running.add(task)
     }
@@ -108,6 +113,7 @@ export class Ledger {
 
   /** Stops holding a task that the server has ended. Requests name it while its code still runs. */
   stop(task: string): void {
+    this.#acceptingCause.delete(task)
     if (this.held.delete(task)) (this.functions.has(task) ? this.working : this.#overdue).add(task)
   }
 
@@ -115,7 +121,13 @@ export class Ledger {
   forget(task: string): void {
     this.held.delete(task)
     this.unacknowledged.delete(task)
+    this.#acceptingCause.delete(task)
     this.#suspects.delete(task)
+  }
+
+  /** Encodes a failure as the result of a task, in the form that its node takes. */
+  failed(task: string, failure: Failure): string {
+    return failed(task, failure, this.#acceptingCause.has(task))
   }
 
   /** Keeps the results of a failed request. If it `halves` them, the others pass one that a firewall dislikes. */
@@ -129,7 +141,7 @@ export class Ledger {
   isolate(batch: Batch, reason: string): void {
     for (const [task, result] of batch.results) {
       const isInvalid = this.#suspects.has(task)
-      this.results.set(task, isInvalid ? substitute(task, result, reason) : result)
+      this.results.set(task, isInvalid ? this.failed(task, substitute(result, reason)) : result)
       this.#suspects.add(task)
     }
   }
@@ -137,7 +149,7 @@ export class Ledger {
   /** Stops holding the tasks that have no result, and returns them. */
   release(): string[] {
     const tasks = [...this.held].filter((task) => !this.unacknowledged.has(task))
-    for (const task of tasks) this.held.delete(task)
+    for (const task of tasks) this.forget(task)
     return tasks
   }
 }

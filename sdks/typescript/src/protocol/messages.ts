@@ -1,6 +1,6 @@
 // The JSON of `POST /work`, and the messages between the tools' thread and the session's thread.
 
-import { causeOf, invalidOutputMessage, messageWithCause } from '../compat.js'
+import { messageWithCause, type ReportedCause, sentCause, type WireError } from '../compat.js'
 import type { Connection } from '../http/endpoint.js'
 import type { Approval } from '../serialization/values.js'
 import { hidden } from '../support/redaction.js'
@@ -40,7 +40,7 @@ export interface Task {
   called_by?: string
   labels?: Record<string, string>
   tenant?: string
-  /** What the node takes for it: 'details' of errors, 'text', 'overdue' in entries, and a long 'stay'. */
+  /** What the node takes for it: the 'details' and the 'cause' of errors, 'text', 'overdue' in entries, and a long 'stay'. */
   accepts?: string[]
 }
 
@@ -48,6 +48,7 @@ export interface Task {
 export interface Failure {
   kind: 'transient' | 'permanent' | 'timeout'
   message: string
+  cause?: ReportedCause
   retry_after?: string
   type?: string
   data?: unknown
@@ -146,29 +147,34 @@ export type Notice =
   | { type: 'settled' }
   | { type: 'closed' }
 
-/** Encodes the result of a call that has returned, and whose output cannot be used. */
-export function invalidOutput(task: string, reason: string): string {
-  return failure(task, 'permanent', invalidOutputMessage(reason))
+/** A failure whose message names its cause before the detail. */
+export function caused(kind: Failure['kind'], cause: ReportedCause | undefined, detail: string): Failure {
+  return { kind, message: messageWithCause(cause, detail), cause }
 }
 
-/** Encodes what is sent in place of a result that the server refuses. It reports the same about the effect. */
-export function substitute(task: string, result: string, reason: string): string {
-  const { error } = JSON.parse(result) as { error?: Failure }
-  if (!error) return invalidOutput(task, `cannot send it: ${reason}`)
-  const cause = causeOf(error)
-  const effect = cause === 'outcome_unknown' || cause === 'no_effect' ? cause : undefined
-  return failure(task, error.kind, messageWithCause(effect, `cannot send the result: ${reason}`))
+/** The failure of a call whose output cannot be used. It `isUnknown` if the call must not be repeated for that. */
+export function invalid(reason: string, isUnknown: boolean): Failure {
+  const detail = isUnknown ? reason : `invalid output: ${reason}`
+  return shortened(caused('permanent', isUnknown ? 'invalid_output' : undefined, detail))
+}
+
+/** A failure as the error of the protocol. The cause 'none' keeps the node from looking for one in the message. */
+export function wireError(failure: Failure, acceptsCause: boolean): WireError {
+  return { ...failure, cause: acceptsCause ? (failure.cause ?? 'none') : undefined }
 }
 
 /** Encodes the result of a failed attempt. */
-export function failure(task: string, kind: Failure['kind'], message: string): string {
-  return JSON.stringify({ task, error: shortened({ kind, message }) })
+export function failed(task: string, failure: Failure, acceptsCause: boolean): string {
+  return JSON.stringify({ task, error: wireError(failure, acceptsCause) })
 }
 
-/** The failure of a step or a workflow whose output cannot be used. */
-export function invalid(reason: string, isUnknown: boolean): Failure {
-  const message = isUnknown ? invalidOutputMessage(reason) : `invalid output: ${reason}`
-  return shortened({ kind: 'permanent', message })
+/** The failure that is sent in place of a result that the server refuses. It reports the same about the effect. */
+export function substitute(result: string, reason: string): Failure {
+  const { error } = JSON.parse(result) as { error?: WireError & Pick<Failure, 'kind'> }
+  if (!error) return invalid(`cannot send it: ${reason}`, true)
+  const cause = sentCause(error)
+  const effect = cause === 'invalid_output' ? 'outcome_unknown' : cause
+  return shortened(caused(error.kind, effect, `cannot send the result: ${reason}`))
 }
 
 /** A failure with a message that the server takes. */

@@ -14,7 +14,7 @@ import { decode } from '../serialization/decode.js'
 import { Wakeup } from '../support/wakeup.js'
 import { LateResults, logUnkept } from './late-results.js'
 import type { Batch, Ledger } from './ledger.js'
-import { explain, failure, invalidOutput, type Notice, type Outcome, type Task, type WorkResponse } from './messages.js'
+import { explain, invalid, type Notice, type Outcome, shortened, type Task, type WorkResponse } from './messages.js'
 
 // A response that vanishes is noticed after the sum of both, well within a step's default timeout.
 const WAIT_MS = 10_000
@@ -274,7 +274,8 @@ export class Session {
     } catch (error) {
       if (task.workflow) return this.leave(id, true)
       if (!this.ledger.held.has(id)) return this.finish(id, {})
-      this.finish(id, { failure: failure(id, 'transient', `cannot read the input: ${error}`) })
+      const failure = shortened({ kind: 'transient', message: `cannot read the input: ${error}` })
+      this.finish(id, { failure: this.ledger.failed(id, failure) })
     }
   }
 
@@ -287,7 +288,7 @@ export class Session {
       this.finish(task, {})
     } catch (error) {
       const reason = `cannot send its ${Buffer.byteLength(output)} bytes: ${(error as Error).message}`
-      this.finish(task, { failure: invalidOutput(task, reason) })
+      this.finish(task, { failure: this.ledger.failed(task, invalid(reason, true)) })
     }
   }
 

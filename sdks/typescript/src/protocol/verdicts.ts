@@ -1,11 +1,17 @@
 // What an error of a tool or a step means for its call.
 
-import { causeOf, escapedMessage, messageWithCause } from '../compat.js'
+import { escapedMessage, quotedCause, type ReportedCause } from '../compat.js'
 import { misuses, NoEffect, OutcomeUnknown, Permanent, recorded, Transient } from '../errors.js'
 import { InvalidOutput } from '../serialization/outputs.js'
 import { duration } from '../serialization/values.js'
 import { describe, isUnanswered, members } from './causes.js'
-import type { Failure } from './messages.js'
+import { caused, type Failure } from './messages.js'
+
+/** A recorded error that says that its call may have had an effect. `text` is the message that the code has got. */
+export interface UnknownOutcome {
+  cause: ReportedCause
+  text: string
+}
 
 /** Whether the error says itself what is to happen. Any other one is worth a line in the log. */
 export function isVerdict(error: unknown): boolean {
@@ -15,16 +21,30 @@ export function isVerdict(error: unknown): boolean {
 /** The failure of an attempt that has thrown this error. */
 export function verdict(error: unknown, isIdempotent: boolean): Failure {
   const message = describe(error)
-  if (isUnknown(error)) return { kind: 'permanent', message: messageWithCause('outcome_unknown', message) }
+  if (isUnknown(error)) return caused('permanent', 'outcome_unknown', message)
   if (isPermanent(error)) return { kind: 'permanent', message }
   if (error instanceof Transient) {
+    const retry_after = duration(error.retryAfter)
+    if (error instanceof NoEffect) return { ...caused('transient', 'no_effect', message), retry_after }
     // The words of another service must not pass for the verdict.
-    const sent =
-      error instanceof NoEffect ? messageWithCause('no_effect', message) : escapedMessage(message, 'Transient')
-    return { kind: 'transient', message: sent, retry_after: duration(error.retryAfter) }
+    return { kind: 'transient', message: escapedMessage(message, 'Transient'), retry_after }
   }
-  const cause = !isIdempotent && isUnanswered(error) ? 'outcome_unknown' : undefined
-  return { kind: 'transient', message: messageWithCause(cause, message) }
+  return caused('transient', !isIdempotent && isUnanswered(error) ? 'outcome_unknown' : undefined, message)
+}
+
+/**
+ * The failure with the cause of an inner call, if it passes on the unknown outcome of that call.
+ *
+ * Code does that with `throw new Permanent(error.message)`. Nothing links the two errors, so `met` has the unknown
+ * outcomes that the workflow has got so far.
+ */
+export function withInnerCause(failure: Failure, met: readonly UnknownOutcome[]): Failure {
+  if (failure.cause) return failure
+  for (const inner of met) {
+    const cause = quotedCause(failure.message, inner.cause, inner.text)
+    if (cause) return { ...failure, cause }
+  }
+  return failure
 }
 
 /** The failure of code that runs at most once. The node reads a plain 'permanent' as "it has had no effect". */
@@ -32,7 +52,8 @@ export function inDoubtUnlessRefused(failure: Failure, error: unknown, reconcile
   // The refusal of an inner call says nothing about what the code has done before.
   const isInner = reconciles && members(error).some((one) => recorded.has(one as object))
   const isRefusal = isPermanent(error) && !isInner && !misuses.has(error as object)
-  return isRefusal || causeOf(failure) === 'outcome_unknown' ? failure : { ...failure, kind: 'transient' }
+  const saysUnknown = failure.cause === 'outcome_unknown' || failure.cause === 'invalid_output'
+  return isRefusal || saysUnknown ? failure : { ...failure, kind: 'transient' }
 }
 
 function isUnknown(error: unknown): boolean {

@@ -1,12 +1,13 @@
 // Executes a session's tasks on the program's own event loop.
 
 import { inspect } from 'node:util'
+import { acceptsCause } from '../compat.js'
 import { details } from '../engine/recorded-errors.js'
 import type { ErrorClass } from '../errors.js'
 import type { Nodes } from '../http/nodes.js'
 import { describe } from '../protocol/causes.js'
 import { keeping, type Logger } from '../protocol/logger.js'
-import { type Command, explain, invalidOutput, type Outcome, sendable, shortened } from '../protocol/messages.js'
+import { type Command, explain, failed, invalid, type Outcome, sendable, shortened } from '../protocol/messages.js'
 import type { Task } from '../protocol/messages.js'
 import { Text, type TextSender } from '../protocol/text-sender.js'
 import type { ToolContext } from '../protocol/tool-context.js'
@@ -205,13 +206,14 @@ export class Runner {
 
   #failure(job: Job, error: unknown): string {
     const { task, tool, step, run_id, called_by } = job.task
-    if (error instanceof InvalidOutput) return invalidOutput(task, error.reason)
+    if (error instanceof InvalidOutput) return failed(task, invalid(error.reason, true), acceptsCause(job.task))
     if (!isVerdict(error)) this.tools.log(`step ${step} of run ${run_id} failed: ${inspect(error)}`)
     const failure = {
       ...shortened(verdict(error, this.tools.isIdempotent(tool))),
       ...trace(job.task, error, job.logged),
+      ...(called_by ? details(error, this.tools.errors) : {}),
     }
-    return JSON.stringify({ task, error: called_by ? { ...failure, ...details(error, this.tools.errors) } : failure })
+    return failed(task, failure, acceptsCause(job.task))
   }
 }
 
