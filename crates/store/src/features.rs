@@ -14,4 +14,33 @@ pub enum ClusterFeature {
     /// Values in chunks. An earlier node could not read them, so [`RunStore::begin_using`](crate::RunStore::begin_using)
     /// must lock it out before the first one is written. Every release with additions has chunks too.
     Chunks,
+    /// The member `cause` in the errors that workers send. An earlier node refuses it.
+    StatedCauses,
+    /// The event `request_hashed`. An earlier node cannot load a run that has it.
+    RequestHashes,
+}
+
+/// The level that this node announces to the others. A node knows every feature up to its level, and releases that
+/// announce none have the level 0.
+pub(crate) const FEATURE_LEVEL: u16 = 1;
+
+/// How the nodes of a cluster announce that they know a feature.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Announcement {
+    /// By the flag `keeps_large_tables`.
+    LargeTables,
+    /// By the flag `keeps_additions`.
+    Additions,
+    /// By this [level](FEATURE_LEVEL) or a higher one.
+    Level(u16),
+}
+
+impl ClusterFeature {
+    pub(crate) fn announcement(self) -> Announcement {
+        match self {
+            Self::LargeTables => Announcement::LargeTables,
+            Self::Additions | Self::Chunks => Announcement::Additions,
+            Self::StatedCauses | Self::RequestHashes => Announcement::Level(1),
+        }
+    }
 }

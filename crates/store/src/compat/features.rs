@@ -5,6 +5,7 @@
 
 use futures_core::future::BoxFuture;
 
+use crate::features::Announcement;
 use crate::{ClusterFeature, Error, RunStore};
 
 /// The default of [`RunStore::supports`]. A feature that has no released method is not supported.
@@ -12,9 +13,10 @@ pub(crate) fn supports<S: RunStore + ?Sized>(
     store: &S,
     feature: ClusterFeature,
 ) -> BoxFuture<'_, Result<bool, Error>> {
-    match feature {
-        ClusterFeature::LargeTables => store.keeps_large_tables(),
-        ClusterFeature::Additions | ClusterFeature::Chunks => store.keeps_additions(),
+    match feature.announcement() {
+        Announcement::LargeTables => store.keeps_large_tables(),
+        Announcement::Additions => store.keeps_additions(),
+        Announcement::Level(_) => Box::pin(std::future::ready(Ok(false))),
     }
 }
 

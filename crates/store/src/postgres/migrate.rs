@@ -52,6 +52,7 @@ const ADDITIONS: &[(&str, &str)] = &[
     ),
     ("commits", include_str!("migrations/rewinds.sql")),
     ("run_digests", include_str!("migrations/digests.sql")),
+    ("nodes.feature_level", include_str!("migrations/levels.sql")),
 ];
 
 /// Key of the advisory lock: `crane` as a number.

@@ -46,7 +46,10 @@ pub(crate) async fn join(shared: &Shared) -> Result<Owner, Error> {
             let ttl = millis(shared.lease.ttl());
             let (node, application) = (&**shared.lease.node(), &*shared.connector.application);
             let sent = boot_time();
-            let rows = conn.query(sql::JOIN, &[&node, &application, &ttl]).await?;
+            let level = i32::from(crate::features::FEATURE_LEVEL);
+            let rows = conn
+                .query(sql::JOIN, &[&node, &application, &ttl, &level])
+                .await?;
             let row = rows.first().ok_or_else(|| no_row("join"))?;
             Ok((Generation(unsigned(row.try_get(0)?)), sent))
         };

@@ -48,6 +48,8 @@ pub(crate) struct Shared {
     pub(crate) is_upgraded: AtomicBool,
     /// When all nodes were last found to support additions, in seconds since boot.
     pub(crate) additions_kept_at: AtomicU64,
+    /// When all nodes were last found to have this node's level of features, in seconds since boot.
+    pub(crate) level_reached_at: AtomicU64,
 }
 
 impl Shared {

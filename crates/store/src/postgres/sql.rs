@@ -195,14 +195,18 @@ pub(crate) const FOLLOW_TIMELINE: &str = "WITH moved AS (
 
 /// A new lease.
 pub(crate) const JOIN: &str = "INSERT INTO nodes (incarnation, node, application, joined_at, lease_until, \
-                        keeps_large_tables, keeps_additions, knows_rewinds) \
+                        keeps_large_tables, keeps_additions, knows_rewinds, feature_level) \
      VALUES (nextval('incarnations'), $1, $2, clock_timestamp(), \
-             clock_timestamp() + $3::bigint * interval '1 millisecond', true, true, true) \
+             clock_timestamp() + $3::bigint * interval '1 millisecond', true, true, true, $4) \
      RETURNING incarnation";
 
 /// Whether every node with a lease keeps additions.
 pub(crate) const KEEPS_ADDITIONS: &str = "SELECT NOT EXISTS (SELECT FROM nodes \
      WHERE NOT keeps_additions AND NOT dead AND lease_until > clock_timestamp())";
+
+/// The lowest level of features among the nodes with a lease, and at most `$1`.
+pub(crate) const LOWEST_LEVEL: &str = "SELECT least(min(feature_level), $1) FROM nodes \
+     WHERE NOT dead AND lease_until > clock_timestamp()";
 
 /// Removes nodes that ended long ago and own nothing.
 pub(crate) const FORGET_NODES: &str = "DELETE FROM nodes n WHERE n.lease_until < clock_timestamp() - interval '1 day' \

@@ -76,6 +76,7 @@ impl PostgresStore {
                 failover: Default::default(),
                 is_upgraded: Default::default(),
                 additions_kept_at: u64::MAX.into(),
+                level_reached_at: u64::MAX.into(),
             });
             let opened = Arc::clone(&shared);
             let made_ready = handle.spawn(async move { make_ready(&opened).await });

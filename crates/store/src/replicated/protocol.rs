@@ -60,6 +60,8 @@ pub(super) struct Hello {
     pub(super) keeps_large_tables: bool,
     /// Whether its version understands the events that were added after the released ones (*additions*).
     pub(super) keeps_additions: bool,
+    /// The [level](crate::features::FEATURE_LEVEL) of the cluster features that its version knows.
+    pub(super) feature_level: u16,
 }
 
 /// A request to the leader or its response, with an id that the asking node has chosen.

@@ -2,7 +2,7 @@
 //! of the store.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
 
 use crane_core::{NodeName, Timestamp};
@@ -41,6 +41,8 @@ pub(super) struct Shared {
     /// Whether all members were found to support the events added after the released ones, and no node without them was
     /// met since.
     pub(super) keeps_additions: AtomicBool,
+    /// A level of features that all members were found to have. Meeting a node with a lower one lowers it.
+    pub(super) feature_level: AtomicU16,
     /// When enabling chunked values was last tried, in seconds since boot; 0 before the first attempt.
     pub(super) gate_tried_at: AtomicU64,
     /// The number of voters that a cluster's founder waits for before it serves.
@@ -69,6 +71,7 @@ impl Shared {
             erases_runs: true,
             keeps_large_tables: true,
             keeps_additions: true,
+            feature_level: crate::features::FEATURE_LEVEL,
             ..Hello::default()
         };
         Self {
@@ -83,6 +86,7 @@ impl Shared {
             with_files: Mutex::default(),
             is_upgraded: AtomicBool::new(false),
             keeps_additions: AtomicBool::new(false),
+            feature_level: AtomicU16::new(0),
             gate_tried_at: AtomicU64::new(0),
             founders: AtomicUsize::new(0),
             is_cut_off: AtomicBool::new(false),

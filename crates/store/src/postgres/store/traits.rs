@@ -20,12 +20,13 @@ use tokio::sync::oneshot;
 
 use super::PostgresStore;
 use crate::compat::features::released_queries;
+use crate::features::{Announcement, FEATURE_LEVEL};
 use crate::figures::{Figures, Query};
 use crate::files::{Chunk, FileStore};
 use crate::leases::{Death, Leases, Owner, ShardTable};
 use crate::postgres::queue::Task;
 use crate::postgres::reads::{self, Restore};
-use crate::postgres::sql::KEEPS_ADDITIONS;
+use crate::postgres::sql::{KEEPS_ADDITIONS, LOWEST_LEVEL};
 use crate::postgres::{
     counts, digests, erasure, figures, files, large, list, payloads, renewal, scores, shards,
 };
@@ -61,6 +62,26 @@ impl PostgresStore {
                 shared.additions_kept_at.store(second, Ordering::Relaxed);
             }
             Ok(keeps)
+        })
+    }
+
+    /// Whether every node with a lease has this level of features, or a higher one.
+    fn nodes_have_level(&self, level: u16) -> BoxFuture<'_, Result<bool, Error>> {
+        // As with additions, a cluster that is fully upgraded is asked only once a second.
+        let second = crane_system::boot_time().as_secs();
+        if self.shared.level_reached_at.load(Ordering::Relaxed) == second {
+            return Box::pin(std::future::ready(Ok(true)));
+        }
+        let shared = Arc::clone(&self.shared);
+        self.on_engine(async move {
+            let own = i32::from(FEATURE_LEVEL);
+            let rows = reads::query(&shared, "read the nodes", LOWEST_LEVEL, &[&own]).await?;
+            let answer = rows.first().map(|row| row.try_get(0)).transpose();
+            let lowest: i32 = answer.map_err(reads::unreadable)?.unwrap_or(0);
+            if lowest == own {
+                shared.level_reached_at.store(second, Ordering::Relaxed);
+            }
+            Ok(lowest >= i32::from(level))
         })
     }
 }
@@ -234,9 +255,10 @@ impl RunStore for PostgresStore {
     }
 
     fn supports(&self, feature: ClusterFeature) -> BoxFuture<'_, Result<bool, Error>> {
-        match feature {
-            ClusterFeature::LargeTables => self.nodes_keep_large_tables(),
-            ClusterFeature::Additions | ClusterFeature::Chunks => self.nodes_keep_additions(),
+        match feature.announcement() {
+            Announcement::LargeTables => self.nodes_keep_large_tables(),
+            Announcement::Additions => self.nodes_keep_additions(),
+            Announcement::Level(level) => self.nodes_have_level(level),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::kit::{Database, until, waiting};
 use crate::conformance::{large_row, put_large};
-use crate::{Error, RunStore as _};
+use crate::{ClusterFeature, Error, RunStore as _};
 
 /// How a version without the large table takes a lease.
 pub(super) const OLD_JOIN: &str = "INSERT INTO nodes (incarnation, node, application, joined_at, lease_until) \
@@ -59,12 +59,16 @@ async fn a_write_waits_only_for_its_own_rows() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn additions_are_kept_once_no_older_node_has_a_lease() {
+async fn features_are_supported_once_no_older_node_has_a_lease() {
     let database = Database::shared();
     let store = database.open("a").await;
     database.sql(OLD_JOIN);
     database.sql("UPDATE nodes SET keeps_large_tables = true");
     assert!(!store.keeps_additions().await.unwrap());
+    database.sql("UPDATE nodes SET keeps_additions = true");
+    assert!(!store.supports(ClusterFeature::StatedCauses).await.unwrap());
+    database.sql("UPDATE nodes SET keeps_additions = false WHERE node = 'old'");
     database.sql("UPDATE nodes SET lease_until = now() WHERE node = 'old'");
     assert!(store.keeps_additions().await.unwrap());
+    assert!(store.supports(ClusterFeature::StatedCauses).await.unwrap());
 }

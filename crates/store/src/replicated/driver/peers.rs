@@ -58,6 +58,7 @@ impl Driver {
         self.learn_time(hello);
         (self.shared.is_upgraded).fetch_and(hello.keeps_large_tables, Ordering::Relaxed);
         (self.shared.keeps_additions).fetch_and(hello.keeps_additions, Ordering::Relaxed);
+        (self.shared.feature_level).fetch_min(hello.feature_level, Ordering::Relaxed);
         let applied = self.replica.status().applied_index;
         let is_listed = hello.members.contains(&identity.member.get());
         let is_removed = if applied > 0 {

@@ -41,6 +41,23 @@ impl ReplicatedStore {
         asked.map_err(|_| self.shared.unavailable())?
     }
 
+    /// Whether all members have this level of features, or a higher one. Cheap while it is true.
+    pub(super) async fn members_have_level(&self, level: u16) -> Result<bool, Error> {
+        if self.shared.feature_level.load(Ordering::Relaxed) >= level {
+            return Ok(true);
+        }
+        let has_it = move |hello: &Hello| hello.feature_level >= level;
+        let asking = all_members(Arc::clone(&self.shared), has_it);
+        let asked = self.shared.engine.spawn(asking).await;
+        let have_it = asked.map_err(|_| self.shared.unavailable())??;
+        if have_it {
+            self.shared
+                .feature_level
+                .fetch_max(level, Ordering::Relaxed);
+        }
+        Ok(have_it)
+    }
+
     /// Queues a write to the large table once the members have been asked.
     pub(super) fn submit_if_upgraded(&self, job: Job) {
         let shared = Arc::clone(&self.shared);
@@ -74,7 +91,10 @@ pub(in crate::replicated) async fn keep_additions(shared: Arc<Shared>) -> Result
 }
 
 /// Whether every member that responds has a feature, according to its hello.
-async fn all_members(shared: Arc<Shared>, has: fn(&Hello) -> bool) -> Result<bool, Error> {
+async fn all_members(
+    shared: Arc<Shared>,
+    has: impl Fn(&Hello) -> bool + Copy,
+) -> Result<bool, Error> {
     let mut members = lock(&shared.status).members.clone();
     members.retain(|member| member.node != shared.options.node);
     let ask = |member: MemberStatus| {

@@ -20,6 +20,7 @@ use super::ReplicatedStore;
 
 use crate::compat::features::released_queries;
 use crate::embedded::{EmbeddedStore, horizon};
+use crate::features::Announcement;
 use crate::figures::{Figures, Query};
 use crate::files::FileStore;
 use crate::replicated::inbox::Input;
@@ -230,11 +231,10 @@ impl RunStore for ReplicatedStore {
     }
 
     fn supports(&self, feature: ClusterFeature) -> BoxFuture<'_, Result<bool, Error>> {
-        match feature {
-            ClusterFeature::LargeTables => Box::pin(self.is_upgraded()),
-            ClusterFeature::Additions | ClusterFeature::Chunks => {
-                Box::pin(self.members_keep_additions())
-            }
+        match feature.announcement() {
+            Announcement::LargeTables => Box::pin(self.is_upgraded()),
+            Announcement::Additions => Box::pin(self.members_keep_additions()),
+            Announcement::Level(level) => Box::pin(self.members_have_level(level)),
         }
     }
 

@@ -43,6 +43,9 @@ async fn nothing_of_it_enters_the_log_while_a_member_would_stop_at_that() {
     for keeps in [false, true] {
         lock(&stores[1].shared.hello).keeps_additions = keeps;
         assert_eq!(a.keeps_additions().await.unwrap(), keeps);
+        lock(&stores[1].shared.hello).feature_level = u16::from(keeps);
+        let takes_causes = a.supports(crate::ClusterFeature::StatedCauses);
+        assert_eq!(takes_causes.await.unwrap(), keeps);
     }
     lock(&stores[1].shared.hello).keeps_large_tables = false;
     assert!(!a.keeps_large_tables().await.unwrap());
