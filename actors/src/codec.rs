@@ -2,4 +2,5 @@
 //! forms must stay the same across releases.
 
 pub(crate) mod definitions;
+pub(crate) mod task_reports;
 mod text_cursor;

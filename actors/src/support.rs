@@ -5,6 +5,7 @@ pub(crate) mod background;
 pub mod clock;
 pub(crate) mod doorbell;
 pub(crate) mod error;
+pub(crate) mod features;
 pub mod files;
 pub(crate) mod hub;
 pub(crate) mod lease;

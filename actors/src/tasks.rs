@@ -9,5 +9,6 @@ pub mod definition;
 pub mod messages;
 pub(crate) mod queues;
 pub mod relay;
+pub(crate) mod reports;
 pub(crate) mod token;
 pub mod workflow;

@@ -15,6 +15,7 @@ mod late_results;
 mod release_168b84c5;
 mod release_40949179;
 mod reports;
+mod request_hashes;
 mod rewound;
 mod threads;
 mod validated;

@@ -19,7 +19,6 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use crane_core::budget::DAILY_BUDGET;
 use crane_core::event::Labels;
 use crane_core::model::{Completion, ModelCall, ModelFailure, TieredPrice};
 use crane_core::money::Usd;
@@ -379,9 +378,8 @@ impl Account {
         let left = Usd(unspent.saturating_sub(balance.reserved));
         (amount > left).then(|| Shortfall {
             may_pass: amount.0 <= unspent && now.0 < balance.open_until,
-            error: ToolError::new(ErrorKind::Budget, format!(
-                "{DAILY_BUDGET} {name} is exhausted: {left} of {limit} is left, and the call may cost \
-                 {amount}; retry after 00:00 UTC, or raise usd_per_day"
+            error: ToolError::over_daily_budget(name, format_args!(
+                "{left} of {limit} is left, and the call may cost {amount}; retry after 00:00 UTC, or raise usd_per_day"
             )),
         })
     }

@@ -3,7 +3,7 @@
 
 use crane_core::Run;
 use crane_core::run::Command;
-use crane_core::workflow::EntryInput;
+use crane_core::workflow::ReceivedEntry;
 
 use super::RunState;
 use crate::support::error::ReadError;
@@ -20,14 +20,14 @@ impl RunState {
             self.run.lend_to_source(payloads);
         }
         let first = self.queue.iter().find_map(|queued| match &queued.input {
-            Command::Entry(input) if self.run.needs_source(input) => Some(input.clone()),
+            Command::Entry(input) if self.run.begins_a_rehearsal(input) => Some(input.clone()),
             _ => None,
         });
         let Some(input) = first else { return };
         match self.source_for(&input).await {
             Ok((source, misfit)) => {
                 let lack = self.lack(&source, &input);
-                self.run.lend_source(&input, source, misfit);
+                self.run.rehearse_on(&input, source, misfit);
                 if let Some(reason) = lack {
                     self.run.lack_in_rehearsal(reason);
                 }
@@ -39,7 +39,7 @@ impl RunState {
     }
 
     /// Names an undo or a workflow of the source that neither the new code nor another program has.
-    fn lack(&self, source: &Run, input: &EntryInput) -> Option<String> {
+    fn lack(&self, source: &Run, input: &ReceivedEntry) -> Option<String> {
         let (new, own) = (input.entry.rehearsal.as_ref()?, self.run.tool(input.step)?);
         let (tasks, now) = (&self.services.tasks, self.services.clock.now());
         let needed = new.defines(own.as_str()).then(|| source.needed_code())?;
@@ -56,7 +56,10 @@ impl RunState {
     }
 
     /// Loads the source. Also returns why the new code's schema refuses the function's input, if it does.
-    async fn source_for(&mut self, input: &EntryInput) -> Result<(Run, Option<String>), ReadError> {
+    async fn source_for(
+        &mut self,
+        input: &ReceivedEntry,
+    ) -> Result<(Run, Option<String>), ReadError> {
         let id = self.run.replayed_id().unwrap_or(self.run.id);
         let source = self.services.load(id).await?;
         let declared = input.entry.rehearsal.as_ref();

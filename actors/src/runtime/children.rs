@@ -31,10 +31,9 @@ impl Runtime {
         if run.is_changed_by(&order.order) {
             run = self.change(id, order.to_command(), None).await?;
         }
-        if let Some(versions) = run.renewed_call(order) {
-            run = self
-                .change(id, Command::VersionsServed(versions), None)
-                .await?;
+        if let Some(call) = run.renewed_call(order) {
+            let renewed = Command::CallRenewed(Box::new(call));
+            run = self.change(id, renewed, None).await?;
         }
         let mut report = (run.report_of_wait(order)).unwrap_or_else(|| run.report(&order.order));
         if let ChildReport::Ended(outcome) = &mut report {

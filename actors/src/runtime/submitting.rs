@@ -4,6 +4,7 @@
 use std::borrow::Borrow;
 use std::sync::Arc;
 
+use crane_core::event::RequestHash;
 use crane_core::plan::Finding;
 use crane_core::run::{Command, Submission};
 use crane_core::trace::trace_id;
@@ -145,10 +146,11 @@ impl Runtime {
             submission.accepted.trace_id = Some(trace_id(id.to_bytes()).into());
         }
         let rewound = self.take_lineage(request, &mut submission.accepted).await?;
+        let whole_hash = self.hash_to_record(&submission, hash).await?;
         let next = self.recorded_with(request).await;
         self.services.store.refusing().map_or(Ok(()), Err)?;
         let term = self.services.watched(id.shard()).map_err(read_to_submit)?;
-        let opening = submit::opening(&self.services, request, &submission, rewound)?;
+        let opening = submit::opening(&self.services, request, &submission, rewound, whole_hash)?;
         let mut claims = submission.accepted.claims.clone();
         // A delayed run enters the queues of its concurrency keys only when it is due.
         claims.retain(|_| opening.as_ref().is_none_or(|opening| opening.at.is_none()));
@@ -188,6 +190,19 @@ impl Runtime {
                 Err(error)
             }
         }
+    }
+
+    /// The hash of a request, if its run must record that in an event of its own and all nodes can read such an event.
+    async fn hash_to_record(
+        &self,
+        submission: &Submission,
+        hash: Option<u128>,
+    ) -> Result<Option<RequestHash>, SubmitError> {
+        let Some(hash) = hash.filter(|_| submission.accepted.lacks_request_hash()) else {
+            return Ok(None);
+        };
+        let is_known = self.services.store.supports(ClusterFeature::RequestHashes);
+        Ok(is_known.await?.then_some(RequestHash(hash)))
     }
 
     /// Checks a request of any kind. It is refused only if it also fails with the declarations that are stored now.
@@ -253,8 +268,7 @@ impl Runtime {
 
     /// The answer to a request whose run exists.
     fn known(&self, run: Run, hash: Option<u128>) -> Result<Submitted, SubmitError> {
-        let accepted = run.accepted.as_ref();
-        if !accepted.map_or(hash.is_none(), |it| it.is_of_request(hash)) {
+        if !run.was_created_by(hash) {
             return Err(SubmitError::KeyReused(run.id));
         }
         self.services.metrics.deduplicated.increment(1);

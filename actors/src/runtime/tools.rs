@@ -58,6 +58,13 @@ pub struct Tried {
 }
 
 impl Runtime {
+    /// Whether workers may state the causes of their errors, which every node must understand.
+    #[doc(hidden)]
+    pub async fn takes_causes(&self) -> bool {
+        let services = &self.services;
+        services.stated_causes.is_supported(&services.store).await
+    }
+
     /// The tools, by name.
     pub fn tools(&self) -> Vec<ToolView> {
         let tools = self.services.tools.current();

@@ -9,6 +9,7 @@ use tokio::sync::watch;
 
 use super::clock::Clock;
 use super::error::ReadError;
+use super::features::KnownFeature;
 use super::lease::Lease;
 use super::memory::Memory;
 use super::payloads::PayloadReader;
@@ -27,6 +28,8 @@ pub(crate) struct Services {
     /// What this node owns.
     pub(crate) terms: ShardTerms,
     pub(crate) rewinds: KnownRewinds,
+    /// Whether workers may state the causes of their errors.
+    pub(crate) stated_causes: KnownFeature,
     /// The lease under which this node owns shards; `None` if it owns them for good.
     pub(crate) lease: Option<Arc<Lease>>,
     /// Set when the node is going down.

@@ -15,6 +15,8 @@ use serde::{Deserialize, Serialize};
 
 use super::assignment::AssignedTask;
 use super::relay::{Relay, RelayReply};
+#[doc(hidden)]
+pub use super::reports::{EntryBatch, TaskFailure, TaskReport};
 pub use super::token::parts_of;
 
 /// Another name of [`WorkerUpdate`].
@@ -32,9 +34,6 @@ pub type SessionId = Arc<str>;
 /// The prefix of the session name of a worker that enforces call timeouts itself. Every release stores and relays the
 /// id unchanged.
 pub(crate) const TIMED: &str = "timed-";
-
-/// The message of [`TaskEnd::timeout`]. An earlier release understands its prefix.
-const TIMED_OUT: &str = "outcome unknown: the call has exceeded its timeout";
 
 /// The signed token that identifies a task.
 pub type TaskToken = Arc<str>;
@@ -369,25 +368,6 @@ pub enum TaskEnd {
     },
     /// It gives the task back.
     Release,
-}
-
-impl TaskEnd {
-    /// The end of a task that has taken too long by its worker's measure. Its call may go on.
-    pub fn timeout() -> Self {
-        Self::Error {
-            is_permanent: false,
-            message: TIMED_OUT.into(),
-            retry_after: None,
-            class: None,
-            data: None,
-            traceback: None,
-            log: Vec::new(),
-        }
-    }
-
-    pub(crate) fn is_timeout(&self) -> bool {
-        matches!(self, Self::Error { message, .. } if &**message == TIMED_OUT)
-    }
 }
 
 /// A node's response to a [`TaskEnd`].

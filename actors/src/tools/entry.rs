@@ -22,7 +22,7 @@ use crane_core::breaker::Mode;
 use crane_core::event::WaitKind;
 use crane_core::model::LLM;
 use crane_core::tenant::Tenant;
-use crane_core::tool::{BREAKER, ErrorKind, ToolError, ToolSpec, UNAVAILABLE};
+use crane_core::tool::{ToolError, ToolSpec};
 use serde_json::Value;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -299,38 +299,40 @@ impl ToolEntry {
         let again = retry_after.map_or_else(String::new, |wait| {
             format!(", try again in {:.1} s", wait.as_secs_f64())
         });
-        let reason = match wait.cause {
-            Cause::Breaker if view.breaker.mode == Mode::Auto => {
-                format!("{BREAKER}{name} is open{again}")
-            }
-            // A forced breaker never closes by itself.
-            Cause::Breaker => format!(
-                "{BREAKER}{name} is forced open by an operator; `crane tools reset {tool}` \
-                 gives it back to its own rules"
-            ),
-            // Give an absolute time, since the error is stored and may be read much later.
-            Cause::Pause => {
-                let until = wait.until.unwrap_or(now);
-                format!("{name} has asked for a pause until {until}")
-            }
-            Cause::Rate => format!("{name} is at its rate limit"),
-            // The count would show the load of other tenants.
-            Cause::Busy if admission.has_tenants() => format!("{name} is busy"),
-            Cause::Busy => format!("{name} is busy with {} calls", view.running),
-        };
-        let reason = wait.cap.as_ref().map_or(reason, ToString::to_string);
         let last = match view.last_error {
             // It may be the error of another tenant's call.
             Some(_) if admission.has_tenants() => String::new(),
             Some(error) if wait.cause.is_cut_off() => format!("; last error: {}", error.message),
             _ => String::new(),
         };
+        let unavailable = |reason: String| ToolError::unavailable(reason + &last);
+        let breaker = |state: String| ToolError::breaker_open(&name, state + &last);
+        let error = match (&wait.cap, wait.cause) {
+            (Some(cap), _) => unavailable(cap.to_string()),
+            (None, Cause::Breaker) if view.breaker.mode == Mode::Auto => {
+                breaker(format!("is open{again}"))
+            }
+            // A forced breaker never closes by itself.
+            (None, Cause::Breaker) => breaker(format!(
+                "is forced open by an operator; `crane tools reset {tool}` gives it back to its own rules"
+            )),
+            // Give an absolute time, since the error is stored and may be read much later.
+            (None, Cause::Pause) => {
+                let until = wait.until.unwrap_or(now);
+                unavailable(format!("{name} has asked for a pause until {until}"))
+            }
+            (None, Cause::Rate) => unavailable(format!("{name} is at its rate limit")),
+            // The count would show the load of other tenants.
+            (None, Cause::Busy) if admission.has_tenants() => {
+                unavailable(format!("{name} is busy"))
+            }
+            (None, Cause::Busy) => {
+                unavailable(format!("{name} is busy with {} calls", view.running))
+            }
+        };
         ToolError {
             retry_after,
-            ..ToolError::new(
-                ErrorKind::Unavailable,
-                format!("{UNAVAILABLE}{reason}{last}"),
-            )
+            ..error
         }
     }
 

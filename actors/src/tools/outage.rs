@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crane_core::run::{Outcome, StartStep};
-use crane_core::tool::{ErrorKind, ToolError, UNAVAILABLE};
+use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Timestamp, limits};
 
 use super::entry::ToolEntry;
@@ -18,9 +18,8 @@ pub(crate) fn missing(tools: &ToolSet, start: &StartStep, now: Timestamp) -> Out
             "this node has no tool named {name}"
         )));
     }
-    let message =
-        format!("{UNAVAILABLE}the server of {name} is not connected yet; the log shows why");
-    put_off(ToolError::new(ErrorKind::Unavailable, message), start, now)
+    let reason = format!("the server of {name} is not connected yet; the log shows why");
+    put_off(ToolError::unavailable(reason), start, now)
 }
 
 /// The outcome of an attempt whose tool has returned an error.

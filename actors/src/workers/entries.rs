@@ -8,7 +8,7 @@ use std::time::Duration;
 use crane_core::event::TaskLease;
 use crane_core::limits;
 use crane_core::run::Command;
-use crane_core::workflow::{Answer, AnswerStatus, Entry, EntryInput, OverReason};
+use crane_core::workflow::{Answer, AnswerStatus, OverReason, ReceivedEntry, WorkflowEntry};
 use crane_store::Error;
 use futures_util::future::join_all;
 use tokio::sync::oneshot;
@@ -20,12 +20,12 @@ use super::{catalog, hiding};
 use crate::mail::queued::{Queued, Reply};
 use crate::support::error::ReadError;
 use crate::support::memory::clients::Taker;
-use crate::tasks::messages::{Entries, SessionId};
+use crate::tasks::messages::{EntryBatch, SessionId};
 use crate::tasks::token::TaskId;
 
 impl TaskService {
     /// Marks calls as refused if they use an option that a node of an older release would ignore.
-    async fn refuse_new_options(&self, entries: &mut [Entry]) -> Result<(), Error> {
+    async fn refuse_new_options(&self, entries: &mut [WorkflowEntry]) -> Result<(), Error> {
         for entry in entries {
             for call in &mut entry.calls {
                 if let Some(option) = call.new_option()
@@ -44,7 +44,8 @@ impl TaskService {
     ///
     /// # Errors
     /// As [`TaskService::update`].
-    pub async fn enter(&self, mut sent: Entries) -> Result<Vec<Answer>, Error> {
+    #[doc(hidden)]
+    pub async fn take_entries(&self, mut sent: EntryBatch) -> Result<Vec<Answer>, Error> {
         let (services, seal) = (&self.0.services, self.seal().await?);
         services
             .tasks
@@ -126,7 +127,7 @@ impl TaskService {
         answers
     }
 
-    fn send(&self, input: Box<EntryInput>, id: TaskId) -> oneshot::Receiver<Answer> {
+    fn send(&self, input: Box<ReceivedEntry>, id: TaskId) -> oneshot::Receiver<Answer> {
         let (sender, answer) = oneshot::channel();
         let queued = Queued {
             input: Command::Entry(input),
@@ -192,8 +193,8 @@ fn is_cut_short(answer: &Answer) -> bool {
 
 /// Builds the run's input for an entry. Its lease is a placeholder that only names the session, and the run's actor
 /// replaces it with the lease from the task queues.
-fn input(id: TaskId, session: &SessionId, room: usize, entry: Entry) -> Box<EntryInput> {
-    Box::new(EntryInput {
+fn input(id: TaskId, session: &SessionId, room: usize, entry: WorkflowEntry) -> Box<ReceivedEntry> {
+    Box::new(ReceivedEntry {
         step: id.step,
         attempt: id.attempt,
         worker: None,

@@ -3,16 +3,16 @@
 
 use std::sync::Arc;
 
+use crane_core::cause::ReportedCause;
 use crane_core::json::exact;
-use crane_core::tool::INVALID_OUTPUT;
-use crane_core::workflow::{Call, Entry, RaisedError, RaisedKind};
+use crane_core::workflow::{Call, CallError, RaisedKind, WorkflowEntry};
 use crane_core::{Json, json, limits, number};
 
 use crate::ports::secrets::Secrets;
 
 /// Prepares an entry for the journal by normalizing its JSON and masking secrets. Recorded `values`, and the inputs of
 /// calls that are not local, are not masked.
-pub(super) fn hide_in(secrets: &Secrets, entry: &mut Entry) {
+pub(super) fn hide_in(secrets: &Secrets, entry: &mut WorkflowEntry) {
     for result in &mut entry.results {
         result.is_changed = hide_end(secrets, &mut result.output, &mut result.error);
         result.is_changed |= hide_changes(secrets, &mut result.changes);
@@ -59,7 +59,7 @@ pub(super) fn error_log(secrets: &Secrets, sent: &[Arc<str>]) -> Vec<Arc<str>> {
 
 /// Normalizes and masks an output or an error. Returns whether a reader would get an output with other content than was
 /// sent.
-fn hide_end(secrets: &Secrets, output: &mut Option<Json>, error: &mut Option<RaisedError>) -> bool {
+fn hide_end(secrets: &Secrets, output: &mut Option<Json>, error: &mut Option<CallError>) -> bool {
     if let Some(error) = error {
         error.message = error_text(secrets, error.message.take());
         error.r#type = error_text(secrets, error.r#type.take());
@@ -76,10 +76,11 @@ fn hide_end(secrets: &Secrets, output: &mut Option<Json>, error: &mut Option<Rai
             is_changed
         }
         Err(problem) => {
-            error.get_or_insert_with(|| RaisedError {
+            error.get_or_insert_with(|| CallError {
                 kind: RaisedKind::Permanent,
-                message: Some(format!("{INVALID_OUTPUT}{problem}").into()),
-                ..RaisedError::default()
+                cause: Some(ReportedCause::InvalidOutput),
+                message: Some(problem.to_string().into()),
+                ..CallError::default()
             });
             true
         }

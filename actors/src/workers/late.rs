@@ -7,14 +7,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crane_core::cause::ReportedCause;
 use crane_core::run::{LateOutput, LateResult, RunMessage};
-use crane_core::workflow::{CallResult, RaisedKind};
-use crane_core::{Attempt, Cause, Json, Run, RunId, StepIndex, StepStatus, limits};
+use crane_core::workflow::{LocalResult, RaisedKind};
+use crane_core::{Attempt, Json, Run, RunId, StepIndex, StepStatus, limits};
 use crane_store::{Error, attach, attachment, late_results_name};
 use futures_util::future::{BoxFuture, try_join_all};
 
 use crate::support::error::ReadError;
-use crate::tasks::messages::TaskEnd;
+use crate::tasks::messages::TaskReport;
 use crate::tasks::token::TaskId;
 use crate::triggers::services::Services;
 
@@ -52,28 +53,30 @@ impl Report {
     }
 
     /// Converts the result of a task. Returns `None` if it does not show whether the call took effect.
-    pub(super) fn of_task(end: &TaskEnd) -> Option<Self> {
+    pub(super) fn of_task(end: &TaskReport) -> Option<Self> {
         let result = match end {
-            TaskEnd::Output(output) => Ok(output.clone()),
-            TaskEnd::Error { message, .. } => Err(if_certain(message)?),
-            TaskEnd::Release => return None,
+            TaskReport::Output(output) => Ok(output.clone()),
+            TaskReport::Error(error) => Err(if_certain(error.cause, &error.message)?),
+            TaskReport::Timeout | TaskReport::Release => return None,
         };
         Some(Self::new(None, result))
     }
 
     /// Converts the result of a local call. Returns `None` if it does not show whether the call took effect.
-    pub(super) fn of_call(sent: &CallResult) -> Option<Self> {
+    pub(super) fn of_call(sent: &LocalResult) -> Option<Self> {
         let result = match &sent.error {
             None => Ok(sent.output.clone().unwrap_or_else(Json::null)),
             Some(error) if error.kind == RaisedKind::Timeout => return None,
-            Some(error) => Err(if_certain(error.message.as_ref()?)?),
+            Some(error) => Err(if_certain(error.cause, error.message.as_ref()?)?),
         };
         Some(Self::new(Some((sent.id.clone(), sent.attempt)), result))
     }
 }
 
-fn if_certain(message: &Arc<str>) -> Option<Arc<str>> {
-    (!Cause::of(message).is_outcome_unknown()).then(|| message.clone())
+/// The message of an error, unless the worker cannot say how the call ended.
+fn if_certain(stated: Option<ReportedCause>, message: &Arc<str>) -> Option<Arc<str>> {
+    let is_unknown = ReportedCause::of(stated, message).is_outcome_unknown();
+    (!is_unknown).then(|| message.clone())
 }
 
 /// Stores the reports that are still needed, reading each run once. Returns what became of each, ordered by run.

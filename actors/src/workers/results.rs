@@ -7,7 +7,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use crane_core::event::{ErrorDetail, ErrorTrace};
 use crane_core::run::Outcome;
 use crane_core::tool::{ErrorKind, ToolError};
-use crane_core::{Cause, Json, RunId, ToolName, limits};
+use crane_core::workflow::RaisedKind;
+use crane_core::{Json, RunId, ToolName, limits};
 use serde_json::Value;
 use tokio::sync::OnceCell;
 
@@ -16,7 +17,7 @@ use super::sweeper::Sweeper;
 use crate::observe::metrics::tasks::TaskOutcome;
 use crate::support::error::ChangeError;
 use crate::support::memory::is_large;
-use crate::tasks::messages::{Acknowledgment, TaskEnd, TaskProgress};
+use crate::tasks::messages::{Acknowledgment, TaskFailure, TaskProgress, TaskReport};
 use crate::tasks::queues::task::{AttemptEnd, Holder};
 use crate::tasks::token::{TaskId, parts_of};
 
@@ -49,12 +50,12 @@ impl Sweeper {
         &self,
         id: TaskId,
         token: &str,
-        end: TaskEnd,
+        end: TaskReport,
         journals: &Journals,
     ) -> Acknowledgment {
-        let is_release = matches!(end, TaskEnd::Release);
-        let is_error = matches!(end, TaskEnd::Error { .. });
-        let is_timeout = end.is_timeout();
+        let is_release = matches!(end, TaskReport::Release);
+        let is_timeout = matches!(end, TaskReport::Timeout);
+        let is_error = is_timeout || matches!(end, TaskReport::Error(_));
         let (is_known, is_repeated) = {
             let mut queues = self.services.tasks.lock();
             let is_foreign = queues.is_of_removed_run(id);
@@ -137,53 +138,48 @@ impl Sweeper {
         Ok(StoredEnds(Some(ends)))
     }
 
-    fn outcome(&self, id: TaskId, end: TaskEnd) -> Outcome {
-        if end.is_timeout() {
-            let queues = self.services.tasks.lock();
-            let holder = queues.task(id).and_then(|task| task.holder.as_ref());
-            let unloaded = || ToolError::new(ErrorKind::Timeout, "no result within the timeout");
-            return Outcome::Failed(holder.map_or_else(unloaded, Holder::timeout));
-        }
+    fn outcome(&self, id: TaskId, end: TaskReport) -> Outcome {
         match end {
-            TaskEnd::Release => Outcome::Released,
-            TaskEnd::Output(output) if is_large(output.size()) => self
+            TaskReport::Release => Outcome::Released,
+            TaskReport::Timeout => {
+                let queues = self.services.tasks.lock();
+                let holder = queues.task(id).and_then(|task| task.holder.as_ref());
+                let unloaded =
+                    || ToolError::new(ErrorKind::Timeout, "no result within the timeout");
+                Outcome::Failed(holder.map_or_else(unloaded, Holder::timeout))
+            }
+            TaskReport::Output(output) if is_large(output.size()) => self
                 .masked_text(id, output)
                 .map_or_else(Outcome::Failed, Outcome::Completed),
-            TaskEnd::Output(output) => match self.masked(id, &output) {
+            TaskReport::Output(output) => match self.masked(id, &output) {
                 Ok(output) => Outcome::Completed(Json::from_value(&output)),
                 Err(error) => Outcome::Failed(error),
             },
-            TaskEnd::Error {
-                is_permanent,
-                message,
-                retry_after,
-                class,
-                data,
-                traceback,
-                log,
-            } => {
-                let (secrets, error) = (
-                    &self.services.secrets,
-                    reported_error(is_permanent, message),
-                );
-                let error = secrets.mask_error(ToolError {
-                    retry_after,
-                    ..error
-                });
-                let outcome = match ErrorDetail::new(
-                    hiding::error_text(secrets, class),
-                    hiding::error_data(secrets, data),
-                ) {
-                    Some(detail) => Outcome::Raised(error, Box::new(detail)),
-                    None => Outcome::Failed(error),
-                };
-                let (traceback, log) = (
-                    hiding::error_text(secrets, traceback),
-                    hiding::error_log(secrets, &log),
-                );
-                outcome.traced(ErrorTrace::new(traceback.as_deref(), &log))
-            }
+            TaskReport::Error(failure) => self.failed_outcome(*failure),
         }
+    }
+
+    /// The outcome of a task that has failed, with secrets hidden.
+    fn failed_outcome(&self, failure: TaskFailure) -> Outcome {
+        let secrets = &self.services.secrets;
+        let kind = if failure.is_permanent {
+            RaisedKind::Permanent
+        } else {
+            RaisedKind::Transient
+        };
+        let error = secrets.mask_error(ToolError {
+            retry_after: failure.retry_after,
+            ..ToolError::reported(kind, failure.cause, &failure.message)
+        });
+        let class = hiding::error_text(secrets, failure.class);
+        let data = hiding::error_data(secrets, failure.data);
+        let outcome = match ErrorDetail::new(class, data) {
+            Some(detail) => Outcome::Raised(error, Box::new(detail)),
+            None => Outcome::Failed(error),
+        };
+        let traceback = hiding::error_text(secrets, failure.traceback);
+        let log = hiding::error_log(secrets, &failure.log);
+        outcome.traced(ErrorTrace::new(traceback.as_deref(), &log))
     }
 
     /// The value of what a worker has sent, with secrets and links hidden.
@@ -242,15 +238,4 @@ impl Sweeper {
             data: self.masked(id, data).ok()?,
         })
     }
-}
-
-/// The error that a worker has reported. An `at_most_once` step turns `Disconnected` into `OutcomeUnknown`.
-fn reported_error(is_permanent: bool, message: Arc<str>) -> ToolError {
-    let kind = match (is_permanent, Cause::of(&message).is_outcome_unknown()) {
-        (true, true) => ErrorKind::OutcomeUnknown,
-        (true, false) => ErrorKind::Permanent,
-        (false, true) => ErrorKind::Disconnected,
-        (false, false) => ErrorKind::Transient,
-    };
-    ToolError::new(kind, message)
 }

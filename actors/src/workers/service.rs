@@ -21,8 +21,8 @@ use crate::tasks::assignment::ClaimReply;
 use crate::tasks::declaration::DeclareError;
 use crate::tasks::definition::{CatalogRecord, ToolDefinition};
 use crate::tasks::messages::{
-    Acknowledgment, Dismissal, PollId, SessionId, SessionView, StopReason, Taken, TaskEnd,
-    TaskProgress, TaskToken, UpdateReply, WorkerUpdate,
+    Acknowledgment, Dismissal, PollId, SessionId, SessionView, StopReason, Taken, TaskProgress,
+    TaskReport, TaskToken, UpdateReply, WorkerUpdate,
 };
 use crate::tasks::queues::Offer;
 use crate::tasks::token::{TaskId, TaskSeal};
@@ -295,9 +295,10 @@ impl TaskService {
     ///
     /// # Errors
     /// As [`TaskService::update`].
-    pub async fn report(
+    #[doc(hidden)]
+    pub async fn end_tasks(
         &self,
-        ends: Vec<(TaskToken, TaskEnd)>,
+        ends: Vec<(TaskToken, TaskReport)>,
     ) -> Result<Vec<Acknowledgment>, Error> {
         let (this, seal, count) = (self.clone(), self.seal().await?, ends.len());
         let (sender, answer) = oneshot::channel();

@@ -119,6 +119,9 @@ pub struct CallError {
     /// Whether another attempt may succeed; `transient` by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<CallErrorKind>,
+    /// What is known about the effect of the call. Send it only if the task accepts `cause`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<ReportedCause>,
     /// What went wrong, for people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
@@ -138,6 +141,21 @@ pub struct CallError {
     /// The last lines that it has logged, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub log: Vec<String>,
+}
+
+/// What a worker knows about the effect of a failed call. With a cause, no words of the error's message have a meaning.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum ReportedCause {
+    /// Nothing beyond the kind of the error.
+    None,
+    /// The call had no effect, and can have none any more.
+    NoEffect,
+    /// The call may have had its effect.
+    OutcomeUnknown,
+    /// The call has returned, but its output cannot be sent.
+    InvalidOutput,
 }
 
 /// `transient` and `timeout`: the retry policy applies. `permanent`: it does not.

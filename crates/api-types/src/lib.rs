@@ -72,8 +72,8 @@ pub use cluster::{Cluster, Member, MemberLoad, MemberReport, ShardOwner, Waiting
 pub use declaration::{BreakerSettings, ToolDeclaration};
 pub use entry::{
     CallError, CallErrorKind, CallResult, CallStart, EntriesRequest, EntriesResponse, EntryAnswer,
-    EntryStatus, KeepFor, Missed, RecordItem, RecordedError, RecordedValue, WorkflowCall,
-    WorkflowEnd, WorkflowEntry,
+    EntryStatus, KeepFor, Missed, RecordItem, RecordedError, RecordedValue, ReportedCause,
+    WorkflowCall, WorkflowEnd, WorkflowEntry,
 };
 pub use error::{ApiError, ErrorType};
 pub use evaluation::{

@@ -230,8 +230,9 @@ pub struct Task {
     /// The tenant of the run, if the node has tenants and the run has their label.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
-    /// What the worker may send for it: `details` (`traceback` and `log` in an error), `text` (`POST /work/text`)
-    /// and `overdue` (in the entries of a function). With `stay`, a function that waits need not be suspended soon.
+    /// What the worker may send for it: `details` (`traceback` and `log` in an error), `cause` (in an error), `text`
+    /// (`POST /work/text`) and `overdue` (in the entries of a function). With `stay`, a function that waits need not be
+    /// suspended soon.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accepts: Vec<String>,
 }

@@ -10,10 +10,7 @@ use crate::money::Usd;
 use crate::names::named;
 use crate::plan::{Finding, nearest, parse_duration};
 
-/// The prefix of the error for a call that exceeds a budget.
-pub const EXHAUSTED: &str = "budget exhausted";
-/// The prefix of the error for a call that exceeds the daily budget of a label.
-pub const DAILY_BUDGET: &str = "the daily budget of";
+pub use crate::codec::causes::{DAILY_BUDGET, EXHAUSTED};
 /// A part of the error of a call that is refused because a budget limits money, and its model has no price.
 pub const NO_PRICE: &str = "has no price, so the usd budget";
 

@@ -4,6 +4,7 @@
 //!
 //! Architecture Invariant: no other module knows a packed form. Logic sees only what these modules unpack.
 
+pub(crate) mod causes;
 mod child_plans;
 mod children;
 mod journal;

@@ -3,8 +3,10 @@
 //! Architecture Invariant: an adapter converts and delegates. It decides nothing.
 
 mod additions;
+pub(crate) mod causes;
 mod children;
 mod commands;
+pub(crate) mod entries;
 mod grounds;
 pub(crate) mod reasoning;
 mod replayed_answer;

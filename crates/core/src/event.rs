@@ -56,6 +56,8 @@ use crate::replay::Miss;
 use crate::time::{Timestamp, as_milliseconds};
 use crate::tool::ToolError;
 use crate::warning::Warning;
+#[doc(hidden)]
+pub use accepted::RequestHash;
 pub use accepted::{Accepted, Labels};
 pub(crate) use accepted::{RequestCheck, RequestIdentity};
 #[doc(hidden)]

@@ -14,7 +14,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
 use crate::breaker::BreakerPolicy;
-use crate::cause::Cause;
+pub use crate::codec::causes::{
+    BREAKER, INVALID_OUTPUT, NO_EFFECT, OUTCOME_UNKNOWN, RELEASED, UNAVAILABLE,
+};
 use crate::ids::ToolName;
 use crate::limits;
 use crate::model::Models;
@@ -143,23 +145,6 @@ pub trait ToolCatalog {
     }
 }
 
-/// How the message of [`ErrorKind::Unavailable`] begins when a tool or its endpoint could not be called.
-pub const UNAVAILABLE: &str = "tool_unavailable: ";
-/// The text that follows `UNAVAILABLE` when the cause is an open circuit breaker.
-pub const BREAKER: &str = "the breaker of ";
-
-/// The text in the error of an attempt that its worker released.
-pub const RELEASED: &str = "released by its worker";
-
-/// How the message of a worker's error begins when the call may have had its effect. It is not a kind of its own,
-/// because older nodes refuse unknown kinds.
-pub const OUTCOME_UNKNOWN: &str = "outcome unknown: ";
-/// How the message begins when the call has had its effect, and its output cannot be used. It continues
-/// [`OUTCOME_UNKNOWN`], so that older nodes do not repeat such a call either.
-pub const INVALID_OUTPUT: &str = "outcome unknown: the tool has returned an invalid output: ";
-
-/// How the message of a worker's error begins when the call had no effect, and can have none any more.
-pub const NO_EFFECT: &str = "no effect: ";
 /// The prefix that turns the name of a tool or a workflow into the name of its look-up queue. No tool can have such a
 /// name.
 pub const LOOK_UPS: &str = ToolName::LOOK_UP_PREFIX;
@@ -327,26 +312,6 @@ impl ToolError {
     /// A failure that a retry would not fix.
     pub fn permanent(message: impl Into<Arc<str>>) -> Self {
         Self::new(ErrorKind::Permanent, message)
-    }
-
-    /// The call has returned, so it has had its effect, but its output cannot be used.
-    pub fn invalid_output(reason: impl fmt::Display) -> Self {
-        Self::new(
-            ErrorKind::OutcomeUnknown,
-            format!("{INVALID_OUTPUT}{reason}"),
-        )
-    }
-
-    /// Whether this is an [`Self::invalid_output`], also one that a worker has reported.
-    pub fn is_invalid_output(&self) -> bool {
-        self.kind == ErrorKind::OutcomeUnknown
-            && matches!(
-                self.cause(),
-                Cause::OutcomeUnknown {
-                    is_invalid_output: true,
-                    ..
-                }
-            )
     }
 }
 

@@ -3,8 +3,8 @@
 //! one that runs in the function's own process.
 //!
 //! ```text
-//!   function ── Entry: results, values, new calls, its end ──> run      decided in one turn
-//!            <── Answer: the changes of the record, and the local calls to start
+//!   function ── entry: results, values, new calls, its end ──> run      decided in one turn
+//!            <── answer: the changes of the record, and the local calls to start
 //! ```
 //!
 //! Only the data is here. The decisions are in `run/workflow`, and docs/internals/workflows.md explains them.
@@ -18,15 +18,18 @@ mod version;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
+pub use crate::compat::entries::{CallResult, End, Entry, EntryInput, RaisedError};
 use crate::json::Json;
 
 pub use answer::{Answer, AnswerStatus, Item, ItemError, LocalStart, OverReason};
 pub use call::{Call, Callee};
 pub(crate) use call::{IfChanged, Options, ReplayMode, UndoOptions, UndoWord};
-pub use entry::{
-    CallResult, End, Entry, EntryInput, Missed, RaisedError, RaisedKind, RecordedValue, Rehearsing,
-};
+#[doc(hidden)]
+pub use entry::{CallError, LocalResult, ReceivedEntry, WorkflowEnd, WorkflowEntry};
+pub use entry::{Missed, RaisedKind, RecordedValue, Rehearsing};
 pub(crate) use value_id::ValueId;
+#[doc(hidden)]
+pub use version::RenewedCall;
 pub(crate) use version::{Caller, Version};
 pub use version::{ServedVersion, VersionWish};
 
@@ -48,7 +51,7 @@ pub struct WorkflowSpec {
     pub quiet: Vec<String>,
 }
 
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 

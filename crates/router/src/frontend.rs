@@ -31,7 +31,7 @@ use std::time::Duration;
 
 use crane_actors::workers::assignment::{AssignedTask, ClaimReply};
 use crane_actors::workers::messages::{
-    Dismissal, StopReason, TaskEnd, TaskToken, UpdateReply, WorkerUpdate,
+    Dismissal, StopReason, TaskReport, TaskToken, UpdateReply, WorkerUpdate,
 };
 use crane_actors::workers::service::TaskService;
 use crane_core::{NodeName, limits};
@@ -98,7 +98,7 @@ impl WorkerFrontend {
     pub async fn serve_request(
         &self,
         mut update: WorkerUpdate,
-        ends: Vec<(TaskToken, TaskEnd)>,
+        ends: Vec<(TaskToken, TaskReport)>,
         stop: impl Future<Output = ()>,
     ) -> Result<WorkReply, RouteError> {
         let begun = Instant::now();
@@ -125,7 +125,7 @@ impl WorkerFrontend {
             let heartbeat = heartbeat(&replies);
             // Fails before the lease ends, since a worker that waits for this may send nothing else.
             let refused = self
-                .report(ends, heartbeat * (limits::HEARTBEATS - 1))
+                .end_tasks(ends, heartbeat * (limits::HEARTBEATS - 1))
                 .await?;
             if !update.ending.is_empty()
                 && let Some(session) = self.sessions().by_id.get_mut(&update.session)

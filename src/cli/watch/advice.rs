@@ -2,11 +2,12 @@
 //! calls have an unknown outcome.
 
 use crane_core::budget::BudgetKind;
+use crane_core::cause::ErrorCause;
 use crane_core::event::FailureReason;
 use crane_core::plan::{OnError, WaitFor};
 use crane_core::run::view::input_for_logs;
 use crane_core::tool::ErrorKind;
-use crane_core::{Address, Cause, Run, RunStatus, StepIndex, StepStatus};
+use crane_core::{Address, Run, RunStatus, StepIndex, StepStatus};
 
 use super::{has_failed_undos, repeats};
 use crate::cli::place::quoted_word;
@@ -165,7 +166,7 @@ fn next_command(run: &Run, option: &str) -> String {
         );
     }
     let retry = format!("crane runs retry {}{option}", run.id);
-    if run.failure_cause() == Some(Cause::DailyBudget) {
+    if run.cause_of_failure() == Some(ErrorCause::DailyBudget) {
         return format!("Completed steps are saved. When the daily budget has room again: {retry}");
     }
     if run.failure == Some(FailureReason::Budget) {

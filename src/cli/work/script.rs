@@ -10,8 +10,8 @@ use std::process::{Command, ExitStatus};
 use std::sync::Arc;
 
 use crane_client::{Json, Task, TaskError, TaskErrorKind};
-use crane_core::tool::{INVALID_OUTPUT, OUTCOME_UNKNOWN};
-use crane_core::{Cause, limits};
+use crane_core::cause::{ReportedCause, unknown_outcome_in};
+use crane_core::limits;
 use rustix::fs::{Access, access};
 use rustix::io::Errno;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -91,7 +91,8 @@ impl Script {
     /// Runs the command for a task. All its processes are killed when the future is dropped.
     pub(super) async fn call(self: Arc<Self>, task: Task) -> Result<Json, TaskError> {
         let spawned = self.guard.spawn(&mut self.command(&task));
-        let (mut group, pipes) = spawned.map_err(|error| self.broken("", &error))?;
+        let (mut group, pipes) =
+            spawned.map_err(|error| self.broken(ReportedCause::None, &error))?;
         let Pipes {
             mut stdin,
             stdout,
@@ -124,22 +125,24 @@ impl Script {
             Some(_) | None => TaskErrorKind::Transient,
         };
         let is_cut_off = status.code().is_none_or(|code| CUT_OFF.contains(&code));
-        let (prefix, cause) = match Cause::of(&last_line) {
-            Cause::OutcomeUnknown { detail, .. } => (OUTCOME_UNKNOWN, detail.to_owned()),
-            _ if is_cut_off => (self.unanswered(), tail.trace().unwrap_or(last_line)),
-            _ => ("", tail.trace().unwrap_or(last_line)),
+        // A command reports an unknown outcome by the way in which its last line begins.
+        let (cause, detail) = match unknown_outcome_in(&last_line) {
+            Some(detail) => (ReportedCause::OutcomeUnknown, detail.to_owned()),
+            None if is_cut_off => (self.unanswered(), tail.trace().unwrap_or(last_line)),
+            None => (ReportedCause::None, tail.trace().unwrap_or(last_line)),
         };
-        let colon = if cause.is_empty() { "" } else { ": " };
-        let problem = format!("{}{colon}{cause}", process::ending(status));
-        Err(self.failure(kind, prefix, &problem))
+        let colon = if detail.is_empty() { "" } else { ": " };
+        let problem = format!("{}{colon}{detail}", process::ending(status));
+        Err(self.failure(kind, cause, &problem))
     }
 
-    /// The prefix of the error for a command that started but was cut off. It marks the outcome as unknown, unless the
-    /// tool is idempotent.
-    fn unanswered(&self) -> &'static str {
-        match self.is_idempotent {
-            true => "",
-            false => OUTCOME_UNKNOWN,
+    /// The cause of the error of a command that started but was cut off. Its outcome is unknown, unless the tool is
+    /// idempotent.
+    fn unanswered(&self) -> ReportedCause {
+        if self.is_idempotent {
+            ReportedCause::None
+        } else {
+            ReportedCause::OutcomeUnknown
         }
     }
 
@@ -172,27 +175,31 @@ impl Script {
                 "printed more than {} MiB; write a file and print its name",
                 most >> 20
             );
-            return Err(self.failure(TaskErrorKind::Permanent, INVALID_OUTPUT, &problem));
+            return Err(self.failure(
+                TaskErrorKind::Permanent,
+                ReportedCause::InvalidOutput,
+                &problem,
+            ));
         }
         Ok(())
     }
 
-    fn broken(&self, prefix: &str, error: &io::Error) -> TaskError {
+    fn broken(&self, cause: ReportedCause, error: &io::Error) -> TaskError {
         let hint = match Errno::from_io_error(error) {
             Some(Errno::NOEXEC) => "; a script needs a first line such as #!/bin/sh",
             _ => "",
         };
         self.failure(
             TaskErrorKind::Transient,
-            prefix,
+            cause,
             &format!("cannot be run: {error}{hint}"),
         )
     }
 
-    fn failure(&self, kind: TaskErrorKind, prefix: &str, problem: &str) -> TaskError {
+    fn failure(&self, kind: TaskErrorKind, cause: ReportedCause, problem: &str) -> TaskError {
         TaskError {
             kind: Some(kind),
-            message: Some(format!("{prefix}{} {problem}", self.program.display())),
+            message: Some(cause.message(format_args!("{} {problem}", self.program.display()))),
             ..TaskError::default()
         }
     }

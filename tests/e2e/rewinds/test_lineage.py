@@ -32,6 +32,34 @@ def test_a_seed_changes_no_event_but_the_first_and_waits_for_the_last_node():
         assert [event["type"] for event in seeded] == [event["type"] for event in plain]
 
 
+def test_whole_hashes_and_stated_causes_wait_for_the_last_node():
+    with Postgres() as database, Node(settings=database.config) as node:
+        starter = node.api("POST", "/runs", {"plan": {"steps": [ECHO]}})["run_id"]
+        node.api("PUT", "/tools/pay", {})
+
+        def reuse(key):
+            """Sends two requests whose hashes end in the same 16 bits."""
+            headers = {"crane-started-by": starter, "crane-reference-seed": key, "idempotency-key": key}
+            requests = [{"plan": {"steps": [ECHO]}, "input": {"n": n}} for n in (47, 47, 382)]
+            return [node.ask("POST", "/runs", request, headers) for request in requests]
+
+        def accepts():
+            node.api("POST", "/runs", {"plan": {"steps": [{"id": "a", "tool": "pay"}]}})
+            return node.api("POST", "/work", {"tools": ["pay"], "wait": "20s"})["tasks"][0]["accepts"]
+
+        # An earlier node leaves this column 0.
+        database.sql("UPDATE crane.nodes SET feature_level = 0")
+        assert [response.status for response in reuse("early")] == [201, 200, 200]
+        assert "cause" not in accepts()
+
+        database.sql("UPDATE crane.nodes SET feature_level = 1")
+        responses = reuse("late")
+        assert [response.status for response in responses] == [201, 200, 409]
+        events = node.api("GET", f"/runs/{responses[0].json['run_id']}/events?last=100")
+        assert [event["data"] for event in events if event["type"] == "request_hashed"] == [{}]
+        eventually(lambda: "cause" in accepts())
+
+
 @pytest.mark.long
 @pytest.mark.parametrize(("flag", "extent"), [("--rewound", "certain"), ("--", "possible")])
 def test_only_later_starts_behind_a_sleep_as_long_as_the_lost_time_look_once(flag, extent):

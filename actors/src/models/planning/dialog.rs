@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_core::Cause;
+use crane_core::cause::ErrorCause;
 use crane_core::event::{Accepted, Purpose, Reservation, Settlement};
 use crane_core::model::{
     Completion, Message, ModelCall, ModelRequest, Reply, StopReason, TokenUsage,
@@ -123,7 +123,7 @@ impl Dialog<'_> {
             for left in (0..models.len()).rev() {
                 let error = match self.call(&models[0], request, left > 0).await {
                     Ok(completion) => return Ok(completion),
-                    Err(error) if error.cause() == Cause::BudgetExhausted => {
+                    Err(error) if error.known_cause() == Some(ErrorCause::BudgetExhausted) => {
                         return Err(NoPlan::Unanswered(error.to_string()));
                     }
                     Err(error) => error,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crane_core::event::WaitKind;
 use crane_core::run::{Command, Outcome};
-use crane_core::tool::{BREAKER, ErrorKind, ToolError, UNAVAILABLE};
+use crane_core::tool::ToolError;
 use crane_core::workflow::ServedVersion;
 use crane_core::{RunId, Timestamp, ToolName, limits};
 
@@ -238,9 +238,9 @@ fn look(task: &mut Task, reason: WaitKind, is_full: bool, now: Timestamp) -> Opt
 pub(crate) fn unavailable(tool: &ToolName, reason: WaitKind) -> ToolError {
     let reason = match reason {
         WaitKind::NoWorker => format!("no worker serves {tool}"),
-        WaitKind::Breaker => format!("{BREAKER}{tool} is open"),
+        WaitKind::Breaker => return ToolError::breaker_open(tool, "is open"),
         WaitKind::Rate => format!("{tool} is at its rate limit"),
         _ => format!("all workers of {tool} are busy"),
     };
-    ToolError::new(ErrorKind::Unavailable, format!("{UNAVAILABLE}{reason}"))
+    ToolError::unavailable(reason)
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use crane_core::event::TaskLease;
 use crane_core::run::Outcome;
-use crane_core::workflow::Entry;
+use crane_core::workflow::WorkflowEntry;
 use crane_core::{Run, Timestamp};
 
 use super::{TaskQueues, TaskUpdate};
@@ -62,7 +62,7 @@ impl TaskQueues {
     /// session becomes its holder.
     pub(crate) fn admit(
         &mut self,
-        (id, entry): (TaskId, &Entry),
+        (id, entry): (TaskId, &WorkflowEntry),
         session: &SessionId,
         now: Timestamp,
     ) -> Option<Speaker> {

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use crane_core::fair::FairQueue;
 use crane_core::tenant::Tenant;
-use crane_core::workflow::{Answer, AnswerStatus, EntryInput};
+use crane_core::workflow::{Answer, AnswerStatus, ReceivedEntry};
 use crane_core::{Run, StepIndex, StepStatus, Timestamp, ToolName, limits};
 
 use super::TaskQueues;
@@ -191,7 +191,7 @@ impl TaskQueues {
     pub(crate) fn admit_local(
         &mut self,
         id: TaskId,
-        input: &mut EntryInput,
+        input: &mut ReceivedEntry,
         run: &Run,
         now: Timestamp,
     ) {

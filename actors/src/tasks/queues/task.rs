@@ -7,13 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_core::breaker::CallOutcome;
+use crane_core::cause::ErrorCause;
 use crane_core::event::{AddedEvent, Labels, TaskLease};
 use crane_core::run::StartStep;
 use crane_core::tenant::Share;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::trace::{TraceContext, trace_id};
 use crane_core::workflow::VersionWish;
-use crane_core::{Address, Attempt, Cause, Event, Json, Seq, Timestamp, ToolName, limits};
+use crane_core::{Address, Attempt, Event, Json, Seq, Timestamp, ToolName, limits};
 
 use super::lanes::Audience;
 use super::local_calls::LocalCalls;
@@ -376,15 +377,13 @@ impl AttemptEnd {
                 (TaskOutcome::Released, None)
             }
             Event::StepAttemptFailed { error, .. } | Event::StepFailed { error, .. } => {
-                let outcome = match (error.kind, error.cause()) {
-                    (ErrorKind::Interrupted, _) | (ErrorKind::OutcomeUnknown, Cause::Released) => {
+                let outcome = match (error.kind, error.known_cause()) {
+                    (ErrorKind::Interrupted, _) | (_, Some(ErrorCause::Released)) => {
                         TaskOutcome::Released
                     }
                     (ErrorKind::Poisoned, _) => TaskOutcome::Lost,
                     // The worker has reported it.
-                    (ErrorKind::OutcomeUnknown, Cause::OutcomeUnknown { .. }) => {
-                        TaskOutcome::Failed
-                    }
+                    _ if error.reports_unknown_outcome() => TaskOutcome::Failed,
                     (
                         ErrorKind::Timeout | ErrorKind::OutcomeUnknown | ErrorKind::Unavailable,
                         _,

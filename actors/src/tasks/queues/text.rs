@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use crane_core::workflow::Entry;
+use crane_core::workflow::WorkflowEntry;
 use crane_core::{Address, Attempt, Seq, StepIndex};
 
 use super::TaskQueues;
@@ -59,7 +59,7 @@ impl OpenTexts {
     }
 
     /// Ends the streams of the attempts that this entry of the function ends.
-    pub(crate) fn follow(&mut self, entry: &Entry) {
+    pub(crate) fn follow(&mut self, entry: &WorkflowEntry) {
         if self.0.is_empty() {
             return;
         }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crane_core::notify::{Message, Topic};
 use crane_core::run::RunKind;
 use crane_core::run::{Lineage, LinkRef, Outcome, StartStep};
-use crane_core::tool::{ErrorKind, ToolError, UNAVAILABLE};
+use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Json, RunId, limits};
 use serde::Deserialize;
 use serde_json::json;
@@ -59,11 +59,10 @@ pub(crate) async fn attempt(services: &Services, id: RunId, start: &StartStep) -
             let now = services.clock.now();
             let waited = now.since(start.refused_since.unwrap_or(now));
             let pause = (waited / 2).clamp(limits::PUT_OFF_PAUSE, limits::PUT_OFF_PAUSE_MAX);
-            let message =
-                format!("{UNAVAILABLE}subscription \"{name}\" has too many requests in progress");
+            let reason = format!("subscription \"{name}\" has too many requests in progress");
             Outcome::Refused(ToolError {
                 retry_after: Some(pause),
-                ..ToolError::new(ErrorKind::Unavailable, message)
+                ..ToolError::unavailable(reason)
             })
         }
     }

@@ -2,6 +2,7 @@
 //! people involved, and its *lineage* (what it inherits to stay safe after the restore of a backup).
 
 use crane_core::concurrency::thread::{Opening, Thread};
+use crane_core::event::RequestHash;
 use crane_core::limits;
 use crane_core::run::{Lineage, Rewound, Submission};
 use crane_store::ClusterFeature;
@@ -17,10 +18,12 @@ pub(crate) fn opening(
     request: &Request,
     submission: &Submission,
     rewound: Option<Rewound>,
+    request_hash: Option<RequestHash>,
 ) -> Result<Option<Box<Opening>>, SubmitError> {
     let invalid = |path, problem| SubmitError::Invalid(vec![finding(path, problem)]);
     let mut opening = Opening::default();
     opening.rewound = rewound;
+    opening.request_hash = request_hash;
     opening.thread = thread(services, request, submission)
         .transpose()
         .map_err(|problem| invalid("thread.key", problem))?;
@@ -54,8 +57,12 @@ pub(crate) fn opening(
             opening.sent = Some(sent.clone());
         }
     }
-    let is_needed = opening.thread.is_some() || opening.at.is_some() || opening.people.is_some();
-    Ok((is_needed || rewound.is_some()).then(|| Box::new(opening)))
+    let is_needed = opening.thread.is_some()
+        || opening.at.is_some()
+        || opening.people.is_some()
+        || rewound.is_some()
+        || request_hash.is_some();
+    Ok(is_needed.then(|| Box::new(opening)))
 }
 
 /// Adds a lineage to a request, unless a node of an earlier release could receive it. A rewound lineage needs no check,

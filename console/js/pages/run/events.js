@@ -30,6 +30,7 @@ const DETAILS = {
   call_settled: ({ how, comment }) => line(SETTLEMENTS[how]?.word ?? how, comment),
   child_in_doubt: () => "so the undos are kept back",
   run_rewound: ({ extent }) => (extent === "resent" ? "a lost run may have had its key" : `the rewind is ${extent}`),
+  request_hashed: () => "so that no other request can use its idempotency key",
   people_named: ({ on_behalf_of: person, submitters = [], persons = [] }) =>
     line(person && `on behalf of ${person}`, [...submitters, ...persons].map(shownName).join(", ")),
 };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_api_types::{ErrorType, TaskErrorKind, TaskResult, WorkRequest, WorkResponse};
-use crane_core::tool::INVALID_OUTPUT;
+use crane_core::cause::ReportedCause;
 use crane_core::{Json, limits};
 use reqwest::StatusCode;
 use serde::{Deserialize, Serialize};
@@ -69,10 +69,8 @@ pub(super) async fn result(
             Ok(response) => return Delivered::Result(Box::new(result), Ok(response)),
             Err(refusal) => refusal,
         };
-        let message = format!(
-            "{INVALID_OUTPUT}cannot send its {} bytes: {refusal}",
-            output.size()
-        );
+        let reason = format!("cannot send its {} bytes: {refusal}", output.size());
+        let message = ReportedCause::InvalidOutput.message(reason);
         error = Some(failure(TaskErrorKind::Permanent, message));
     }
     request.results = vec![TaskResult {

@@ -107,10 +107,11 @@ impl Event {
         Some((known, value))
     }
 
-    /// Whether the event holds a note, or a fork's copy of one. The fold reads notes, so they are never moved to a
-    /// separate payload.
+    /// Whether the fold reads the event's value, as it does that of an added event, a note, and a fork's copy of a note.
+    /// Such a value is never replaced by a reference.
+    #[doc(hidden)]
     #[inline]
-    pub(crate) fn has_note(&self) -> bool {
+    pub fn is_value_folded(&self) -> bool {
         match self {
             Self::ValueRecorded { id, .. } => id.starts_with(PREFIX),
             Self::CallRemembered(value) => value.is_value && value.call.id.starts_with(PREFIX),
@@ -168,6 +169,6 @@ mod tests {
     fn a_value_of_a_function_is_plain_whatever_it_holds() {
         let drawn = value("random.1", r#"{"asks":"inner.1"}"#);
         assert_eq!(drawn.unpack(), JournalEvent::Plain(&drawn));
-        assert!(!drawn.has_note());
+        assert!(!drawn.is_value_folded());
     }
 }

@@ -12,6 +12,9 @@
 //!
 //! The tag tells the two forms apart. A seed is all bits above the last 16, with the tag, and references are made from
 //! its text. So it must keep that form wherever it is stored.
+//!
+//! Released clients find the seed only here, so new runs have this form too. Once all nodes can read it, such a run also
+//! records its whole hash in the event `request_hashed`.
 
 use crate::event::{Accepted, RequestCheck, RequestIdentity};
 use crate::ids::RunId;

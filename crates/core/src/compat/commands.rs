@@ -13,6 +13,7 @@ use crate::run::{
     RunMessage, Signal, Streamed, Turn,
 };
 use crate::time::Timestamp;
+use crate::workflow::ServedVersion;
 
 /// In [`RetryOptions::repeat`], this says that the retry is guarded. It is no step's address.
 const GUARDED: &str = ":guarded";
@@ -56,7 +57,12 @@ impl From<Input> for Command {
                 lease,
                 code_version,
             },
-            Input::VersionsServed(versions) => Self::VersionsServed(versions),
+            Input::VersionsServed(versions) => {
+                match versions.first().and_then(|it| it.renewed.clone()) {
+                    Some(call) => Self::CallRenewed(Box::new(call)),
+                    None => Self::VersionsServed(versions),
+                }
+            }
             Input::StepQueued {
                 step,
                 attempt,
@@ -89,7 +95,7 @@ impl From<Input> for Command {
             Input::Signal(signal) => RunMessage::unpack(signal).into(),
             Input::Loaded(payloads) => Self::Loaded(payloads),
             Input::Recalled(agent, history) => Self::Recalled(agent, history),
-            Input::Entry(entry) => Self::Entry(entry),
+            Input::Entry(entry) => Self::Entry(Box::new((*entry).into())),
             Input::Proxy(request) => Self::Proxy(request),
             Input::Warn(step, warnings) => Self::Warn(step, warnings),
             Input::TimerFired => Self::TimerFired,
@@ -183,7 +189,11 @@ impl Run {
 
     /// The input that tells a child run of a call that its parent has made again, if the order has that news.
     pub fn news_in(&self, order: &ChildOrder) -> Option<Input> {
-        self.renewed_call(order).map(Input::VersionsServed)
+        let call = self.renewed_call(order)?;
+        let version = call.0.version.clone().unwrap_or_default();
+        let mut served = ServedVersion::new(call.0.workflow.clone(), None, version);
+        served.renewed = Some(call);
+        Some(Input::VersionsServed(Arc::new([served])))
     }
 
     /// Adds the text and reasoning that running attempts have streamed to a stop command, up to a size limit. For

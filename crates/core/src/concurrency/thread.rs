@@ -177,6 +177,9 @@ pub struct Opening {
     pub people: Option<crate::approvers::People>,
     /// The rewind that it inherits.
     pub rewound: Option<crate::event::rewind::Rewound>,
+    /// The hash of its request, if its first event has no room for all of it.
+    #[doc(hidden)]
+    pub request_hash: Option<crate::event::RequestHash>,
 }
 
 /// What a thread hands to a turn when the turn is admitted. The values are complete, never references to payloads.

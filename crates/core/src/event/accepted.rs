@@ -71,8 +71,28 @@ pub(crate) struct RequestIdentity {
 pub(crate) enum RequestCheck {
     /// The hash of the request; `None` if that came without a key.
     Whole(Option<u128>),
-    /// A short checksum of that hash, which misses one reused key in 65,536.
+    /// A short checksum of that hash, which misses one reused key in 65,536. The event `request_hashed` completes it.
     Short(u16),
+}
+
+/// The hash of a request. Its JSON is a text of 32 hexadecimal digits, since JSON values hold no such number.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub struct RequestHash(pub u128);
+
+impl From<RequestHash> for String {
+    fn from(hash: RequestHash) -> Self {
+        format!("{:032x}", hash.0)
+    }
+}
+
+impl TryFrom<String> for RequestHash {
+    type Error = std::num::ParseIntError;
+
+    fn try_from(digits: String) -> Result<Self, Self::Error> {
+        u128::from_str_radix(&digits, 16).map(Self)
+    }
 }
 
 impl RequestCheck {
@@ -104,6 +124,12 @@ impl Accepted {
     /// Whether the run was created by a request with this hash.
     pub fn is_of_request(&self, hash: Option<u128>) -> bool {
         self.identity().check.accepts(hash)
+    }
+
+    /// Whether this event has only a checksum of its request's hash, so that the run must record the hash itself.
+    #[doc(hidden)]
+    pub fn lacks_request_hash(&self) -> bool {
+        matches!(self.identity().check, RequestCheck::Short(_))
     }
 
     /// Reads the JSON that users see, which has the seed without the hash.

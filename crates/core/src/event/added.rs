@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use strum::{IntoStaticStr, VariantNames};
 
+use super::accepted::RequestHash;
 use super::reconcile::{Reconcile, Settled};
 use super::rewind::Rewound;
 use crate::approvers::People;
@@ -86,11 +87,23 @@ pub enum AddedEvent {
     },
     /// The answer of a model in a turn has this reasoning and these sources, which a chat may show.
     GroundsNoted(Arc<Grounds>),
+    /// The run keeps the hash of its request, to refuse another request with its idempotency key. Only a run with a key
+    /// and a `reference_seed` has this event.
+    RequestHashed {
+        /// The hash. Users do not see it, since it covers secrets that the run hides.
+        #[serde(default, rename = "_hash")]
+        hash: Option<RequestHash>,
+    },
 }
 
 impl AddedEvent {
     /// The types of all added events as users read them.
     pub const NAMES: &[&str] = <Self as VariantNames>::VARIANTS;
+
+    /// Whether users see none of the data of events with this type.
+    pub(super) fn hides_data(name: &str) -> bool {
+        name == <&str>::from(Self::RequestHashed { hash: None })
+    }
 }
 
 /// Reads the variant of an enum of events from the name of its type and its data as JSON text.

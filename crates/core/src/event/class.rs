@@ -35,6 +35,7 @@ impl AddedEvent {
             | Self::ChildReconciles {}
             | Self::ChildInDoubt {}
             | Self::PeopleNamed(_)
+            | Self::RequestHashed { .. }
             | Self::RunRewound(_)
             | Self::RewindCleared {}
             | Self::TextStopped { .. }

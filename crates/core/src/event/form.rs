@@ -11,7 +11,7 @@ use serde::de::{
 use serde::ser::{Error as _, Impossible, SerializeStruct, SerializeStructVariant};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{Event, Numbers, Taken};
+use super::{AddedEvent, Event, Numbers, Taken};
 
 impl Event {
     /// What the event carries, as users see it: an object, empty when there is nothing to tell.
@@ -37,7 +37,10 @@ struct Data<'a>(&'a Event);
 
 impl Serialize for Data<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if let Some((_, data)) = self.0.added_name_and_data() {
+        if let Some((name, data)) = self.0.added_name_and_data() {
+            if AddedEvent::hides_data(name) {
+                return serializer.serialize_struct(name, 0)?.end();
+            }
             return data.serialize(serializer);
         }
         let Event::StepTaken {

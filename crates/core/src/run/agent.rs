@@ -34,7 +34,6 @@ use crate::model::{AGENT, Reply};
 use crate::plan::{Driver, Step, agent_entries, parse_duration};
 use crate::run::graph::Part;
 use crate::run::graph::dynamic::Next;
-use crate::run::machine::advance::not_done;
 use crate::run::{Run, StepStatus};
 use crate::tool::{ErrorKind, ToolCatalog, ToolError};
 use thread::STEERING;
@@ -177,7 +176,7 @@ impl Run {
         if self.is_in_last_turn(agent, &task) && !is_replay {
             return Err(ToolError::permanent(format!(
                 "{} (max_turns)",
-                not_done(task.max_turns)
+                ToolError::out_of_turns(task.max_turns)
             )));
         }
         add(

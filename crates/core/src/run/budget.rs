@@ -121,10 +121,10 @@ impl Run {
             BudgetKind::Usd | BudgetKind::Tokens => format!(", and the next call needs {need}"),
             BudgetKind::ModelCalls | BudgetKind::ToolCalls | BudgetKind::Time => String::new(),
         };
-        format!(
-            "budget exhausted: {whose} has spent {spent} of {limit} ({}){next}",
+        crate::codec::causes::exhaustion(format_args!(
+            "{whose} has spent {spent} of {limit} ({}){next}",
             kind.as_str()
-        )
+        ))
     }
 
     /// The steps that ask a person for more, each with the owner of the budget.

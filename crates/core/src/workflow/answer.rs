@@ -3,13 +3,14 @@
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
 use super::{is_default, present};
+use crate::cause::ErrorCause;
 use crate::event::CallSite;
 use crate::ids::{Address, Attempt, Seq, ToolName};
 use crate::json::Json;
-use crate::tool::ErrorKind;
+use crate::tool::{ErrorKind, ToolError};
 use crate::warning::Warning;
 
 /// What a function gets for an entry.
@@ -156,19 +157,43 @@ pub struct Item {
     pub value: Option<Json>,
 }
 
-/// Why a recorded call has failed.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+/// Why a recorded call has failed. Its JSON also has the `cause`, if one is known.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct ItemError {
     /// The kind of failure.
     pub kind: ErrorKind,
     /// What went wrong, for people.
     pub message: Arc<str>,
     /// The class of its exception.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     pub r#type: Option<Arc<str>>,
     /// What the function needs to build the exception again.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     pub data: Option<Json>,
+}
+
+impl Serialize for ItemError {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        #[derive(Serialize)]
+        struct Sent<'a> {
+            kind: ErrorKind,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            cause: Option<ErrorCause>,
+            message: &'a str,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            r#type: Option<&'a str>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            data: Option<&'a Json>,
+        }
+        let sent = Sent {
+            kind: self.kind,
+            cause: ToolError::new(self.kind, self.message.clone()).known_cause(),
+            message: &self.message,
+            r#type: self.r#type.as_deref(),
+            data: self.data.as_ref(),
+        };
+        sent.serialize(serializer)
+    }
 }
 
 /// An attempt of a local call that has started.

@@ -7,18 +7,19 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{Call, is_default, present};
-use crate::cause::Cause;
+use crate::cause::ReportedCause;
 use crate::event::{ErrorDetail, ErrorTrace, TaskLease};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::json::Json;
 use crate::plan::parse_duration;
 use crate::proxy::Opening;
-use crate::tool::{ErrorKind, ToolError};
+use crate::tool::ToolError;
 use crate::warning::Warning;
 
 /// An entry on its way to the run, with the attempt of the function that has sent it.
+#[doc(hidden)]
 #[derive(Clone, Debug)]
-pub struct EntryInput {
+pub struct ReceivedEntry {
     /// The step of the function.
     pub step: StepIndex,
     /// Its attempt.
@@ -32,15 +33,16 @@ pub struct EntryInput {
     /// The approximate size limit for the record in the answer, in bytes.
     pub room: usize,
     /// What the function says.
-    pub entry: Entry,
+    pub entry: WorkflowEntry,
     /// The ids of its local calls that are recorded, but must not start yet.
     pub withheld: BTreeSet<Arc<str>>,
 }
 
 /// What a function says. Its members are decided in their order.
+#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Entry {
+pub struct WorkflowEntry {
     /// The sealed name of the function's task. The run does not read it.
     pub task: String,
     /// Counts the entries of the task. One with a lower number than an earlier one changes nothing.
@@ -61,7 +63,7 @@ pub struct Entry {
     pub unrecorded: Vec<Arc<str>>,
     /// How attempts of local calls have ended.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub results: Vec<CallResult>,
+    pub results: Vec<LocalResult>,
     /// Times and random values that the function has drawn.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<RecordedValue>,
@@ -85,7 +87,7 @@ pub struct Entry {
     pub suspend: bool,
     /// How the function has ended.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub end: Option<End>,
+    pub end: Option<WorkflowEnd>,
     /// What only a rehearsal needs to know.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rehearsal: Option<Rehearsing>,
@@ -127,9 +129,10 @@ pub struct Missed {
 }
 
 /// How an attempt of a local call has ended.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct CallResult {
+pub struct LocalResult {
     /// The call.
     pub id: Arc<str>,
     /// The attempt.
@@ -139,7 +142,7 @@ pub struct CallResult {
     pub output: Option<Json>,
     /// Its error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error: Option<RaisedError>,
+    pub error: Option<CallError>,
     /// What the call has changed in its arguments: a list of objects, of which the run reads only `path`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changes: Option<Json>,
@@ -166,26 +169,31 @@ pub struct RecordedValue {
 }
 
 /// How a function has ended.
+#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct End {
+pub struct WorkflowEnd {
     /// What it has returned, unless it has raised; `None` is `null`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub output: Option<Json>,
     /// What it has raised.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub error: Option<RaisedError>,
+    pub error: Option<CallError>,
     /// The new state of its thread, if it has returned and has set one; `null` is a state.
     #[serde(deserialize_with = "present", skip_serializing_if = "Option::is_none")]
     pub state: Option<Json>,
 }
 
 /// An exception of a function or of a local call.
+#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct RaisedError {
+pub struct CallError {
     /// Whether another attempt may succeed.
     pub kind: RaisedKind,
+    /// What the function says about the effect of the call. Earlier SDKs say it in the message.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<ReportedCause>,
     /// What went wrong, for people.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<Arc<str>>,
@@ -219,24 +227,18 @@ pub enum RaisedKind {
     Timeout,
 }
 
-impl RaisedError {
+impl CallError {
     /// The error as the run counts it.
     pub(crate) fn to_error(&self) -> ToolError {
-        let message = self.message.clone().filter(|message| !message.is_empty());
-        let message = message
-            .or_else(|| self.r#type.clone())
-            .unwrap_or_else(|| "failed".into());
-        let kind = match (self.kind, Cause::of(&message).is_outcome_unknown()) {
-            (RaisedKind::Timeout, _) => ErrorKind::Timeout,
-            (RaisedKind::Permanent, true) => ErrorKind::OutcomeUnknown,
-            (RaisedKind::Transient, true) => ErrorKind::Disconnected,
-            (RaisedKind::Permanent, false) => ErrorKind::Permanent,
-            (RaisedKind::Transient, false) => ErrorKind::Transient,
-        };
+        let message = self
+            .message
+            .as_deref()
+            .filter(|message| !message.is_empty());
+        let message = message.or(self.r#type.as_deref()).unwrap_or("failed");
         let pause = self.retry_after.as_deref();
         ToolError {
             retry_after: pause.and_then(|pause| parse_duration(pause).ok()),
-            ..ToolError::new(kind, message)
+            ..ToolError::reported(self.kind, self.cause, message)
         }
     }
 

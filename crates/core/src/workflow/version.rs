@@ -40,8 +40,8 @@ pub struct ServedVersion {
     pub group: Option<Arc<str>>,
     /// Their code version.
     pub version: Arc<str>,
-    /// Set if it is the version in which a parent has made the call of its child again.
-    pub(crate) caller: Option<Caller>,
+    /// Only `compat/commands.rs` uses this, for the released input that has no other place for a renewed call.
+    pub(crate) renewed: Option<RenewedCall>,
 }
 
 impl ServedVersion {
@@ -51,10 +51,15 @@ impl ServedVersion {
             workflow,
             group,
             version,
-            caller: None,
+            renewed: None,
         }
     }
 }
+
+/// The news for a child run that the function in its parent has made its call again.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct RenewedCall(pub(crate) Caller);
 
 /// The function that has called a workflow. It is stored as it stands here.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

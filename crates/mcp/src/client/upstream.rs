@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crane_core::tool::{ErrorKind, ToolError, UNAVAILABLE};
+use crane_core::tool::{ErrorKind, ToolError};
 use tokio::sync::watch;
 
 use super::config::McpConfig;
@@ -50,14 +50,10 @@ impl Upstream {
 
     /// The error for a problem of the server. `problem` completes the sentence "MCP server NAME …".
     pub(super) fn error(&self, kind: ErrorKind, problem: &str) -> ToolError {
-        let prefix = if kind == ErrorKind::Unavailable {
-            UNAVAILABLE
-        } else {
-            ""
-        };
-        ToolError::new(
-            kind,
-            format!("{prefix}MCP server {} {problem}", self.config.name),
-        )
+        let message = format!("MCP server {} {problem}", self.config.name);
+        match kind {
+            ErrorKind::Unavailable => ToolError::unavailable(message),
+            _ => ToolError::new(kind, message),
+        }
     }
 }

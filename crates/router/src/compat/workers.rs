@@ -5,8 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_actors::workers::declaration::Declaration;
-use crane_actors::workers::messages::{GivenTask, StopReason, TaskEnd, TaskToken, WorkerUpdate};
+use crane_actors::workers::messages::{
+    Entries, GivenTask, StopReason, TaskEnd, TaskReport, TaskToken, WorkerUpdate,
+};
 use crane_core::ToolName;
+use crane_core::workflow::Answer;
 use serde_json::Value;
 
 use crate::error::RouteError;
@@ -38,7 +41,7 @@ impl WorkerFrontend {
         ends: Vec<(TaskToken, TaskEnd)>,
         stop: impl Future<Output = ()>,
     ) -> Result<Worked, RouteError> {
-        let reply = self.serve_request(update, ends, stop).await?;
+        let reply = self.serve_request(update, reports(ends), stop).await?;
         Ok(Worked {
             tasks: reply.tasks.into_iter().map(GivenTask::from).collect(),
             stop: reply.stop,
@@ -46,6 +49,24 @@ impl WorkerFrontend {
             heartbeat: reply.heartbeat,
             news: reply.news,
         })
+    }
+
+    /// Ends tasks; that is durable when this returns. Returns those whose results do not count.
+    ///
+    /// # Errors
+    /// When one of them is not durable within `allowed`; repeating all of them is harmless.
+    pub async fn report(
+        &self,
+        ends: Vec<(TaskToken, TaskEnd)>,
+        allowed: Duration,
+    ) -> Result<Vec<TaskToken>, RouteError> {
+        self.end_tasks(reports(ends), allowed).await
+    }
+
+    /// Has the runs' owners decide these entries, and returns one answer for each, in order. An entry whose run cannot
+    /// be reached or written in time gets `later`, and may or may not have been stored.
+    pub async fn enter(&self, sent: Entries) -> Vec<Answer> {
+        self.take_entries(sent.into()).await
     }
 
     /// Declares a tool; that is durable when this returns. Returns the hash of its schema.
@@ -74,4 +95,9 @@ impl WorkerFrontend {
         self.define_older(name, &declaration.clone().into(), schema)
             .await
     }
+}
+
+fn reports(ends: Vec<(TaskToken, TaskEnd)>) -> Vec<(TaskToken, TaskReport)> {
+    let reports = ends.into_iter().map(|(task, end)| (task, end.into()));
+    reports.collect()
 }

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use crane_actors::workers::definition::CatalogRecord;
 use crane_actors::workers::messages::{
-    Dismissal, Entries, PollId, Taken, TaskEnd, TaskProgress, TaskTexts, TaskToken, WorkerUpdate,
+    Dismissal, EntryBatch, PollId, Taken, TaskProgress, TaskReport, TaskTexts, TaskToken,
+    WorkerUpdate,
 };
 use crane_actors::workers::relay::{RelayBatch, RelayedClaim};
 use crane_cluster::gateway::envelope::{self, Reply, WAITS};
@@ -28,7 +29,7 @@ pub(super) enum WorkCall {
     Watch(PollId, Duration),
     Claim(PollId, usize),
     Leave(PollId, bool),
-    Report(Vec<(TaskToken, TaskEnd)>),
+    Report(Vec<(TaskToken, TaskReport)>),
     Input(TaskToken),
     /// Progress that this node has checked, and has sent to its own followers.
     Progress(NodeName, Vec<TaskProgress>),
@@ -38,7 +39,7 @@ pub(super) enum WorkCall {
     /// A claim of a poll that has taken functions; earlier versions know only [`WorkCall::Claim`].
     ClaimBeside(PollId, Taken),
     Dismiss(Dismissal),
-    Enter(Entries),
+    Enter(EntryBatch),
     Stream(TaskTexts),
     /// `Relay`, `Take` and `Forward` go only to nodes that have promised to send hints about available tasks.
     Relay(RelayBatch),
@@ -157,7 +158,7 @@ impl WorkerFrontend {
             Ok(WorkCall::ClaimBeside(id, taken)) => {
                 reply(service.claim_tasks(&id, taken, None).await)
             }
-            Ok(WorkCall::Enter(sent)) => reply(service.enter(sent).await),
+            Ok(WorkCall::Enter(sent)) => reply(service.take_entries(sent).await),
             Ok(WorkCall::Stream(sent)) => reply(service.stream(&sent).await),
             Ok(WorkCall::Dismiss(dismissal)) => {
                 service.dismiss(&dismissal);
@@ -167,7 +168,7 @@ impl WorkerFrontend {
                 service.leave(&id, is_cut);
                 reply(Ok(()))
             }
-            Ok(WorkCall::Report(ends)) => reply(service.report(ends).await),
+            Ok(WorkCall::Report(ends)) => reply(service.end_tasks(ends).await),
             Ok(WorkCall::Input(token)) => reply(Ok(service.input(&token).await)),
             Ok(WorkCall::Validated(token, input)) => {
                 reply(Ok(service.judge_validated(&token, input).await))

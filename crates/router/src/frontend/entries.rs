@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use crane_actors::workers::messages::Entries;
-use crane_core::workflow::{Answer, AnswerStatus, Entry};
+use crane_actors::workers::messages::EntryBatch;
+use crane_core::workflow::{Answer, AnswerStatus, WorkflowEntry};
 use crane_core::{NodeName, limits};
 use futures_util::future::join_all;
 
@@ -14,11 +14,12 @@ use super::calls::WorkCall;
 impl WorkerFrontend {
     /// Has the runs' owners decide these entries, and returns one answer for each, in order. An entry whose run cannot
     /// be reached or written in time gets `later`, and may or may not have been stored.
-    pub async fn enter(&self, sent: Entries) -> Vec<Answer> {
-        let is_own = |entry: &Entry| self.owner_of(&entry.task).as_ref() == Some(self.me());
+    #[doc(hidden)]
+    pub async fn take_entries(&self, sent: EntryBatch) -> Vec<Answer> {
+        let is_own = |entry: &WorkflowEntry| self.owner_of(&entry.task).as_ref() == Some(self.me());
         let count = sent.entries.len();
         let answers = if count > 0 && sent.entries.iter().all(is_own) {
-            let answers = self.service.enter(sent).await;
+            let answers = self.service.take_entries(sent).await;
             answers.unwrap_or_else(|_| vec![Answer::later(); count])
         } else {
             Box::pin(self.enter_at_owners(sent)).await
@@ -29,9 +30,9 @@ impl WorkerFrontend {
         answers
     }
 
-    async fn enter_at_owners(&self, mut sent: Entries) -> Vec<Answer> {
+    async fn enter_at_owners(&self, mut sent: EntryBatch) -> Vec<Answer> {
         let mut answers = vec![Answer::later(); sent.entries.len()];
-        let mut by_node: BTreeMap<NodeName, (Vec<usize>, Vec<Entry>)> = BTreeMap::new();
+        let mut by_node: BTreeMap<NodeName, (Vec<usize>, Vec<WorkflowEntry>)> = BTreeMap::new();
         for (place, entry) in std::mem::take(&mut sent.entries).into_iter().enumerate() {
             if let Some(node) = self.owner_of(&entry.task) {
                 let (places, entries) = by_node.entry(node).or_default();
@@ -40,7 +41,7 @@ impl WorkerFrontend {
             }
         }
         let calls = by_node.into_iter().map(|(node, (places, entries))| {
-            let own = Entries {
+            let own = EntryBatch {
                 entries,
                 ..sent.clone()
             };
@@ -54,9 +55,9 @@ impl WorkerFrontend {
         answers
     }
 
-    async fn enter_at(&self, node: &NodeName, sent: Entries) -> Option<Vec<Answer>> {
+    async fn enter_at(&self, node: &NodeName, sent: EntryBatch) -> Option<Vec<Answer>> {
         if node == self.me() {
-            return self.service.enter(sent).await.ok();
+            return self.service.take_entries(sent).await.ok();
         }
         let deadline = sent.wait + limits::UPDATE_WAIT;
         Box::pin(self.call(node, &WorkCall::Enter(sent), deadline)).await

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crane_actors::workers::messages::{Acknowledgment, TaskEnd, TaskToken, parts_of};
+use crane_actors::workers::messages::{Acknowledgment, TaskReport, TaskToken, parts_of};
 use crane_actors::workers::validated::Clearance;
 use crane_core::{Json, NodeName, ShardId, limits};
 use futures_util::future::join_all;
@@ -36,9 +36,10 @@ impl WorkerFrontend {
     ///
     /// # Errors
     /// When one of them is not durable within `allowed`; repeating all of them is harmless.
-    pub async fn report(
+    #[doc(hidden)]
+    pub async fn end_tasks(
         &self,
-        mut ends: Vec<(TaskToken, TaskEnd)>,
+        mut ends: Vec<(TaskToken, TaskReport)>,
         allowed: Duration,
     ) -> Result<Vec<TaskToken>, RouteError> {
         let reported = async {
@@ -68,7 +69,7 @@ impl WorkerFrontend {
     /// Sends each node its results in one call.
     async fn report_once(
         &self,
-        ends: &[(TaskToken, TaskEnd)],
+        ends: &[(TaskToken, TaskReport)],
         allowed: Duration,
     ) -> Vec<Acknowledgment> {
         let mut answers = vec![Acknowledgment::NotNow; ends.len()];
@@ -81,7 +82,7 @@ impl WorkerFrontend {
         let calls = by_node.into_iter().map(|(node, places)| async move {
             let own = places.iter().map(|place| ends[*place].clone()).collect();
             let given = match node == *self.me() {
-                true => self.service.report(own).await.ok(),
+                true => self.service.end_tasks(own).await.ok(),
                 false => self.call(&node, &WorkCall::Report(own), allowed).await,
             };
             (places, given.unwrap_or_default())

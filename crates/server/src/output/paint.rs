@@ -3,7 +3,8 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use crane_core::{Cause, Run, RunStatus, StepIndex, StepStatus, Timestamp};
+use crane_core::cause::{rejection_in, unknown_outcome_in};
+use crane_core::{Run, RunStatus, StepIndex, StepStatus, Timestamp};
 use owo_colors::Style;
 
 use super::foreign::{escaped, own_style};
@@ -83,13 +84,11 @@ impl Paint {
     /// The status of a failed step, `detail`, and the message of its error without a repeat of that status.
     pub fn failure(self, run: &Run, step: StepIndex, detail: &str, message: &str) -> String {
         let status = self.failed_step(run, step);
-        match Cause::of(message) {
-            Cause::Rejected { detail: rest } if run.is_rejected(step) => format!("{status}{rest}"),
-            Cause::OutcomeUnknown { detail: cause, .. } if run.is_outcome_unknown(step) => {
-                format!("{status}{detail}: {cause}")
-            }
-            _ => format!("{status}{detail}: {message}"),
+        if let Some(rest) = rejection_in(message).filter(|_| run.is_rejected(step)) {
+            return format!("{status}{rest}");
         }
+        let reason = unknown_outcome_in(message).filter(|_| run.is_outcome_unknown(step));
+        format!("{status}{detail}: {}", reason.unwrap_or(message))
     }
 
     /// The status of a run.

@@ -130,3 +130,30 @@ async fn what_is_no_tool_is_not_found() {
             .refused(404, "tool_not_found");
     }
 }
+
+#[tokio::test]
+async fn health_shows_the_error_behind_an_open_breaker_to_a_caller_that_an_embedder_names() {
+    use crane_server::token::{Caller, TokenHash};
+
+    let mut config = Config::default();
+    config
+        .api
+        .tokens
+        .add(TokenHash::of(b"root"), Caller::admin());
+    let bench = Bench::with(config).await;
+    let mut failing = one("fail", &json!({ "message": "private words" }));
+    failing["plan"]["steps"][0]["retry"] = json!({ "max_attempts": 1 });
+    let open = json!({ "state": "open" });
+    for (path, body) in [("/runs?wait=30s", failing), ("/tools/fail/breaker", open)] {
+        let mut request = post(path, &body);
+        request
+            .headers_mut()
+            .insert("authorization", "Bearer root".parse().unwrap());
+        assert!(bench.call(request).await.status.is_success());
+    }
+    let health =
+        async |request: Builder| bench.call(request.body(Body::empty()).unwrap()).await.text;
+    assert!(!health(get("/health")).await.contains("private words"));
+    let named = health(get("/health").extension(Caller::admin())).await;
+    assert!(named.contains("private words"), "{named}");
+}

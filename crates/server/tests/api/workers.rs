@@ -2,6 +2,7 @@
 
 mod bound;
 mod caps;
+mod causes;
 mod children;
 mod declaring;
 mod details;

@@ -2,7 +2,6 @@
 //!
 //! Architecture Invariant: in a request, every call has exactly one result, however its step has ended.
 
-use crate::cause::Cause;
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits;
@@ -11,7 +10,7 @@ use crate::model::task::ModelTask;
 use crate::model::{Attachment, CallResult, Message, Reply, media};
 use crate::run::values::hide;
 use crate::run::{Run, StepStatus};
-use crate::tool::{ErrorKind, OUTCOME_UNKNOWN};
+use crate::tool::ErrorKind;
 
 /// How much of a conversation is wanted.
 #[derive(Clone, Copy)]
@@ -182,11 +181,7 @@ impl Run {
             .filter(|_| state.status == StepStatus::Failed)
         {
             Some(error) if error.kind == ErrorKind::OutcomeUnknown => {
-                let mut message = &*error.message;
-                while let Cause::OutcomeUnknown { detail, .. } = Cause::of(message) {
-                    message = detail;
-                }
-                format!("{OUTCOME_UNKNOWN}{message}")
+                error.told_as_unknown_outcome()
             }
             Some(error) => error.to_string(),
             None if state.attempt.0 > 0 => "cancelled; the call may have had its effect".to_owned(),

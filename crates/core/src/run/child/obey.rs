@@ -5,12 +5,13 @@
 use std::collections::BTreeSet;
 
 use crate::budget::Budget;
+use crate::cause::ErrorCause;
+use crate::codec::causes::repeat_not_allowed;
 use crate::event::{ChildEnd, Command, Event, FailedItem, FailureReason, ParentOrder, Restart};
 use crate::ids::{Address, PartIndex, StepIndex};
 use crate::limits::{FAILED_ITEM_CHARS, LISTED_FAILED_ITEMS};
 use crate::plan::{Delivery, Step};
 use crate::run::machine::context::Context;
-use crate::run::machine::round::with_advice_for;
 use crate::run::state::children::LastOrder;
 use crate::run::{
     ChildRetry, EndDetail, Order, Phase, Repetition, Report, ReportedEnd, Run, StepStatus,
@@ -225,8 +226,12 @@ impl Run {
             _ if self.keeps_undos_back() => ErrorKind::OutcomeUnknown,
             _ => cause.map_or(ErrorKind::Permanent, |error| error.kind),
         };
-        let (id, error) = (self.id, self.error.as_deref().unwrap_or("cancelled"));
-        let error = with_advice_for(order.step.as_str(), error);
+        let id = self.id;
+        let mut error = self.error.as_deref().unwrap_or("cancelled").to_owned();
+        if cause.and_then(ToolError::known_cause) == Some(ErrorCause::RepeatNotAllowed) {
+            // A retry of the parent names its own step, and not the call in the child.
+            error = repeat_not_allowed(&error, order.step.as_str());
+        }
         ToolError::new(
             kind,
             match self.unknown_outcome(order) {

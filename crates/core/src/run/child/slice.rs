@@ -7,7 +7,6 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::cause::names_item_of;
 use crate::expr::{ScopeSource, StepName, StepRef, Word, items};
 use crate::ids::StepIndex;
 use crate::json::Json;
@@ -127,7 +126,8 @@ impl Run {
     /// Whether this error of a slice names its item already.
     pub(in crate::run) fn names_item(&self, step: StepIndex, message: &str) -> bool {
         let slice = self.definition(step).filter(|step| step.slices().is_some());
-        slice.is_some_and(|step| names_item_of(step.id.as_str(), message))
+        let behind_id = slice.and_then(|step| message.strip_prefix(step.id.as_str()));
+        behind_id.is_some_and(|rest| rest.starts_with('.'))
     }
 
     /// The outputs of all items in one list, if the loop is sliced.

@@ -19,7 +19,7 @@ use crate::run::machine::context::Context;
 use crate::run::machine::round::is_same;
 use crate::run::{LateOutput, Outcome, Rejected, Run, Signal, SignalKind, SignalTo};
 use crate::time::Timestamp;
-use crate::tool::{NO_EFFECT, ToolError};
+use crate::tool::ToolError;
 use crate::workflow::present;
 
 /// The data of a signal that answers the question about a call.
@@ -176,8 +176,8 @@ fn settle_as_answered(
     let outcome = match (answer.output, answer.outcome) {
         (Some(output), _) => Outcome::Completed(output),
         (None, Choice::Repeat) => {
-            let message = format!("{NO_EFFECT}{who} has ordered the call again");
-            Outcome::Failed(ToolError::transient(message))
+            let reason = format!("{who} has ordered the call again");
+            Outcome::Failed(ToolError::no_effect(reason))
         }
         (None, Choice::Assume | Choice::Fail) => {
             let reason = answer.comment.as_ref().unwrap_or(&doubt.error.message);

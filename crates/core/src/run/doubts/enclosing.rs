@@ -4,10 +4,10 @@
 //! keep that safe: such a timeout counts as an unknown outcome, and the run begins no undo. A parent run follows the same
 //! rules for the calls of its children, of which it learns through `child_reconciles` and `child_in_doubt`.
 
+use crate::cause::ErrorCause;
 use crate::event::Event;
 use crate::ids::StepIndex;
 use crate::run::machine::context::Context;
-use crate::run::machine::overdue::NOT_DONE;
 use crate::run::{Run, StepState, StepStatus};
 use crate::tool::{ErrorKind, ToolError};
 
@@ -75,7 +75,7 @@ pub(super) fn mark_timeouts_as_unknown(run: &Run, cx: &mut Context<'_>) {
 /// Whether an error is the timeout of a step that can have calls inside: a local call, or a step with steps of its own.
 fn is_timeout_around_calls(run: &Run, step: StepIndex, error: &ToolError) -> bool {
     error.kind == ErrorKind::Timeout
-        && (run.executor(step).is_inline() || error.message.starts_with(NOT_DONE))
+        && (run.executor(step).is_inline() || error.known_cause() == Some(ErrorCause::OutOfTime))
 }
 
 /// Whether `inner`, one of [`Run::reconciling_steps`], stands for a call inside of `step`.

@@ -20,7 +20,7 @@ use crate::run::machine::context::Context;
 use crate::run::machine::report::bounded;
 use crate::run::{Effect, Outcome, Rejected, Run, StartStep, rewinds};
 use crate::time::Timestamp;
-use crate::tool::{NO_EFFECT, ToolError};
+use crate::tool::ToolError;
 
 const STILL_RUNNING: &str =
     "the look-up has found no effect, but a worker was still running the call";
@@ -197,7 +197,7 @@ fn judge(
             Err(OTHER_REFERENCE.into())
         }
         Finding::NoEffect(message) | Finding::Nothing(message) => {
-            let error = ToolError::transient(format!("{NO_EFFECT}{message}"));
+            let error = ToolError::no_effect(message);
             Ok(Verdict::new(Settled::NoEffect, Outcome::Failed(error)))
         }
     }

@@ -127,8 +127,7 @@ pub(in crate::run) fn fold_call_in_doubt(
 
     // After a timeout or a loss, the body of the call may go on in its worker. An error that the body has raised itself
     // shows that it is over, even if that error says that the outcome is unknown.
-    let has_returned =
-        error.kind != ErrorKind::OutcomeUnknown || error.cause().is_outcome_unknown();
+    let has_returned = error.kind != ErrorKind::OutcomeUnknown || error.reports_unknown_outcome();
     let attempt = run.last_attempt(step);
     let doubts = &mut *run.facts.calls.doubts;
     let call = doubts.calls.entry(step).or_default();

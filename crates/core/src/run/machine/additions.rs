@@ -32,6 +32,7 @@ impl Run {
             AddedEvent::ChildInDoubt {} => doubts::allows(self, step, DoubtEvent::ChildInDoubt),
             AddedEvent::RunRewound(_)
             | AddedEvent::RewindCleared {}
+            | AddedEvent::RequestHashed { .. }
             | AddedEvent::PeopleNamed(_) => step.is_none(),
         };
         fits && self.accepted.is_some() && !self.status().is_ended()
@@ -69,6 +70,9 @@ impl Run {
                 Some(known) => known.add(&people),
                 none => *none = Some(Box::new(people)),
             },
+            AddedEvent::RequestHashed { hash } => {
+                self.facts.origin.request_hash = hash.map(Box::new)
+            }
             AddedEvent::ChildReconciles {} => doubts::fold_child_reconciles(self, step),
             AddedEvent::ChildInDoubt {} => doubts::fold_child_in_doubt(self, step),
         }

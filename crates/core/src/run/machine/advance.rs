@@ -12,7 +12,6 @@ use serde_json::{Map, Value};
 
 use super::messages::Outcome;
 use super::report::bounded;
-use crate::cause::NOT_DONE;
 use crate::event::{Event, Numbers};
 use crate::expr::items;
 use crate::ids::{Attempt, BodyIndex, StepIndex};
@@ -249,7 +248,7 @@ impl Run {
                 if self.is_loop_done(*last, condition)? {
                     Numbers { first: 0, count: 0 }
                 } else if begun - group.turns_before >= *max_turns {
-                    return Err(not_done(*max_turns));
+                    return Err(ToolError::out_of_turns(*max_turns));
                 } else if every.is_zero() || !self.is_fresh(step) || self.mode().skips_time() {
                     self.next_turn(step)
                 } else {
@@ -341,15 +340,6 @@ pub(in crate::run) fn with_defaults(defaults: &Value, given: &Json) -> Json {
         merged.extend::<Map<String, Value>>(given);
     }
     Json::from_value(&Value::Object(merged))
-}
-
-/// The error of a loop or poll that has had all its turns.
-pub(in crate::run) fn not_done(turns: u32) -> ToolError {
-    let turns = match turns {
-        1 => "1 turn".to_owned(),
-        turns => format!("{turns} turns"),
-    };
-    ToolError::permanent(format!("{NOT_DONE} {turns}"))
 }
 
 /// The end of a step with this error.

@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use super::context::Context;
 use super::messages::{Control, Effect, Rejected, Submission};
-use crate::cause::Cause;
 use crate::event::{Event, FailureReason};
 use crate::plan::Plan;
 use crate::run::Phase::{
@@ -101,6 +100,7 @@ impl Run {
             (_, Command::Order(order, retry)) => {
                 self.ordered(cx, Order::unpack(*order, self.id), retry)
             }
+            (_, Command::CallRenewed(call)) => self.follow_parent(cx, &call.0),
             (_, Command::ChildChanged(child)) => self.child_changed(&child),
             (_, Command::ChildReported(step, order, report)) => match Report::unpack(report) {
                 Report::AwaitsCaller(wait) => self.follow_awaiting(cx, step, wait),
@@ -229,11 +229,7 @@ impl Run {
                 self.live.attached = Some(plan);
             }
             Err(error) => {
-                let reason = if Cause::of(&error) == Cause::BudgetExhausted {
-                    FailureReason::Budget
-                } else {
-                    FailureReason::Planning
-                };
+                let reason = FailureReason::of_planner(&error);
                 cx.note(Event::run_failed(reason, error));
             }
         }

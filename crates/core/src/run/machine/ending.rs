@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::messages::Effect;
-use crate::cause::Cause;
+use crate::cause::ErrorCause;
 use crate::event::{Event, FailureReason};
 use crate::ids::{PartIndex, StepIndex};
 use crate::json::Json;
@@ -12,7 +12,7 @@ use crate::limits::Limits;
 use crate::run::machine::context::Context;
 use crate::run::values::payloads::over_payload;
 use crate::run::{Phase, Run};
-use crate::tool::ErrorKind;
+use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
     /// The innermost step whose failure has failed the run; `None` unless the run has failed because of a step.
@@ -27,13 +27,20 @@ impl Run {
         self.failed_step().filter(|step| self.is_rejected(*step))
     }
 
-    /// What has caused the failure of the run; `None` unless it has failed.
-    pub fn failure_cause(&self) -> Option<Cause<'_>> {
-        let of_step = self
-            .failed_step()
-            .and_then(|step| self.step(step)?.error.as_ref());
-        let message = of_step.map(|error| &error.message).or(self.error.as_ref());
-        message.map(|message| Cause::of(message))
+    /// The error of the innermost step that has failed the run.
+    pub(crate) fn error_of_failed_step(&self) -> Option<&ToolError> {
+        self.step(self.failed_step()?)?.error.as_ref()
+    }
+
+    /// What has caused the failure of the run, if that is known.
+    #[doc(hidden)]
+    pub fn cause_of_failure(&self) -> Option<ErrorCause> {
+        match self.error_of_failed_step() {
+            Some(error) => error.known_cause(),
+            // The planner's calls are not steps.
+            None if self.plan.is_none() => ErrorCause::inherited_by(self.error.as_ref()?),
+            None => None,
+        }
     }
 
     /// The end of a run in which nothing is left to do.

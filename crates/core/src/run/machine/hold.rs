@@ -9,14 +9,12 @@
 use std::sync::{Arc, LazyLock};
 
 use crate::budget::{Budget, OnExhausted};
-use crate::cause::{EXPIRED, NOT_MADE};
 use crate::event::{Event, WaitKind};
 use crate::expr::Template;
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::plan::{Action, Step, Wait, WaitFor};
 use crate::run::machine::context::Context;
-use crate::run::waits::signal::rejection;
 use crate::run::{Hold, Run, StepStatus, WaitReason};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
@@ -101,7 +99,7 @@ impl Run {
             .approval_terms(step)
             .and_then(|terms| terms.timeout.as_ref())
         {
-            Some(time) => ToolError::new(ErrorKind::Timeout, format!("{EXPIRED} {time}{NOT_MADE}")),
+            Some(time) => ToolError::approval_expired(time),
             None => ToolError::new(
                 ErrorKind::Rejected,
                 "nobody approved the call in time, so it was not made",
@@ -146,7 +144,7 @@ impl Run {
         let said = self.payload(&given.data).unwrap_or(&given.data).to_value();
         let input = Some(&said["input"]).filter(|input| !input.is_null());
         let release = |input| self.about(step, Event::StepReleased { input });
-        let error = rejection(given.by.as_deref(), said["comment"].as_str());
+        let error = ToolError::rejected(given.by.as_deref(), said["comment"].as_str());
         let facts = match (hold, said["approved"] == true) {
             (Hold::Raise(owner, _), true) => {
                 let more = input.and_then(|input| Budget::read(input).ok());
@@ -156,11 +154,7 @@ impl Run {
                 ]
             }
             (Hold::Raise(owner, kind), false) => {
-                let problem = format!(
-                    "budget exhausted ({}), and a higher one was {error}",
-                    kind.as_str()
-                );
-                let failure = self.failure(step, ToolError::new(ErrorKind::Budget, problem));
+                let failure = self.failure(step, ToolError::raise_refused(kind.as_str(), &error));
                 vec![
                     self.exhaustion(step, owner, kind, OnExhausted::Fail),
                     failure,

@@ -30,7 +30,7 @@
 //! * threads: `admit_turn`, `end_join`, `gathered`, `join`, `stop_turn`
 //! * undo: `undo_again`
 //! * waits: `arrived`
-//! * workflow: `follow_awaiting`, `raise_all_news`, `take_entry`, `take_proxied`, `try_versions`
+//! * workflow: `follow_awaiting`, `follow_parent`, `raise_all_news`, `take_entry`, `take_proxied`, `try_versions`
 //!
 //! # `machine/start.rs`: a call is about to start, and a feature may hold it or make it in another way
 //!

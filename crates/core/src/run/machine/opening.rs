@@ -5,10 +5,14 @@ use super::messages::Decision;
 use crate::approvers::People;
 use crate::concurrency::thread::Opening;
 use crate::event::{AddedEvent, Event};
+use crate::run::Run;
 
 impl Decision {
     /// Adds the events for a new run's `Opening`.
     pub(super) fn open(&mut self, opening: Opening) {
+        if let hash @ Some(_) = opening.request_hash {
+            self.note(AddedEvent::RequestHashed { hash });
+        }
         if let Some(rewound) = opening.rewound {
             self.note(AddedEvent::RunRewound(rewound));
         }
@@ -25,6 +29,18 @@ impl Decision {
     pub(in crate::run) fn name_people(&mut self, people: People) {
         if !people.is_empty() {
             self.note(AddedEvent::PeopleNamed(people));
+        }
+    }
+}
+
+impl Run {
+    /// Whether the run was created by a request with this hash, and not by another one with the same idempotency key.
+    #[doc(hidden)]
+    pub fn was_created_by(&self, hash: Option<u128>) -> bool {
+        match (&self.facts.origin.request_hash, &self.accepted) {
+            (Some(whole), _) => hash == Some(whole.0),
+            (None, Some(accepted)) => accepted.is_of_request(hash),
+            (None, None) => hash.is_none(),
         }
     }
 }

@@ -11,9 +11,6 @@ use crate::run::machine::context::Context;
 use crate::run::{Phase, Run, StepState, StepStatus, doubts};
 use crate::tool::{ErrorKind, ToolError};
 
-/// The beginning of the error message for a timeout of a step that contains other steps.
-pub(in crate::run) const NOT_DONE: &str = "not done within its timeout";
-
 impl Run {
     /// Decides what happens at the deadline of a step that has no call running on this node.
     pub(in crate::run) fn time_is_over(&self, cx: &mut Context<'_>, step: StepIndex) {
@@ -46,9 +43,7 @@ impl Run {
                     return;
                 }
                 let limit = definition.timeout.unwrap_or_default();
-                let problem = format!("{NOT_DONE} of {limit:?}");
-                let error = ToolError::new(ErrorKind::Timeout, problem);
-                cx.note(failed(step, state.attempt, error));
+                cx.note(failed(step, state.attempt, ToolError::out_of_time(limit)));
             }
             (Action::Call(_), _) => {
                 let error =

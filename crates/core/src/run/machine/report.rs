@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use super::advance::not_done;
 use super::messages::{Outcome, Rejected};
 use crate::event::{ErrorTrace, Event, Fact, FailureReason};
 use crate::ids::{Attempt, StepIndex};
@@ -119,7 +118,7 @@ impl Run {
         duration_us: u64,
         now: Timestamp,
     ) -> Event {
-        let error = bounded(of_tool(error));
+        let error = bounded(self.without_false_cause(step, of_tool(error)));
         match self.retry_delay(step, definition, state, &error) {
             Some(delay) => Event::StepAttemptFailed {
                 error,
@@ -132,6 +131,25 @@ impl Run {
                 duration_us,
             },
         }
+    }
+
+    /// Keeps the text of a call's error from passing for a cause that only the node can give. The code of a workflow
+    /// keeps such a cause if it passes on the error of a step that really had it.
+    fn without_false_cause(&self, step: StepIndex, error: ToolError) -> ToolError {
+        let Some(cause) = error.imitated_cause() else {
+            return error;
+        };
+        let is_code = |step: StepIndex| {
+            let executor = self.executor(step);
+            executor.is_inline() || executor.is_body_of_parent()
+        };
+        let has_it = |(other, state): (StepIndex, &StepState)| {
+            !is_code(other) && state.error.as_ref().and_then(ToolError::known_cause) == Some(cause)
+        };
+        if is_code(step) && self.steps_that_are(StepStatus::Failed).any(has_it) {
+            return error;
+        }
+        error.quoted()
     }
 
     /// Decides a call that returned this output. If this returns an error, the step fails.
@@ -207,7 +225,7 @@ impl Run {
             return Ok(None);
         }
         match state.turns + 1 >= *max_turns {
-            true => Err(not_done(*max_turns)),
+            true => Err(ToolError::out_of_turns(*max_turns)),
             false => Ok(Some(now.after(*every))),
         }
     }
@@ -371,13 +389,7 @@ const STOPPED: &str = "cut off by the stop of its node";
 /// The failure of a step that must not be repeated, by an attempt that ended without an outcome.
 pub(in crate::run) fn unknown(step: StepIndex, attempt: Attempt, how: &str) -> Fact {
     let event = Event::StepFailed {
-        error: ToolError::new(
-            ErrorKind::OutcomeUnknown,
-            format!(
-                "attempt was {how} and may have had its effect; it is not repeated because the \
-                 step is at_most_once"
-            ),
-        ),
+        error: ToolError::unanswered_once(how),
         duration_us: 0,
     };
     event.of(step, attempt)

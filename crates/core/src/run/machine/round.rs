@@ -8,7 +8,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::cause::{Cause, REPEAT_ADVICE};
 use crate::event::{Event, Fact, Restart};
 use crate::ids::{Address, PartIndex, Round, StepIndex};
 use crate::json::Json;
@@ -276,17 +275,5 @@ pub(in crate::run) fn is_same(recorded: &Json, value: &Json) -> bool {
     match recorded.reference() {
         Some(payload) => payload.hash == PayloadHash::of(value.as_str().as_bytes()),
         None => recorded == value,
-    }
-}
-
-pub(in crate::run) fn advice(step: &str) -> String {
-    format!("{REPEAT_ADVICE}\"repeat\": [{step:?}] (--repeat {step})")
-}
-
-/// The error of a child run for its parent, whose retry names `step` instead of the call in the child.
-pub(in crate::run) fn with_advice_for(step: &str, error: &str) -> String {
-    match Cause::of(error) {
-        Cause::RepeatNotAllowed { detail } => format!("{detail}{}", advice(step)),
-        _ => error.to_owned(),
     }
 }

@@ -9,9 +9,9 @@
 //!
 //! A release holds for one round. That of a step with a child run reaches the child with its order.
 
+use crate::codec::causes::repeat_not_allowed;
 use crate::ids::StepIndex;
 use crate::run::Run;
-use crate::run::machine::round::advice;
 use crate::tool::{ErrorKind, ToolError};
 
 /// The maximum number of other calls that the error names.
@@ -32,9 +32,9 @@ impl Run {
         if !self.needs_release(step) {
             return None;
         }
-        let mut message = format!(
-            "not called again: this at_most_once step has completed before, and its input has changed after an undo{}",
-            advice(&self.name_of(step))
+        let mut message = repeat_not_allowed(
+            "not called again: this at_most_once step has completed before, and its input has changed after an undo",
+            &self.name_of(step),
         );
         // Name the other calls too. A user who found them one retry at a time would repeat the first one in each retry.
         let others = self.facts.undos.earlier.keys().copied();

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::cause::Cause;
+use crate::cause::ErrorCause;
 use crate::event::{Event, Fact};
 use crate::ids::{Address, StepIndex};
 use crate::limits::Limits;
@@ -24,7 +24,7 @@ impl Run {
         let error = failed.and_then(|state| state.error.as_ref());
         error.is_some_and(|error| {
             // A retry gives a loop all its turns again.
-            error.cause() != Cause::OutOfTurns
+            error.known_cause() != Some(ErrorCause::OutOfTurns)
                 && matches!(
                     error.kind,
                     ErrorKind::InvalidInput | ErrorKind::Expression | ErrorKind::Permanent

@@ -75,6 +75,8 @@ pub(in crate::run) struct Origin {
     pub(in crate::run) submitter: Option<Arc<str>>,
     /// The other people who have asked for it.
     pub(in crate::run) people: Option<Box<crate::approvers::People>>,
+    /// The hash of its request, if its first event has no room for all of it.
+    pub(in crate::run) request_hash: Option<Box<crate::event::RequestHash>>,
 }
 
 /// The steps by what happens to them next, so that no turn has to search for them.

@@ -7,7 +7,7 @@ pub use released::StepWait;
 
 use super::step::StepState;
 use crate::budget::BudgetKind;
-use crate::cause::Cause;
+use crate::cause::ErrorCause;
 use crate::event::WaitKind;
 use crate::ids::StepIndex;
 use crate::time::Timestamp;
@@ -146,10 +146,10 @@ impl StepState {
             .error
             .as_ref()
             .filter(|_| self.refused_since.is_some())?;
-        match refusal.cause() {
-            Cause::BreakerOpen => Some(WaitKind::Breaker),
+        match refusal.known_cause()? {
+            ErrorCause::BreakerOpen => Some(WaitKind::Breaker),
             // A step sleeps for nothing else.
-            Cause::Unavailable => Some(WaitKind::Rate),
+            ErrorCause::Unavailable => Some(WaitKind::Rate),
             _ => None,
         }
     }

@@ -5,6 +5,7 @@ mod approvers;
 mod arguments;
 mod callers;
 mod calls;
+mod causes;
 mod changes;
 mod chat;
 mod client;

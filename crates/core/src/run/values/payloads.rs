@@ -218,7 +218,7 @@ impl Run {
             {
                 INLINE_SLICE_BYTES
             }
-            (event, _) if event.has_note() => usize::MAX,
+            (event, _) if event.is_value_folded() => usize::MAX,
             _ => limits.inline_bytes,
         }
     }

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::signals::Given;
-use crate::cause::{EXPIRED, REJECTED};
 use crate::event::{Event, Record, WaitKind};
 use crate::ids::{Address, StepIndex};
 use crate::json::Json;
@@ -195,7 +194,11 @@ impl Run {
                     self.waited(state, Json::from_value(&output), *at)
                         .of(step, state.attempt)
                 } else {
-                    failed(step, state.attempt, rejection(by.as_deref(), comment))
+                    failed(
+                        step,
+                        state.attempt,
+                        ToolError::rejected(by.as_deref(), comment),
+                    )
                 }
             }
             WaitFor::Signal(_) | WaitFor::Answer(_) | WaitFor::Duration(_) | WaitFor::Time(_) => {
@@ -238,8 +241,7 @@ impl Run {
                 let limit = definition
                     .timeout
                     .unwrap_or(until.since(state.attempted_at));
-                let problem = format!("{EXPIRED} {limit:?}");
-                Err(ToolError::new(ErrorKind::Timeout, problem))
+                Err(ToolError::wait_expired(limit))
             }
         };
         cx.note(match output {
@@ -397,13 +399,4 @@ impl Run {
             known: open.map(|step| self.name_of(*step)).collect(),
         }
     }
-}
-
-/// The error of a step that a person has rejected.
-pub(in crate::run) fn rejection(by: Option<&str>, comment: Option<&str>) -> ToolError {
-    let comment = comment
-        .map(|comment| format!(": {comment}"))
-        .unwrap_or_default();
-    let by = by.map(|by| format!(" by {by}")).unwrap_or_default();
-    ToolError::new(ErrorKind::Rejected, format!("{REJECTED}{by}{comment}"))
 }

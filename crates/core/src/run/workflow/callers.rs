@@ -21,7 +21,7 @@ use crate::run::machine::context::Context;
 use crate::run::machine::round;
 use crate::run::state::workflows::{Stage, Workflow};
 use crate::run::{CallerWait, ChildOrder, Report, Run, StepStatus, WaitReason};
-use crate::workflow::{Call, Caller, IfChanged, ServedVersion, Version};
+use crate::workflow::{Call, Caller, IfChanged, RenewedCall, Version};
 
 /// The workflow of a child run.
 const OF_CHILD: StepIndex = StepIndex(0);
@@ -42,15 +42,11 @@ impl Run {
         self.awaited_version(OF_CHILD).is_some()
     }
 
-    /// The version with which the parent of this child run made its call again, if the order is the first to report
-    /// that.
+    /// The call that the parent of this child run has made again, if the order is the first to report that.
     #[doc(hidden)]
-    pub fn renewed_call(&self, order: &ChildOrder) -> Option<Arc<[ServedVersion]>> {
+    pub fn renewed_call(&self, order: &ChildOrder) -> Option<RenewedCall> {
         let caller = Caller::unpack(&order.new.as_ref()?.plan).filter(|it| self.is_news(it))?;
-        let version = caller.version.clone().unwrap_or_default();
-        let mut served = ServedVersion::new(caller.workflow.clone(), None, version);
-        served.caller = Some(caller);
-        Some(Arc::new([served]))
+        Some(RenewedCall(caller))
     }
 
     /// The response to an order while the child [waits for its parent](Run::awaits_parent).
@@ -78,7 +74,7 @@ impl Run {
     }
 
     /// Resumes this child run after its parent made the call again.
-    pub(super) fn follow_parent(&self, cx: &mut Context<'_>, caller: &Caller) {
+    pub(in crate::run) fn follow_parent(&self, cx: &mut Context<'_>, caller: &Caller) {
         if self.is_news(caller) {
             cx.decision.events.extend(self.release_awaiting(OF_CHILD));
             cx.note(self.noted(OF_CHILD, &Note::CalledBy(caller.clone())));

@@ -21,10 +21,10 @@ use crate::run::machine::advance::failed;
 use crate::run::machine::round;
 use crate::run::state::workflows::Stage;
 use crate::tool::{ErrorKind, ToolError};
-use crate::workflow::{AnswerStatus, Call, Entry, EntryInput};
+use crate::workflow::{AnswerStatus, Call, ReceivedEntry, WorkflowEntry};
 
 impl Deciding<'_, '_> {
-    pub(super) fn take_calls(&mut self, input: &EntryInput) -> Result<(), Dropped> {
+    pub(super) fn take_calls(&mut self, input: &ReceivedEntry) -> Result<(), Dropped> {
         let entry = &input.entry;
         if entry.calls.is_empty() {
             return Ok(());
@@ -86,7 +86,7 @@ impl Deciding<'_, '_> {
     pub(super) fn hold(
         &mut self,
         mut divergence: Divergence,
-        entry: &Entry,
+        entry: &WorkflowEntry,
     ) -> Result<(), Dropped> {
         if entry.tentative {
             self.reply.status = AnswerStatus::Diverges;

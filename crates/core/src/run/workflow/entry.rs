@@ -22,7 +22,8 @@ use crate::run::{Outcome, Phase, Run, StepStatus};
 use crate::tool::ToolError;
 use crate::warning::WarningKind;
 use crate::workflow::{
-    AnswerStatus, Call, CallResult, End, Entry, EntryInput, RaisedError, RecordedValue, ValueId,
+    AnswerStatus, Call, CallError, LocalResult, ReceivedEntry, RecordedValue, ValueId, WorkflowEnd,
+    WorkflowEntry,
 };
 
 /// The context for deciding one entry.
@@ -38,7 +39,7 @@ pub(super) struct Dropped;
 
 impl Run {
     /// Decides and applies an entry. It is answered at the end of the turn.
-    pub(in crate::run) fn take_entry(&mut self, cx: &mut Context<'_>, input: &EntryInput) {
+    pub(in crate::run) fn take_entry(&mut self, cx: &mut Context<'_>, input: &ReceivedEntry) {
         if self.rehearsed().is_some() {
             return self.rehearse_entry(cx, input);
         }
@@ -86,7 +87,7 @@ impl Run {
 
     /// Compares an entry's attempt and number with the highest that its function has sent, and remembers the higher
     /// one.
-    fn count_entry(&mut self, input: &EntryInput) -> Ordering {
+    fn count_entry(&mut self, input: &ReceivedEntry) -> Ordering {
         let highest = self.live.functions.entries.entry(input.step).or_default();
         let own = (input.attempt, input.entry.n);
         own.cmp(&std::mem::replace(highest, own.max(*highest)))
@@ -96,7 +97,7 @@ impl Run {
 impl<'l> Deciding<'_, 'l> {
     /// Decides the parts of an entry in the order in which they may depend on each other: results, values, cancels,
     /// calls, and the end of the attempt.
-    fn decide(&mut self, input: &EntryInput) -> Result<(), Dropped> {
+    fn decide(&mut self, input: &ReceivedEntry) -> Result<(), Dropped> {
         let entry = &input.entry;
         let code = input.step;
         let is_cancelled = self.run.phase == Phase::Cancelling;
@@ -168,7 +169,7 @@ impl<'l> Deciding<'_, 'l> {
     }
 
     /// Records which worker runs the attempt, unless the journal has that lease and there was no rewind since.
-    fn record_worker(&mut self, input: &EntryInput) -> Result<(), Dropped> {
+    fn record_worker(&mut self, input: &ReceivedEntry) -> Result<(), Dropped> {
         let code = input.step;
         let is_first_since_rewind = self.run.silent_since_rewind(code).is_some();
         if !is_first_since_rewind && self.run.is_held_under(code, &input.lease) {
@@ -247,7 +248,7 @@ impl<'l> Deciding<'_, 'l> {
         &mut self,
         step: StepIndex,
         output: Option<&Json>,
-        error: Option<&RaisedError>,
+        error: Option<&CallError>,
     ) -> Result<(), Dropped> {
         if error.is_none() {
             let warning = self.run.warning_of_failed_model(self.workflow, step);
@@ -257,7 +258,7 @@ impl<'l> Deciding<'_, 'l> {
     }
 
     /// Ends the attempt of a local call with its result. Returns whether the record has the very output that was sent.
-    fn take_result(&mut self, result: &CallResult) -> Result<bool, Dropped> {
+    fn take_result(&mut self, result: &LocalResult) -> Result<bool, Dropped> {
         let record = self.record()?;
         let Some((step, _)) = record
             .find(&result.id)
@@ -336,7 +337,7 @@ impl<'l> Deciding<'_, 'l> {
 
     /// Ends the local calls of a stopped workflow that wait for a nested call which will never be made. An at-most-once
     /// call keeps its chance to finish until it asks for such a call.
-    fn end_stranded(&mut self, entry: &Entry) -> Result<(), Dropped> {
+    fn end_stranded(&mut self, entry: &WorkflowEntry) -> Result<(), Dropped> {
         let (run, record) = (&*self.run, self.record()?);
         let is_refused = |call: &&Call| {
             let recorded = record.find(&call.id);
@@ -362,7 +363,7 @@ impl<'l> Deciding<'_, 'l> {
 
     /// Whether the function has proxied model requests in progress. Its SDK cannot see those of a child process, and
     /// the end of such a call would not wake a suspended function.
-    fn has_requests(&self, entry: &Entry) -> bool {
+    fn has_requests(&self, entry: &WorkflowEntry) -> bool {
         let proxy = self.run.proxy(self.workflow).filter(|_| !self.is_stopped());
         proxy.is_some_and(|proxy| proxy.running > 0 || proxy.changed > entry.after)
             || self
@@ -374,7 +375,7 @@ impl<'l> Deciding<'_, 'l> {
     }
 
     /// Suspends the function. First it withdraws the questions and waits that the function no longer reaches.
-    fn suspend(&mut self, entry: &Entry) -> Result<(), Dropped> {
+    fn suspend(&mut self, entry: &WorkflowEntry) -> Result<(), Dropped> {
         self.review(entry, false)?;
         self.serving().warn_of_unused(&None);
         for id in &entry.unreached {
@@ -417,12 +418,12 @@ impl<'l> Deciding<'_, 'l> {
         self.apply(event.of(self.reply.code, self.reply.attempt))
     }
 
-    fn end(&mut self, end: &End, entry: &Entry) -> Result<(), Dropped> {
+    fn end(&mut self, end: &WorkflowEnd, entry: &WorkflowEntry) -> Result<(), Dropped> {
         let code = self.reply.code;
         if self.waits_for_provider(code, end.error.is_some())? {
             return Ok(());
         }
-        let error = end.error.as_ref().map(RaisedError::to_error);
+        let error = end.error.as_ref().map(CallError::to_error);
         let is_tried_again = error
             .as_ref()
             .is_some_and(|error| self.run.is_tried_again(code, error));
@@ -439,7 +440,7 @@ impl<'l> Deciding<'_, 'l> {
             let divergence = self.run.guard_end(record, &entry.unreached, error.as_ref());
             let steps = self.run.unmatched(record, &entry.unreached);
             if let Some(divergence) = divergence {
-                let trace = end.error.as_ref().and_then(RaisedError::trace);
+                let trace = end.error.as_ref().and_then(CallError::trace);
                 let trace = trace.filter(|_| !entry.tentative).map(Box::new);
                 let traced = trace.and_then(|trace| self.run.trace_of(code, trace));
                 self.cx.decision.events.extend(traced);
@@ -477,7 +478,7 @@ impl Run {
     }
 }
 
-fn outcome(output: Option<&Json>, error: Option<&RaisedError>) -> Outcome {
+fn outcome(output: Option<&Json>, error: Option<&CallError>) -> Outcome {
     if let Some(raised) = error {
         let failure = match raised.detail() {
             Some(detail) => Outcome::Raised(raised.to_error(), Box::new(detail)),

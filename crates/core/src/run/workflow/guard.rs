@@ -22,7 +22,7 @@ use crate::run::state::workflows::{CallState, Question, Stage, Workflow};
 use crate::run::values::hide;
 use crate::tool::ToolError;
 use crate::warning::shortened;
-use crate::workflow::{Entry, IfChanged, Missed};
+use crate::workflow::{IfChanged, Missed, WorkflowEntry};
 
 /// The nearest reached local call around an unreached call; `None` for the function itself.
 type Scope = Option<StepIndex>;
@@ -153,7 +153,7 @@ impl Run {
     pub(super) fn guard(
         &self,
         workflow: StepIndex,
-        entry: &Entry,
+        entry: &WorkflowEntry,
         requests: &mut [Option<Request>],
     ) -> Option<Divergence> {
         let record = self.record(workflow)?;

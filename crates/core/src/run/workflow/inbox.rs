@@ -7,7 +7,7 @@ use super::entry::{Deciding, Dropped};
 use crate::event::Event;
 use crate::ids::StepIndex;
 use crate::run::state::workflows::Stage;
-use crate::workflow::Entry;
+use crate::workflow::WorkflowEntry;
 
 impl Deciding<'_, '_> {
     /// Puts back the messages of an inbox call that its function cancelled too late.
@@ -20,7 +20,7 @@ impl Deciding<'_, '_> {
     }
 
     /// When a function returns, puts back the messages of the calls whose results it did not read.
-    pub(super) fn return_unread(&mut self, entry: &Entry) -> Result<(), Dropped> {
+    pub(super) fn return_unread(&mut self, entry: &WorkflowEntry) -> Result<(), Dropped> {
         let (run, record) = (&*self.run, self.record()?);
         let mut unread = Vec::from_iter(run.facts.workflows.inbox.calls_with_messages());
         if unread.is_empty() {

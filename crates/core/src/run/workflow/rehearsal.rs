@@ -33,7 +33,7 @@ use crate::run::machine::context::Context;
 use crate::run::{Effect, Outcome, Phase, Run, StepStatus};
 use crate::time::Timestamp;
 use crate::workflow::{
-    Answer, AnswerStatus, EntryInput, OverReason, RaisedKind, Rehearsing, ReplayMode,
+    Answer, AnswerStatus, OverReason, RaisedKind, ReceivedEntry, Rehearsing, ReplayMode,
 };
 
 impl Run {
@@ -42,8 +42,9 @@ impl Run {
         self.facts.replay.as_ref()?.rehearsed()
     }
 
-    /// Whether this entry begins a run of the function, so that it needs [`Run::lend_source`] first.
-    pub fn needs_source(&self, input: &EntryInput) -> bool {
+    /// Whether this entry begins a run of the function, so that it needs [`Run::rehearse_on`] first.
+    #[doc(hidden)]
+    pub fn begins_a_rehearsal(&self, input: &ReceivedEntry) -> bool {
         let own = self.live.rehearsal.as_ref();
         self.rehearsed().is_some()
             && input.entry.after.0 == 0
@@ -54,7 +55,8 @@ impl Run {
 
     /// Gives the replay a copy of the source's current state. `misfit` says why the new code's schema refuses the
     /// input.
-    pub fn lend_source(&mut self, input: &EntryInput, source: Self, misfit: Option<String>) {
+    #[doc(hidden)]
+    pub fn rehearse_on(&mut self, input: &ReceivedEntry, source: Self, misfit: Option<String>) {
         let unfit = |misfit| {
             let reason = format!("the new code does not accept the input of the run: {misfit}");
             Forecast::new(Verdict::CannotStart, reason)
@@ -94,7 +96,7 @@ impl Run {
     }
 
     /// Lets the copy decide an entry.
-    pub(super) fn rehearse_entry(&mut self, cx: &mut Context<'_>, input: &EntryInput) {
+    pub(super) fn rehearse_entry(&mut self, cx: &mut Context<'_>, input: &ReceivedEntry) {
         let (entry, is_over) = (&input.entry, self.over_reason(input.step, input.attempt));
         cx.turn.eager = true;
         if let Some(reason) =
@@ -203,7 +205,12 @@ impl Rehearsal {
             .chain(self.joined.iter().copied())
     }
 
-    fn take_entry(&mut self, cx: &mut Context<'_>, function: &str, input: &EntryInput) -> Answer {
+    fn take_entry(
+        &mut self,
+        cx: &mut Context<'_>,
+        function: &str,
+        input: &ReceivedEntry,
+    ) -> Answer {
         if self.code.is_none() && self.forecast.is_none() {
             match self.copy.begin_rehearsal(function, input, cx.now) {
                 Ok(code) => self.code = Some(code),
@@ -253,7 +260,7 @@ impl Rehearsal {
     fn decide(
         &mut self,
         code: StepIndex,
-        mut input: EntryInput,
+        mut input: ReceivedEntry,
         now: Timestamp,
         limits: &Limits,
     ) -> Answer {
@@ -327,7 +334,7 @@ impl Run {
     fn begin_rehearsal(
         &mut self,
         function: &str,
-        input: &EntryInput,
+        input: &ReceivedEntry,
         now: Timestamp,
     ) -> Result<StepIndex, Box<Forecast>> {
         let unable = |reason: &str| Box::new(Forecast::new(Verdict::CannotTell, reason));

@@ -24,7 +24,7 @@ use crate::replay::rehearsal::{Forecast, Verdict};
 use crate::run::Run;
 use crate::run::state::workflows::{Stage, Workflow};
 use crate::warning::WarningKind;
-use crate::workflow::{AnswerStatus, Entry};
+use crate::workflow::{AnswerStatus, WorkflowEntry};
 pub(super) use position::{Position, Replacement};
 
 /// What follows from the results that new code has replaced.
@@ -208,7 +208,7 @@ impl Run {
 impl Deciding<'_, '_> {
     /// Checks the questions that the function has reached for replaced results. `acts` means that the function is about
     /// to cause an effect or to ask.
-    pub(super) fn review(&mut self, entry: &Entry, acts: bool) -> Result<(), Dropped> {
+    pub(super) fn review(&mut self, entry: &WorkflowEntry, acts: bool) -> Result<(), Dropped> {
         let is_exempt = self.record()?.subjects.usage.is_empty()
             || self.is_stopped()
             || self.run.live.new_code.is_some();
@@ -270,7 +270,7 @@ impl Deciding<'_, '_> {
     /// about.
     pub(super) fn note_position(
         &mut self,
-        entry: &Entry,
+        entry: &WorkflowEntry,
         requests: &[Option<Request>],
     ) -> Result<(), Dropped> {
         let requests = || requests.iter().flatten();
@@ -286,7 +286,7 @@ impl Deciding<'_, '_> {
         }
     }
 
-    fn note_usage(&mut self, entry: &Entry) -> Result<(), Dropped> {
+    fn note_usage(&mut self, entry: &WorkflowEntry) -> Result<(), Dropped> {
         let position = Position::of(self.run, self.workflow, &entry.unreached);
         let notes = position.map(|it| it.notes_of_usage()).unwrap_or_default();
         notes.iter().try_for_each(|note| self.note(note))

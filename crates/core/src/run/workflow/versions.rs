@@ -91,9 +91,6 @@ impl Run {
 
     /// Lets each held function run again for which one of these versions is new.
     pub(in crate::run) fn try_versions(&self, cx: &mut Context<'_>, served: &[ServedVersion]) {
-        if let Some(caller) = served.first().and_then(|served| served.caller.as_ref()) {
-            return self.follow_parent(cx, caller);
-        }
         let group = self.accepted.as_ref();
         let group = group.and_then(|accepted| accepted.worker_group.as_ref());
         for code in self.facts.agenda.held.iter().copied() {

@@ -88,8 +88,7 @@ impl Followed {
     /// The event with a reference in place of a value that the reader does not need. `None` if the stream has left out a
     /// value that it does need.
     fn without_large_value(&self, mut record: Record) -> Option<Record> {
-        // The value of an addition is always needed, since it encodes an event that the fold itself reads.
-        let is_needed = (self.needs)(&self.run, &record) || record.event.added_event().is_some();
+        let is_needed = (self.needs)(&self.run, &record) || record.event.is_value_folded();
         match record.event.value_mut() {
             Some(value) if is_needed && is_left_out(value) => return None,
             Some(value) if !is_needed && value.size() > limits::FOLLOWED_VALUE_BYTES => {

@@ -17,7 +17,7 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use crane_actors::workers::assignment::{AssignedTask, CallTerms};
-use crane_actors::workers::messages::{Dismissal, GivenThread, StopReason, TaskEnd, parts_of};
+use crane_actors::workers::messages::{Dismissal, GivenThread, StopReason, TaskReport, parts_of};
 use crane_api_types::{
     ErrorType, Task, TaskNotice, TaskThread, WorkRequest, WorkResponse, WorkerSession, WorkflowTask,
 };
@@ -82,14 +82,9 @@ async fn post_work(
         .filter(|_| update.wait.is_some())
         .map(|client| client.begin());
     let stop = api.life.reached(Phase::Draining);
-    respond(
-        &api,
-        api.node
-            .router()
-            .frontend()
-            .serve_request(update, ends, stop)
-            .await?,
-    )
+    let frontend = api.node.router().frontend();
+    let reply = frontend.serve_request(update, ends, stop).await?;
+    respond(&api, reply).await
 }
 
 /// Returns the input of a task that has not ended.
@@ -143,12 +138,12 @@ async fn put_output(
             "missing body; send the output as JSON",
         )
     })?;
-    let ends = vec![(task.into(), TaskEnd::Output(output))];
+    let ends = vec![(task.into(), TaskReport::Output(output))];
     let refused = api
         .node
         .router()
         .frontend()
-        .report(ends, limits::LONGEST_WAIT)
+        .end_tasks(ends, limits::LONGEST_WAIT)
         .await?;
     respond(
         &api,
@@ -160,6 +155,7 @@ async fn put_output(
             news: Vec::new(),
         },
     )
+    .await
 }
 
 /// Lists the sessions of the workers that are alive, whichever node they ask.
@@ -242,7 +238,8 @@ fn permit_task(caller: &Principal, task: &str) -> Result<(), ApiError> {
     })
 }
 
-fn respond(api: &Api, worked: WorkReply) -> Result<Response, ApiError> {
+async fn respond(api: &Api, worked: WorkReply) -> Result<Response, ApiError> {
+    let takes_cause = !worked.tasks.is_empty() && api.node.runtime().takes_causes().await;
     let notice = |(task, reason): (Arc<str>, StopReason)| TaskNotice {
         task: task.to_string(),
         reason: reason.as_str().to_owned(),
@@ -253,7 +250,7 @@ fn respond(api: &Api, worked: WorkReply) -> Result<Response, ApiError> {
         .map(|task| (task, StopReason::Stale));
     let with_call = |mut given: AssignedTask| SentTask {
         call: given.call.take().map(CallTerms::into_json),
-        task: task(given),
+        task: task(given, takes_cause),
     };
     let response = SentResponse {
         tasks: worked.tasks.into_iter().map(with_call).collect(),
@@ -270,7 +267,7 @@ fn respond(api: &Api, worked: WorkReply) -> Result<Response, ApiError> {
     answer::json(StatusCode::OK, &response)
 }
 
-fn task(given: AssignedTask) -> Task {
+fn task(given: AssignedTask, takes_cause: bool) -> Task {
     Task {
         task: given.task.to_string(),
         tool: given.tool.to_string(),
@@ -298,6 +295,7 @@ fn task(given: AssignedTask) -> Task {
             ("details", given.takes_details),
             ("text", given.takes_details),
             ("overdue", given.takes_details && given.takes_overdue),
+            ("cause", takes_cause),
             ("stay", given.may_stay),
         ]
         .into_iter()

@@ -83,7 +83,10 @@ async fn a_task_has_the_labels_of_its_run_and_its_failure_keeps_its_traceback() 
     let task = shop.take("s").await;
     assert_eq!(
         [&task["labels"], &task["accepts"]],
-        [&json!({ "user": "ada" }), &json!(["details", "text"])]
+        [
+            &json!({ "user": "ada" }),
+            &json!(["details", "text", "cause"])
+        ]
     );
     let error =
         json!({ "kind": "permanent", "traceback": "at pay(s3cret)", "log": ["sent s3cret"] });

@@ -16,7 +16,7 @@ use crate::plan::Plan;
 use crate::proxy::ProxyInput;
 use crate::time::Timestamp;
 use crate::tool::ToolError;
-use crate::workflow::EntryInput;
+use crate::workflow::ReceivedEntry;
 
 /// What may arrive at a run.
 #[doc(hidden)]
@@ -71,6 +71,8 @@ pub enum Command {
     /// Workers serve these code versions. A function that is held runs again if it has not yet been held on one of
     /// them.
     VersionsServed(Arc<[crate::workflow::ServedVersion]>),
+    /// The function in the parent run has made the call of this run again.
+    CallRenewed(Box<crate::workflow::RenewedCall>),
     /// An attempt has been waiting for a worker for a while.
     StepQueued {
         /// The step.
@@ -125,7 +127,7 @@ pub enum Command {
     Recalled(StepIndex, Result<Arc<History>, ToolError>),
     /// The function of a workflow sent an entry, a batch of its calls and results. It is never refused, and
     /// [`Turn::answers`](super::Turn::answers) has its answer.
-    Entry(Box<EntryInput>),
+    Entry(Box<ReceivedEntry>),
     /// The function of a workflow sent a request to a model. It is never refused, and
     /// [`Turn::proxied`](super::Turn::proxied) of this turn or a later one has its answer.
     Proxy(Box<ProxyInput>),

@@ -123,7 +123,7 @@ pub enum Rejected {
     #[error("{0}")]
     TooLarge(Arc<str>),
     /// The budget of the run has no room for a call of its planner.
-    #[error("{exhausted}: {0}", exhausted = crate::budget::EXHAUSTED)]
+    #[error("{}", crate::codec::causes::exhaustion(.0))]
     OverBudget(Arc<str>),
     /// The run keeps as many signals as it may.
     #[error(

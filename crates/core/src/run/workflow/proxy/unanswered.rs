@@ -14,7 +14,7 @@ use crate::json::Json;
 use crate::model::ToolCall;
 use crate::run::state::proxy::plain_name;
 use crate::warning::{Warning, WarningKind};
-use crate::workflow::End;
+use crate::workflow::WorkflowEnd;
 
 /// The members in which frameworks keep the result of a tool, beside the id of its call.
 const RESULTS: [&str; 6] = [
@@ -28,7 +28,7 @@ const RESULTS: [&str; 6] = [
 
 impl Serving<'_, '_> {
     /// Warns about the tool calls in model answers that no later request continued.
-    pub(in crate::run::workflow) fn warn_of_unanswered(&mut self, end: &End) {
+    pub(in crate::run::workflow) fn warn_of_unanswered(&mut self, end: &WorkflowEnd) {
         let (run, mut state, mut warnings) = (&*self.run, None, Vec::new());
         for (step, calls) in &run.live.requests.tool_calls {
             if run.parent_of(*step) != Some(self.workflow) {

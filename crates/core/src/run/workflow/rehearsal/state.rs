@@ -6,7 +6,7 @@ use crate::json::Json;
 use crate::replay::rehearsal::Forecast;
 use crate::run::Run;
 use crate::time::Timestamp;
-use crate::workflow::EntryInput;
+use crate::workflow::ReceivedEntry;
 
 /// One run of the function from the top.
 #[derive(Clone, Debug)]
@@ -20,7 +20,7 @@ pub(in crate::run) struct Rehearsal {
     /// The function in the copy, once it runs there.
     pub(super) code: Option<StepIndex>,
     /// The latest entry with calls or an end, if the guard objected to it.
-    pub(super) doubted: Option<EntryInput>,
+    pub(super) doubted: Option<ReceivedEntry>,
     /// The tickets of the requests whose calls are running in the copy, and so never end.
     pub(super) joined: Vec<u64>,
     /// The references whose payloads the copy has asked for.

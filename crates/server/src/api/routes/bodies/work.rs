@@ -1,11 +1,79 @@
-//! The bodies of the responses to workers.
+//! The bodies of the requests of workers, and of the responses to them.
 
 use std::sync::Arc;
 
-use crane_api_types::TaskNotice;
+use crane_api_types::{ProgressReport, TaskErrorKind, TaskNotice, WorkTool};
 use crane_core::Json;
-use serde::Serialize;
+use crane_core::cause::ReportedCause;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+
+/// A [`crane_api_types::WorkRequest`] as it is read. The released type has the descriptions, but its errors cannot grow.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(in crate::api) struct WorkRequest {
+    pub(in crate::api) worker: Option<String>,
+    pub(in crate::api) session: Option<String>,
+    pub(in crate::api) tools: Option<Vec<WorkTool>>,
+    pub(in crate::api) slots: Option<usize>,
+    pub(in crate::api) wait: Option<String>,
+    pub(in crate::api) holding: Option<Vec<String>>,
+    pub(in crate::api) results: Vec<TaskResult>,
+    pub(in crate::api) progress: Vec<ProgressReport>,
+    pub(in crate::api) release: Vec<String>,
+    pub(in crate::api) closing: bool,
+    pub(in crate::api) workflow_slots: Option<usize>,
+    pub(in crate::api) group: Option<String>,
+    pub(in crate::api) new_runs: Option<bool>,
+}
+
+/// A [`crane_api_types::TaskResult`] as it is read.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(in crate::api) struct TaskResult {
+    pub(in crate::api) task: String,
+    pub(in crate::api) output: Option<Json>,
+    pub(in crate::api) error: Option<TaskError>,
+}
+
+/// A [`DescribedTaskError`] as it is read.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(in crate::api) struct TaskError {
+    pub(in crate::api) kind: Option<TaskErrorKind>,
+    pub(in crate::api) cause: Option<ReportedCause>,
+    pub(in crate::api) message: Option<String>,
+    pub(in crate::api) retry_after: Option<String>,
+    #[serde(rename = "type")]
+    pub(in crate::api) class: Option<String>,
+    pub(in crate::api) data: Option<Json>,
+    pub(in crate::api) traceback: Option<String>,
+    pub(in crate::api) log: Vec<String>,
+}
+
+/// Why a task failed.
+#[derive(Serialize, ToSchema)]
+#[schema(as = TaskError)]
+#[allow(dead_code, reason = "read by the derive alone")]
+pub(super) struct DescribedTaskError {
+    #[serde(flatten)]
+    #[schema(inline)]
+    released: crane_api_types::TaskError,
+    /// What is known about the effect of the call. Send it only if the task accepts `cause`.
+    cause: Option<crane_api_types::ReportedCause>,
+}
+
+/// Why a recorded call has failed.
+#[derive(Serialize, ToSchema)]
+#[allow(dead_code, reason = "read by the derive alone")]
+pub(super) struct RecordedError {
+    #[serde(flatten)]
+    #[schema(inline)]
+    released: crane_api_types::RecordedError,
+    /// In the record of a function: what has caused the error, such as `no_effect` or `wait_expired`, if that is known.
+    #[schema(value_type = String, required = false)]
+    cause: Option<String>,
+}
 
 /// The answer to a worker.
 #[derive(Serialize, ToSchema)]

@@ -9,11 +9,11 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use crane_actors::memory::is_large;
-use crane_actors::workers::messages::Entries;
+use crane_actors::workers::messages::EntryBatch;
 use crane_api_types::{EntriesRequest, EntriesResponse, ErrorType};
 use crane_core::model::LLM;
 use crane_core::warning::WarningKind;
-use crane_core::workflow::{Answer, Call, Callee, Entry};
+use crane_core::workflow::{Answer, Call, Callee, WorkflowEntry};
 use crane_core::{Json, limits};
 use serde::{Deserialize, Serialize};
 
@@ -32,7 +32,7 @@ use crate::token::principal::Principal;
 #[serde(deny_unknown_fields)]
 struct Sent {
     session: String,
-    entries: Vec<Entry>,
+    entries: Vec<WorkflowEntry>,
 }
 
 /// An [`EntriesResponse`], written straight from the types of the run machine.
@@ -83,13 +83,13 @@ async fn post_calls(
             }
         }
     }
-    let sent = Entries {
+    let sent = EntryBatch {
         session: request::session_id(&caller, &session),
         room: limits::RESPONSE_RECORD_BYTES / entries.len().max(1),
         wait,
         entries,
     };
-    let entries = api.node.router().frontend().enter(sent).await;
+    let entries = api.node.router().frontend().take_entries(sent).await;
     answer::json(StatusCode::OK, &Answered { entries })
 }
 
@@ -108,7 +108,7 @@ fn parse(bytes: &[u8]) -> Result<Sent, ApiError> {
 }
 
 /// Refuses a request that no run could record. Any other problem with a call fails only that call.
-fn check(caller: &Principal, session: &str, entries: &[Entry]) -> Result<(), ApiError> {
+fn check(caller: &Principal, session: &str, entries: &[WorkflowEntry]) -> Result<(), ApiError> {
     let mut check = FieldCheck::default();
     check.name("session", Some(session));
     check.within("entries", Some(entries.len()), 0..=limits::REQUEST_ENTRIES);
@@ -168,7 +168,7 @@ fn check(caller: &Principal, session: &str, entries: &[Entry]) -> Result<(), Api
 }
 
 /// Refuses the malformed strings of an entry.
-fn check_forms(entry: &Entry, mut refuse: impl FnMut(&str, &str)) {
+fn check_forms(entry: &WorkflowEntry, mut refuse: impl FnMut(&str, &str)) {
     let mut keys = entry.proxy.iter().map(|opening| &opening.key_sha256);
     if keys.any(|key| !is_sha256(key)) {
         refuse(

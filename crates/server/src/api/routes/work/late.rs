@@ -8,7 +8,7 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use crane_actors::workers::late::{Keeping, Report};
-use crane_actors::workers::messages::TaskEnd;
+use crane_actors::workers::messages::TaskReport;
 use crane_api_types::{ErrorType, LateRequest, LateResponse};
 use crane_core::{Attempt, Json, limits};
 use crane_router::RouteError;
@@ -41,11 +41,9 @@ async fn post_timeout(
     Named(task): Named,
 ) -> Result<StatusCode, ApiError> {
     permit_task(&caller, &task)?;
-    let (frontend, ends) = (
-        api.node.router().frontend(),
-        vec![(task.into(), TaskEnd::timeout())],
-    );
-    frontend.report(ends, limits::SHORTEST_LEASE).await?;
+    let frontend = api.node.router().frontend();
+    let ends = vec![(task.into(), TaskReport::Timeout)];
+    frontend.end_tasks(ends, limits::SHORTEST_LEASE).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -6,14 +6,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderValue};
-use crane_actors::workers::messages::{ServedTool, SessionId, TaskEnd, TaskToken, WorkerUpdate};
-use crane_api_types::{TaskErrorKind, TaskResult, WorkRequest, WorkTool};
+use crane_actors::workers::messages::{
+    ServedTool, SessionId, TaskFailure, TaskReport, TaskToken, WorkerUpdate,
+};
+use crane_api_types::{TaskErrorKind, WorkTool};
 use crane_core::plan::{Finding, parse_duration};
 use crane_core::{Json, ToolName, limits};
 use serde::de::DeserializeOwned;
 
 use super::{permit_task, permit_tool};
 use crate::api::http::error::ApiError;
+use crate::api::routes::bodies::work::{TaskResult, WorkRequest};
 use crate::api::state::Api;
 use crate::token::principal::Principal;
 
@@ -105,7 +108,7 @@ pub(super) fn read(
     caller: &Principal,
     sent: WorkRequest,
     code: CodeHeaders,
-) -> Result<(WorkerUpdate, Vec<(TaskToken, TaskEnd)>), ApiError> {
+) -> Result<(WorkerUpdate, Vec<(TaskToken, TaskReport)>), ApiError> {
     let mut check = FieldCheck::default();
     check.name("worker", sent.worker.as_deref());
     check.name("session", sent.session.as_deref());
@@ -127,7 +130,7 @@ pub(super) fn read(
     let released = sent
         .release
         .into_iter()
-        .map(|task| (task.into(), TaskEnd::Release));
+        .map(|task| (task.into(), TaskReport::Release));
     let ends: Vec<_> = results.chain(released).collect();
     let update = WorkerUpdate {
         is_anonymous: sent.session.is_none(),
@@ -238,12 +241,12 @@ fn served(tool: WorkTool) -> ServedTool {
     }
 }
 
-fn end(place: usize, result: TaskResult, check: &mut FieldCheck) -> (TaskToken, TaskEnd) {
+fn end(place: usize, result: TaskResult, check: &mut FieldCheck) -> (TaskToken, TaskReport) {
     let task = result.task.into();
     let Some(error) = result.error else {
         return (
             task,
-            TaskEnd::Output(result.output.unwrap_or_else(Json::null)),
+            TaskReport::Output(result.output.unwrap_or_else(Json::null)),
         );
     };
     if result.output.is_some() {
@@ -253,8 +256,9 @@ fn end(place: usize, result: TaskResult, check: &mut FieldCheck) -> (TaskToken, 
         );
     }
     let path = format!("results[{place}].error.retry_after");
-    let end = TaskEnd::Error {
+    let failure = TaskFailure {
         is_permanent: error.kind == Some(TaskErrorKind::Permanent),
+        cause: error.cause,
         message: error.message.as_deref().unwrap_or("the task failed").into(),
         retry_after: check.duration(&path, error.retry_after, Duration::ZERO),
         class: error.class.map(Arc::from),
@@ -262,5 +266,5 @@ fn end(place: usize, result: TaskResult, check: &mut FieldCheck) -> (TaskToken, 
         traceback: error.traceback.map(Arc::from),
         log: error.log.into_iter().map(Arc::from).collect(),
     };
-    (task, end)
+    (task, Box::new(failure).into())
 }
