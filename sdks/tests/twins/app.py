@@ -195,6 +195,13 @@ def last(*values: object) -> object:
     return values[-1]
 
 
+def message_of(body: Callable[[], object]) -> str | None:
+    try:
+        body()
+    except Exception as error:
+        return str(error)
+
+
 def fail(error: BaseException) -> NoReturn:
     raise error
 

@@ -116,6 +116,7 @@ Object.assign(names, {
   inBurst: (send: Body) => server.burst(send),
   constant: (value: unknown) => () => value,
   last: (...values: unknown[]) => values.at(-1),
+  messageOf: (body: Body) => Promise.resolve(body()).catch((error: Error) => error.message),
   fail: (error: unknown) => Promise.reject(error),
   Approve: (terms = {}) => terms,
   encode: (text: string) => Buffer.from(text),
