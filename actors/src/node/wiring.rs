@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use crane_core::limits;
-use crane_store::ClusterFeature;
 use tokio::sync::watch;
 
 use super::error::StartError;
@@ -22,7 +21,6 @@ use crate::ports::options::{Options, Owning};
 use crate::ports::texts::Texts;
 use crate::step::services::Services;
 use crate::support::alarms::Alarms;
-use crate::support::features::KnownFeature;
 use crate::support::lease::Lease;
 use crate::support::memory::Memory;
 use crate::support::payloads::PayloadReader;
@@ -116,7 +114,7 @@ fn lowest(options: &Options) -> support::services::Services {
         limits: options.limits.clone(),
         terms: Default::default(),
         rewinds: Default::default(),
-        stated_causes: KnownFeature::new(ClusterFeature::StatedCauses),
+        features: Default::default(),
         lease: match &options.owning {
             Owning::All => None,
             Owning::Leased(leased) => Some(Arc::new(Lease::new(leased.clone()))),

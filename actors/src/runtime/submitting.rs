@@ -146,7 +146,7 @@ impl Runtime {
             submission.accepted.trace_id = Some(trace_id(id.to_bytes()).into());
         }
         let rewound = self.take_lineage(request, &mut submission.accepted).await?;
-        let whole_hash = self.hash_to_record(&submission, hash).await?;
+        let whole_hash = self.hash_to_record(&submission, hash).await;
         let next = self.recorded_with(request).await;
         self.services.store.refusing().map_or(Ok(()), Err)?;
         let term = self.services.watched(id.shard()).map_err(read_to_submit)?;
@@ -197,12 +197,10 @@ impl Runtime {
         &self,
         submission: &Submission,
         hash: Option<u128>,
-    ) -> Result<Option<RequestHash>, SubmitError> {
-        let Some(hash) = hash.filter(|_| submission.accepted.lacks_request_hash()) else {
-            return Ok(None);
-        };
-        let is_known = self.services.store.supports(ClusterFeature::RequestHashes);
-        Ok(is_known.await?.then_some(RequestHash(hash)))
+    ) -> Option<RequestHash> {
+        let hash = hash.filter(|_| submission.accepted.lacks_request_hash())?;
+        let is_known = self.services.may_use(ClusterFeature::RequestHashes).await;
+        is_known.then_some(RequestHash(hash))
     }
 
     /// Checks a request of any kind. It is refused only if it also fails with the declarations that are stored now.

@@ -185,7 +185,7 @@ impl Runtime {
         }
     }
 
-    /// Sends a new run with a thread or a delay to its shard. This continues if the caller gives up, so that the node
+    /// Sends a new run with an [`Opening`] to its shard. This continues if the caller gives up, so that the node
     /// always knows whether a run that has a place in the queue may still be created.
     pub(super) fn open(&self, mut submit: Box<Submit>, opening: Box<Opening>) {
         let this = self.clone();

@@ -61,8 +61,9 @@ impl Runtime {
     /// Whether workers may state the causes of their errors, which every node must understand.
     #[doc(hidden)]
     pub async fn takes_causes(&self) -> bool {
-        let services = &self.services;
-        services.stated_causes.is_supported(&services.store).await
+        self.services
+            .may_use(crane_store::ClusterFeature::StatedCauses)
+            .await
     }
 
     /// The tools, by name.

@@ -1,7 +1,7 @@
-//! Remembers whether the cluster supports a feature, for callers that ask often and must not wait for the store.
+//! Remembers which features the cluster supports, for callers that ask often, and that can do without a feature.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crane_store::{ClusterFeature, RunStore};
@@ -13,58 +13,60 @@ use super::background::background;
 
 /// How long an answer is used before the store is asked again. An upgrade may be finished or rolled back at any time.
 const FRESH_FOR: Duration = Duration::from_secs(1);
-/// How long a caller waits for the store's answer. After that, the last answer counts.
+/// How long the caller that asks the store waits for it. After that, the last answer counts.
 const PATIENCE: Duration = Duration::from_millis(100);
 
-/// The last answer about one feature. It is "no" until the store has answered.
-pub(crate) struct KnownFeature {
-    feature: ClusterFeature,
-    is_supported: Arc<AtomicBool>,
-    asked_at: Mutex<Option<Instant>>,
+/// The store's last answer about each feature.
+#[derive(Clone, Default)]
+pub(crate) struct KnownFeatures(Arc<Mutex<BTreeMap<ClusterFeature, Known>>>);
+
+#[derive(Default)]
+struct Known {
+    /// False until the store has answered.
+    is_supported: bool,
+    asked_at: Option<Instant>,
 }
 
-impl KnownFeature {
-    pub(crate) fn new(feature: ClusterFeature) -> Self {
-        Self {
-            feature,
-            is_supported: Arc::default(),
-            asked_at: Mutex::default(),
-        }
-    }
-
-    /// Whether all nodes know the feature. Only a caller that would get "no" waits for a newer answer.
-    pub(crate) async fn is_supported(&self, store: &Arc<dyn RunStore>) -> bool {
-        let known = || self.is_supported.load(Ordering::Relaxed);
-        if self.is_due() {
+impl KnownFeatures {
+    /// Whether all nodes know the feature. A store that is slow or down neither fails the caller nor holds it up.
+    pub(crate) async fn supports(
+        &self,
+        store: &Arc<dyn RunStore>,
+        feature: ClusterFeature,
+    ) -> bool {
+        if self.begin_asking(feature) {
             let (done, answered) = oneshot::channel();
             let store = Arc::clone(store);
-            let feature = self.feature;
-            let is_supported = Arc::clone(&self.is_supported);
+            let this = self.clone();
             let mut asking = Box::pin(async move {
                 // An outage of the store says nothing about the nodes, so the last answer stays.
                 if let Ok(answer) = store.supports(feature).await {
-                    is_supported.store(answer, Ordering::Relaxed);
+                    this.lock().entry(feature).or_default().is_supported = answer;
                 }
                 _ = done.send(());
             });
+            // A store without other nodes answers at once.
             if (&mut asking).now_or_never().is_none() {
                 background(asking);
-            }
-            if !known() {
                 _ = timeout(PATIENCE, answered).await;
             }
         }
-        known()
+        self.lock().entry(feature).or_default().is_supported
     }
 
     /// Whether the caller is the one to ask the store now.
-    fn is_due(&self) -> bool {
-        let mut asked_at = self.asked_at.lock().unwrap_or_else(PoisonError::into_inner);
+    fn begin_asking(&self, feature: ClusterFeature) -> bool {
+        let mut features = self.lock();
+        let known = features.entry(feature).or_default();
         let now = Instant::now();
-        let is_due = asked_at.is_none_or(|at| now >= at + FRESH_FOR);
+        let is_due = known.asked_at.is_none_or(|at| now >= at + FRESH_FOR);
         if is_due {
-            *asked_at = Some(now);
+            known.asked_at = Some(now);
         }
         is_due
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<ClusterFeature, Known>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crane_core::{Limits, ShardId};
-use crane_store::{Append, Error, Fence, RunStore, Write};
+use crane_store::{Append, ClusterFeature, Error, Fence, RunStore, Write};
 use tokio::sync::watch;
 
 use super::clock::Clock;
 use super::error::ReadError;
-use super::features::KnownFeature;
+use super::features::KnownFeatures;
 use super::lease::Lease;
 use super::memory::Memory;
 use super::payloads::PayloadReader;
@@ -28,8 +28,7 @@ pub(crate) struct Services {
     /// What this node owns.
     pub(crate) terms: ShardTerms,
     pub(crate) rewinds: KnownRewinds,
-    /// Whether workers may state the causes of their errors.
-    pub(crate) stated_causes: KnownFeature,
+    pub(crate) features: KnownFeatures,
     /// The lease under which this node owns shards; `None` if it owns them for good.
     pub(crate) lease: Option<Arc<Lease>>,
     /// Set when the node is going down.
@@ -75,6 +74,11 @@ impl Services {
         };
         crane_store::files::name_files(self.store.as_ref(), &append);
         self.store.submit(Write::Append(append), ack);
+    }
+
+    /// Whether all nodes were last known to support a feature.
+    pub(crate) async fn may_use(&self, feature: ClusterFeature) -> bool {
+        self.features.supports(&self.store, feature).await
     }
 
     /// Whether the node is going down.

@@ -4,7 +4,7 @@
 /// Something that a node of an earlier release would not understand. A caller asks
 /// [`RunStore::supports`](crate::RunStore::supports) or [`RunStore::begin_using`](crate::RunStore::begin_using) first.
 #[doc(hidden)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ClusterFeature {
     /// The table [`THREADS`](crate::tables::THREADS).
     LargeTables,
@@ -31,7 +31,8 @@ pub(crate) enum Announcement {
     LargeTables,
     /// By the flag `keeps_additions`.
     Additions,
-    /// By this [level](FEATURE_LEVEL) or a higher one.
+    /// By this [level](FEATURE_LEVEL) or a higher one. Such a feature may begin without any user asking for it, so a
+    /// node that has crashed, and may return, counts too.
     Level(u16),
 }
 

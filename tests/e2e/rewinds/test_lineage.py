@@ -1,5 +1,6 @@
 """Where inheriting ends, and what a seed changes for runs that no rewind concerns."""
 
+import itertools
 import time
 from urllib.parse import quote
 
@@ -53,7 +54,8 @@ def test_whole_hashes_and_stated_causes_wait_for_the_last_node():
         assert "cause" not in accepts()
 
         database.sql("UPDATE crane.nodes SET feature_level = 1")
-        responses = reuse("late")
+        keys = (f"late-{number}" for number in itertools.count())
+        responses = eventually(lambda: reuse(next(keys)), holds=lambda found: found[-1].status != 200)
         assert [response.status for response in responses] == [201, 200, 409]
         events = node.api("GET", f"/runs/{responses[0].json['run_id']}/events?last=100")
         assert [event["data"] for event in events if event["type"] == "request_hashed"] == [{}]

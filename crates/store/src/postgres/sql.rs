@@ -204,9 +204,11 @@ pub(crate) const JOIN: &str = "INSERT INTO nodes (incarnation, node, application
 pub(crate) const KEEPS_ADDITIONS: &str = "SELECT NOT EXISTS (SELECT FROM nodes \
      WHERE NOT keeps_additions AND NOT dead AND lease_until > clock_timestamp())";
 
-/// The lowest level of features among the nodes with a lease, and at most `$1`.
-pub(crate) const LOWEST_LEVEL: &str = "SELECT least(min(feature_level), $1) FROM nodes \
-     WHERE NOT dead AND lease_until > clock_timestamp()";
+/// The lowest level of features, at most `$1`, among the nodes that have a lease or may be about to return from a crash.
+pub(crate) const LOWEST_LEVEL: &str = "SELECT least(min(feature_level), $1) FROM nodes n
+    WHERE NOT n.dead AND n.lease_until > clock_timestamp()
+        OR n.lease_until > clock_timestamp() - interval '1 hour'
+            AND NOT EXISTS (SELECT FROM nodes back WHERE back.node = n.node AND back.incarnation > n.incarnation)";
 
 /// Removes nodes that ended long ago and own nothing.
 pub(crate) const FORGET_NODES: &str = "DELETE FROM nodes n WHERE n.lease_until < clock_timestamp() - interval '1 day' \

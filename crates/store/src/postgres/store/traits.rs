@@ -65,7 +65,7 @@ impl PostgresStore {
         })
     }
 
-    /// Whether every node with a lease has this level of features, or a higher one.
+    /// Whether every node that is up, or has just crashed, has this level of features, or a higher one.
     fn nodes_have_level(&self, level: u16) -> BoxFuture<'_, Result<bool, Error>> {
         // As with additions, a cluster that is fully upgraded is asked only once a second.
         let second = crane_system::boot_time().as_secs();

@@ -70,5 +70,8 @@ async fn features_are_supported_once_no_older_node_has_a_lease() {
     database.sql("UPDATE nodes SET keeps_additions = false WHERE node = 'old'");
     database.sql("UPDATE nodes SET lease_until = now() WHERE node = 'old'");
     assert!(store.keeps_additions().await.unwrap());
+    // A feature with a level waits an hour for a node that has crashed.
+    assert!(!store.supports(ClusterFeature::StatedCauses).await.unwrap());
+    database.sql("UPDATE nodes SET lease_until = now() - interval '61 minutes' WHERE node = 'old'");
     assert!(store.supports(ClusterFeature::StatedCauses).await.unwrap());
 }

@@ -41,15 +41,21 @@ impl ReplicatedStore {
         asked.map_err(|_| self.shared.unavailable())?
     }
 
-    /// Whether all members have this level of features, or a higher one. Cheap while it is true.
+    /// Whether all members say that they have this level of features, or a higher one. Cheap while it is true.
     pub(super) async fn members_have_level(&self, level: u16) -> Result<bool, Error> {
         if self.shared.feature_level.load(Ordering::Relaxed) >= level {
             return Ok(true);
         }
-        let has_it = move |hello: &Hello| hello.feature_level >= level;
-        let asking = all_members(Arc::clone(&self.shared), has_it);
-        let asked = self.shared.engine.spawn(asking).await;
-        let have_it = asked.map_err(|_| self.shared.unavailable())??;
+        let asked = self
+            .shared
+            .engine
+            .spawn(hellos(Arc::clone(&self.shared)))
+            .await;
+        let hellos = asked.map_err(|_| self.shared.unavailable())?;
+        // A member that is silent may return with an earlier release.
+        let has_it =
+            |hello: &Option<Hello>| hello.as_ref().is_some_and(|it| it.feature_level >= level);
+        let have_it = hellos.iter().all(has_it);
         if have_it {
             self.shared
                 .feature_level
@@ -90,21 +96,24 @@ pub(in crate::replicated) async fn keep_additions(shared: Arc<Shared>) -> Result
     Ok(keep)
 }
 
-/// Whether every member that responds has a feature, according to its hello.
-async fn all_members(
-    shared: Arc<Shared>,
-    has: impl Fn(&Hello) -> bool + Copy,
-) -> Result<bool, Error> {
+/// The hello of each other member; `None` for one that does not respond.
+async fn hellos(shared: Arc<Shared>) -> Vec<Option<Hello>> {
     let mut members = lock(&shared.status).members.clone();
     members.retain(|member| member.node != shared.options.node);
     let ask = |member: MemberStatus| {
         let shared = Arc::clone(&shared);
         async move {
             let greeted = links::dial(&shared, &member.address).await;
-            greeted.ok().map(|(_, hello)| has(&hello))
+            greeted.ok().map(|(_, hello)| hello)
         }
     };
-    let answers = join_all(members.into_iter().map(ask)).await;
+    join_all(members.into_iter().map(ask)).await
+}
+
+/// Whether every member that responds has a feature, according to its hello.
+async fn all_members(shared: Arc<Shared>, has: fn(&Hello) -> bool) -> Result<bool, Error> {
+    let hellos = hellos(Arc::clone(&shared)).await;
+    let answers = Vec::from_iter(hellos.iter().map(|hello| hello.as_ref().map(has)));
     if answers.contains(&Some(false)) {
         return Ok(false);
     }

@@ -69,6 +69,8 @@ async fn chunks_begin_when_every_member_is_known_to_read_them() {
     assert!(!stores[0].begin_chunks().await.unwrap());
     site.switch.isolate("c", true);
     assert!(!stores[1].begin_chunks().await.unwrap());
+    let beside_a_silent_member = stores[1].supports(crate::ClusterFeature::RequestHashes);
+    assert!(!beside_a_silent_member.await.unwrap());
     assert_eq!(stores[0].shared.too_old(&Hello::default()), None);
 
     lock(&stores[2].shared.hello).keeps_additions = true;
