@@ -10,9 +10,7 @@ use crate::money::Usd;
 use crate::names::named;
 use crate::plan::{Finding, nearest, parse_duration};
 
-pub use crate::codec::causes::{DAILY_BUDGET, EXHAUSTED};
-/// A part of the error of a call that is refused because a budget limits money, and its model has no price.
-pub const NO_PRICE: &str = "has no price, so the usd budget";
+pub use crate::codec::causes::{DAILY_BUDGET, EXHAUSTED, NO_PRICE};
 
 /// What a budget limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 #[doc(hidden)]
-pub use crate::codec::causes::{rejection_in, unknown_outcome_in};
+pub use crate::codec::causes::{foreign_text, rejection_in, unknown_outcome_in};
 pub use crate::compat::causes::Cause;
 use crate::tool::{ErrorKind, ToolError};
 
@@ -31,6 +31,8 @@ pub enum ErrorCause {
     BudgetExhausted,
     /// The daily budget of a label has no room.
     DailyBudget,
+    /// A budget limits money, and the model has no price.
+    NoPrice,
     /// An at-most-once call would be repeated, and the retry did not name it.
     RepeatNotAllowed,
     /// A person rejected the step.

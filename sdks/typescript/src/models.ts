@@ -842,6 +842,8 @@ export interface components {
             message: string;
             /** @description The class of the exception. */
             type?: string | null;
+            /** @description In the record of a function: what has caused the error, such as `no_effect` or `wait_expired`, if that is known. */
+            cause?: string;
         };
         /** @description A webhook that was refused. */
         RefusedHook: {

@@ -1,7 +1,8 @@
 //! The step that evaluates one case, which is a recorded run. It starts the replay and then each scorer, and gives each
 //! the part of the case's budget that is left.
 
-use crane_core::budget::{BudgetKind, NO_PRICE};
+use crane_core::budget::BudgetKind;
+use crane_core::cause::ErrorCause;
 use crane_core::evaluation::{Case, Finished, Order, Scores, Side, Task, add_scores};
 use crane_core::event::FailureReason;
 use crane_core::money::Usd;
@@ -115,7 +116,8 @@ impl Part {
 fn lacks_price(record: &Record) -> bool {
     let of_calls = record.calls.iter().map(|call| &call.error);
     let mut errors = of_calls.chain([&record.error]).flatten();
-    (record.spent_usd.is_none() && record.turns > 0) || errors.any(|error| error.contains(NO_PRICE))
+    (record.spent_usd.is_none() && record.turns > 0)
+        || errors.any(|error| ErrorCause::inherited_by(error) == Some(ErrorCause::NoPrice))
 }
 
 impl CaseWork<'_> {

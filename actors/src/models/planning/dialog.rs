@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_core::cause::ErrorCause;
+use crane_core::cause::{ErrorCause, foreign_text};
 use crane_core::event::{Accepted, Purpose, Reservation, Settlement};
 use crane_core::model::{
     Completion, Message, ModelCall, ModelRequest, Reply, StopReason, TokenUsage,
@@ -285,5 +285,5 @@ fn pause_after(error: &ToolError, attempt: u32) -> Option<Duration> {
 /// The error of a run without a plan; its beginning is the same for all planners.
 fn reason(what: &str, detail: &str) -> String {
     let detail = &detail[..detail.floor_char_boundary(limits::ERROR_BYTES / 2)];
-    format!("Could not parse prompt: {what}: {detail}")
+    format!("Could not parse prompt: {what}: {}", foreign_text(detail))
 }

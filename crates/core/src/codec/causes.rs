@@ -4,8 +4,8 @@
 //!
 //! Three rules keep a user's text from passing for a cause:
 //!
-//! 1. A phrase counts only with its own kind, and only at the start of the message.
-//! 2. Three causes also matter to the group, the function or the parent run around the step that failed. Those put their
+//! 1. A phrase counts only with the kinds that its cause can have, and only at the start of the message.
+//! 2. Four causes also matter to the group, the function or the parent run around the step that failed. Those put their
 //!    own words in front and may change the kind, so these *inherited* causes count anywhere in the message.
 //! 3. Nothing behind [`QUOTE`] counts. It is put in front of any foreign text that the first two rules would misread.
 
@@ -29,12 +29,15 @@ pub const OUTCOME_UNKNOWN: &str = "outcome unknown: ";
 /// How the message begins when the call has had its effect, and its output cannot be used. It continues
 /// [`OUTCOME_UNKNOWN`], so that older nodes do not repeat such a call either.
 pub const INVALID_OUTPUT: &str = "outcome unknown: the tool has returned an invalid output: ";
-/// How the message of a worker's error begins when the call had no effect, and can have none any more.
+/// How the message of an error begins when the call had no effect, and can have none any more. It means nothing in a
+/// permanent error, after which no attempt follows.
 pub const NO_EFFECT: &str = "no effect: ";
 /// The prefix of the error for a call that exceeds the budget of its run or step.
 pub const EXHAUSTED: &str = "budget exhausted";
 /// The prefix of the error for a call that exceeds the daily budget of a label.
 pub const DAILY_BUDGET: &str = "the daily budget of";
+/// A part of the error of a call that is refused because a budget limits money, and its model has no price.
+pub const NO_PRICE: &str = "has no price, so the usd budget";
 pub(crate) const OUT_OF_TURNS: &str = "not done after";
 pub(crate) const REJECTED: &str = "rejected";
 pub(crate) const REPEAT_ADVICE: &str = "; to call it again, retry with ";
@@ -51,8 +54,8 @@ impl ToolError {
     #[doc(hidden)]
     pub fn known_cause(&self) -> Option<ErrorCause> {
         use ErrorKind::{
-            Budget, Disconnected, OutcomeUnknown, Permanent, Rejected, Timeout, Transient,
-            Unavailable,
+            Budget, Disconnected, InvalidInput, OutcomeUnknown, Permanent, Rejected, Timeout,
+            Transient, Unavailable,
         };
         let words = own_words(&self.message);
         let begins = |phrase: &str| words.starts_with(phrase);
@@ -61,7 +64,7 @@ impl ToolError {
             rest.is_some_and(|rest| rest.starts_with(second))
         };
         Some(match self.kind {
-            Transient if begins(NO_EFFECT) => ErrorCause::NoEffect,
+            kind if kind != Permanent && begins(NO_EFFECT) => ErrorCause::NoEffect,
             OutcomeUnknown | Disconnected if begins(INVALID_OUTPUT) => ErrorCause::InvalidOutput,
             OutcomeUnknown | Disconnected if begins(OUTCOME_UNKNOWN) => ErrorCause::OutcomeUnknown,
             OutcomeUnknown if begins_with_both(UNANSWERED, RELEASED) => ErrorCause::Released,
@@ -72,6 +75,7 @@ impl ToolError {
             Timeout if begins(OUT_OF_TIME) => ErrorCause::OutOfTime,
             Rejected if rejection_in(words).is_some() => ErrorCause::Rejected,
             Budget if begins(EXHAUSTED) => ErrorCause::BudgetExhausted,
+            InvalidInput if words.contains(NO_PRICE) => ErrorCause::NoPrice,
             Budget | Rejected | Permanent | Transient => return ErrorCause::inherited_by(words),
             _ => return None,
         })
@@ -87,7 +91,7 @@ impl ToolError {
 
 impl ErrorCause {
     /// The cause that a message has inherited from a step inside of the one that failed with it.
-    pub(crate) fn inherited_by(message: &str) -> Option<Self> {
+    pub fn inherited_by(message: &str) -> Option<Self> {
         let words = own_words(message);
         let behind = |phrase| words.split_once(phrase).map(|(_, rest)| rest);
         if behind(REPEAT_ADVICE).is_some() {
@@ -96,6 +100,8 @@ impl ErrorCause {
             Some(Self::DailyBudget)
         } else if behind(OUT_OF_TURNS).is_some_and(counts_turns) {
             Some(Self::OutOfTurns)
+        } else if behind(NO_PRICE).is_some() {
+            Some(Self::NoPrice)
         } else {
             None
         }
@@ -184,8 +190,10 @@ impl ToolError {
         let error = Self::new(kind, cause.message(detail));
         let is_misread = match cause {
             // The timeout of an at-most-once call gets the kind in which this phrase counts.
-            ReportedCause::None if kind == ErrorKind::Timeout => {
-                detail.starts_with(OUTCOME_UNKNOWN)
+            ReportedCause::None
+                if kind == ErrorKind::Timeout && detail.starts_with(OUTCOME_UNKNOWN) =>
+            {
+                true
             }
             ReportedCause::None => error.had_no_effect(),
             ReportedCause::OutcomeUnknown => error.message.starts_with(INVALID_OUTPUT),
@@ -202,7 +210,7 @@ impl ToolError {
     pub(crate) fn imitated_cause(&self) -> Option<ErrorCause> {
         match self.kind {
             ErrorKind::Permanent | ErrorKind::Transient => ErrorCause::inherited_by(&self.message),
-            ErrorKind::Timeout => self.known_cause(),
+            ErrorKind::Timeout if !self.had_no_effect() => self.known_cause(),
             _ => None,
         }
     }
@@ -258,11 +266,10 @@ impl ToolError {
     pub(crate) fn rejected(by: Option<&str>, comment: Option<&str>) -> Self {
         let mut message = REJECTED.to_owned();
         if let Some(by) = by {
-            message += &format!(" by {by}");
+            message += &format!(" by {}", foreign_text(by));
         }
         if let Some(comment) = comment {
-            let quote = ErrorCause::inherited_by(comment).map_or("", |_| QUOTE);
-            message += &format!(": {quote}{comment}");
+            message += &format!(": {}", foreign_text(comment));
         }
         Self::new(ErrorKind::Rejected, message)
     }
@@ -295,6 +302,18 @@ impl ToolError {
         );
         Self::new(ErrorKind::OutcomeUnknown, message)
     }
+}
+
+/// The words of a person or a model as they go into one of the node's messages: quoted if they imitate a cause.
+#[doc(hidden)]
+pub fn foreign_text(text: &str) -> String {
+    let quote = ErrorCause::inherited_by(text).map_or("", |_| QUOTE);
+    format!("{quote}{text}")
+}
+
+/// The message about a model without a price under a budget of money. `rest` follows the words "the usd budget".
+pub(crate) fn no_price(model: &str, rest: impl Display) -> String {
+    format!("model \"{model}\" {NO_PRICE} {rest}")
 }
 
 /// The message about a budget that has no room.

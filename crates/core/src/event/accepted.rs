@@ -121,7 +121,7 @@ impl Accepted {
         });
     }
 
-    /// Whether the run was created by a request with this hash.
+    /// Whether the run was created by a request with this hash. Beside a seed, this compares only 16 bits of it.
     pub fn is_of_request(&self, hash: Option<u128>) -> bool {
         self.identity().check.accepts(hash)
     }

@@ -268,7 +268,8 @@ impl Models {
                 .is_some_and(|spec| spec.price.is_none())
         };
         names.iter().find(is_unpriced).map_or(Ok(()), |name| {
-            Err(format!("model \"{name}\" {} of the plan or of [budgets] cannot hold; set models.{name}.price", crate::budget::NO_PRICE))
+            let rest = format!("of the plan or of [budgets] cannot hold; set models.{name}.price");
+            Err(crate::codec::causes::no_price(name, rest))
         })
     }
 }

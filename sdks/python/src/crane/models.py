@@ -294,6 +294,12 @@ class RecordedError(BaseModel):
     kind: Annotated[str, Field(description="Such as `permanent`, `rejected` or `outcome_unknown`.")]
     message: Annotated[str, Field(description="What went wrong, for people.")]
     type: Annotated[str | None, Field(description="The class of the exception.")] = None
+    cause: Annotated[
+        str | None,
+        Field(
+            description="In the record of a function: what has caused the error, such as `no_effect` or `wait_expired`, if that is known."
+        ),
+    ] = None
 
 
 class RefusedHook(BaseModel):

@@ -4,11 +4,17 @@ use proptest::prelude::*;
 
 use super::*;
 
-const STORED: [(ErrorKind, &str, ErrorCause); 15] = {
+const STORED: [(ErrorKind, &str, ErrorCause); 17] = {
     use ErrorCause as Cause;
     use ErrorKind as Kind;
     [
         (Kind::Transient, "no effect: busy", Cause::NoEffect),
+        (Kind::RateLimited, "no effect: busy", Cause::NoEffect),
+        (
+            Kind::InvalidInput,
+            "ask: model \"m\" has no price, so the usd budget cannot hold",
+            Cause::NoPrice,
+        ),
         (
             Kind::OutcomeUnknown,
             "outcome unknown: lost",

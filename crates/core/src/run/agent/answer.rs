@@ -89,7 +89,8 @@ impl Run {
             refused @ Outcome::Refused(_) => Ok(refused),
             other => return Some(other),
         };
-        let (outcome, event) = match result.map_err(bounded) {
+        let result = result.map_err(|error| bounded(self.without_false_cause(step, error)));
+        let (outcome, event) = match result {
             Ok(outcome) => (Some(outcome), None),
             Err(error) if self.phase == Phase::Cancelling => (Some(Outcome::Failed(error)), None),
             Err(error) => match call.failed(&error, &mut end) {

@@ -135,7 +135,11 @@ impl Run {
 
     /// Keeps the text of a call's error from passing for a cause that only the node can give. The code of a workflow
     /// keeps such a cause if it passes on the error of a step that really had it.
-    fn without_false_cause(&self, step: StepIndex, error: ToolError) -> ToolError {
+    pub(in crate::run) fn without_false_cause(
+        &self,
+        step: StepIndex,
+        error: ToolError,
+    ) -> ToolError {
         let Some(cause) = error.imitated_cause() else {
             return error;
         };

@@ -41,9 +41,9 @@ fn a_function_passes_on_only_a_cause_that_one_of_its_calls_had() {
     assert_eq!(imitating.bench.run.cause_of_failure(), None);
 
     let mut passing = Flow::new();
-    passing.say(json!({"calls": [tool("a", "echo")]}));
+    passing.say(json!({"calls": [tool("a", "http")]}));
     let refused = Outcome::Failed(ToolError::new(ErrorKind::Budget, DAILY));
-    passing.report("order.echo.1", refused);
+    passing.report("order.http.1", refused);
     assert_eq!(passing.item("a")["error"]["cause"], "daily_budget");
     ends_with(&mut passing, DAILY);
     assert_eq!(

@@ -158,10 +158,10 @@ impl Serving<'_, '_> {
             }
             Some(Lack::Price(owner)) => {
                 let model = entry_of(&request.model);
-                let error = ToolError::invalid_input(format!(
-                    "model \"{model}\" {} cannot hold; set models.{model}.price in an entry of crane.toml that also has wire, url, model and key, or limit tokens instead",
-                    crate::budget::NO_PRICE
-                ));
+                let rest = format!(
+                    "cannot hold; set models.{model}.price in an entry of crane.toml that also has wire, url, model and key, or limit tokens instead"
+                );
+                let error = ToolError::invalid_input(crate::codec::causes::no_price(model, rest));
                 let met = self
                     .run
                     .exhaustion(step, owner, BudgetKind::Usd, OnExhausted::Fail);

@@ -63,7 +63,7 @@ impl Run {
             Err((error, _)) if self.phase == Phase::Cancelling => {
                 return Some(Outcome::Failed(error));
             }
-            Err((error, detail)) => (bounded(error), detail),
+            Err((error, detail)) => (bounded(self.without_false_cause(step, error)), detail),
         };
         if is_over_label {
             cx.note(self.exhaustion(step, None, BudgetKind::Usd, OnExhausted::Fail));
