@@ -54,7 +54,7 @@ impl ReplicatedStore {
         let hellos = asked.map_err(|_| self.shared.unavailable())?;
         // A member that is silent may return with an earlier release.
         let has_it =
-            |hello: &Option<Hello>| hello.as_ref().is_some_and(|it| it.feature_level >= level);
+            |hello: &Option<Arc<Hello>>| hello.as_ref().is_some_and(|it| it.feature_level >= level);
         let have_it = hellos.iter().all(has_it);
         if have_it {
             self.shared
@@ -97,7 +97,7 @@ pub(in crate::replicated) async fn keep_additions(shared: Arc<Shared>) -> Result
 }
 
 /// The hello of each other member; `None` for one that does not respond.
-async fn hellos(shared: Arc<Shared>) -> Vec<Option<Hello>> {
+async fn hellos(shared: Arc<Shared>) -> Vec<Option<Arc<Hello>>> {
     let mut members = lock(&shared.status).members.clone();
     members.retain(|member| member.node != shared.options.node);
     let ask = |member: MemberStatus| {
@@ -113,7 +113,7 @@ async fn hellos(shared: Arc<Shared>) -> Vec<Option<Hello>> {
 /// Whether every member that responds has a feature, according to its hello.
 async fn all_members(shared: Arc<Shared>, has: fn(&Hello) -> bool) -> Result<bool, Error> {
     let hellos = hellos(Arc::clone(&shared)).await;
-    let answers = Vec::from_iter(hellos.iter().map(|hello| hello.as_ref().map(has)));
+    let answers = Vec::from_iter(hellos.iter().map(|hello| hello.as_deref().map(has)));
     if answers.contains(&Some(false)) {
         return Ok(false);
     }
