@@ -55,20 +55,12 @@ async fn the_stated_cause_of_a_task_counts_and_not_its_words() {
 
 #[tokio::test(start_paused = true)]
 async fn the_stated_cause_of_a_local_call_comes_back_in_the_record() {
-    let shop = Shop::of_workflow(json!({})).await;
-    let (_, task) = shop.begin().await;
-    for (number, (error, kind, message)) in cases().into_iter().enumerate() {
-        let id = number.to_string();
-        let call =
-            json!({ "id": id, "step": "pay", "input": number, "options": { "idempotent": false } });
-        let started = shop
-            .entry(
-                &task,
-                json!({ "n": 2 * number + 1, "after": u32::from(number > 0), "calls": [call] }),
-            )
-            .await;
-        let results = json!([{ "id": id, "attempt": 1, "error": error }]);
-        let entry = json!({ "n": 2 * number + 2, "after": started["after"], "results": results });
+    for (error, kind, message) in cases() {
+        let shop = Shop::of_workflow(json!({})).await;
+        let (_, task) = shop.begin().await;
+        let started = shop.entry(&task, super::workflows::pay()).await;
+        let results = json!([{ "id": "a", "attempt": 1, "error": error }]);
+        let entry = json!({ "n": 2, "after": started["after"], "results": results });
         let answer = shop.entry(&task, entry).await;
         let mut expected = json!({ "kind": kind, "message": message });
         match error["cause"].as_str() {
