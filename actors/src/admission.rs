@@ -107,8 +107,8 @@ impl Admission {
         (self.caps).adopt((request.resource(), request.lenders), &request.share.tenant)
     }
 
-    /// The steps that wait for `step`, and so can lend it their places under caps. The list is empty if there are no
-    /// caps.
+    /// The steps that wait for `step`, and so can lend it the slots that they hold under limits on parallel calls.
+    /// Otherwise a nested call could wait forever for its own caller's slot. The list is empty if there are no caps.
     pub(crate) fn lenders_of(&self, run: &Run, step: StepIndex) -> Vec<Lender> {
         match self.has_caps() {
             true => run.awaited_by(step).map(|step| (run.id, step)).collect(),

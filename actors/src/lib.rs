@@ -82,7 +82,7 @@ pub mod caps {
     pub use crate::admission::caps::*;
 }
 
-/// What the page of a chat sees of a turn.
+/// What a chat page sees of one run of a thread.
 pub mod chat {
     pub use crate::runtime::transcript::*;
     pub use crane_core::run::view::chat::*;

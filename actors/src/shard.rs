@@ -62,7 +62,8 @@ pub(crate) struct ShardArgs {
     pub(crate) inherited: Option<Vec<Unfinished>>,
 }
 
-/// The state of one run's actor, as its shard sees it.
+/// The state of one run's actor, as its shard sees it. This is not one of the node's slots for active runs, which is a
+/// `RunPermit`.
 #[derive(Debug)]
 enum Slot {
     /// The actor runs.

@@ -1,4 +1,7 @@
-//! Tools that workers carry out: their declarations, and the tasks of the runs that this node owns.
+//! The node's side of workers: the tools that they declare, and the tasks (step attempts for workers) of the runs that
+//! this node owns. A worker may poll another node. That node then *relays* the worker's session and *claims* tasks for
+//! it, and this node sends it a *hint* when there is work. The *sweeper* tells a run that its task waits, was taken or
+//! was lost.
 //!
 //! ```text
 //!   RunActor ── offer ──> task queues ── claim, hint ──> the node that the worker polls

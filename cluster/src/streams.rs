@@ -5,10 +5,12 @@
 //!   port ── first byte
 //!                     └─ other ─> the gateway, which does its own handshake; closed if none runs
 //! ```
-//! The store opens before the gateway and closes after it, so the listener belongs here. It is served
-//! while the store polls [`Network::accept`], on the runtime of the store.
+//! The store opens before the gateway and closes after it, so the listener belongs here. It is served while the store
+//! polls [`Network::accept`], on the runtime of the store.
 //!
-//! The greeting uses keys of its own, so a proof for the gateway is worthless for the store.
+//! The *greeting* is the handshake in which two nodes prove that they know a secret of the cluster, and `Papers` are a
+//! node's credentials. The store's greeting uses keys of its own, so a proof for the gateway is worthless for the
+//! store.
 
 mod acceptor;
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! `crane attach`: the internal command through which an SDK gives a *script* (the user's program) an embedded node. It
 //! finds or starts the node of the data directory, and keeps it running for as long as the script lives. A script's
-//! *note* is a file that lets its next process rejoin its runs after a kill.
+//! *note* is a file that lets its next process rejoin its runs after a kill. The script is also a worker: its *session*
+//! is the id of that worker process, and only workers of its *group* get the tasks of its runs.
 //!
 //! ```text
 //!   script ── pipes ──> crane attach ── starts, restarts ──> crane attach --node      one for the directory

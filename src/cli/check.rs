@@ -1,4 +1,6 @@
-//! `crane check`: reads everything that is stored, changes nothing, reports what is wrong.
+//! `crane check`: reads everything that is stored, changes nothing, and reports what is wrong. It also reports a
+//! *rewind*, which is a loss of acknowledged writes, as after a restore, while the store's record (*mark*) of it is not
+//! cleared.
 //!
 //! ```text
 //!   --data    ──> the files of a store that is not in use

@@ -1,5 +1,5 @@
-//! Lets other commands reach the node of the process that has a data directory open. That process writes its address
-//! and a token to `node.json` in the directory.
+//! Lets other commands reach the node of the process that has a data directory open. That process (the *holder*) writes
+//! its address and a token to `node.json` in the directory. *Scripts* are users' programs that share an embedded node.
 //!
 //! ```text
 //!   crane serve ── at the address where it listens; with TLS on a port of its own ──┐
@@ -9,9 +9,10 @@
 //!   crane runs, tools, plans ... --data DIR <── address and one-off token ────────────────┘
 //! ```
 //!
-//! A port of its own is any free one of the loopback interface. The token allows everything, is valid as long
-//! as the process lives, and can be read by the user who has started it. The file is removed at the end. One
-//! that a killed process has left is ignored: the lock of the directory names another process, or is free.
+//! A port of its own is any free port of the loopback interface. The token allows everything, is valid as long as the
+//! process lives, and can be read by the user who started the process. The file is removed when the process ends. A
+//! file that a killed process left behind is ignored, since the lock of the directory then names another process, or is
+//! free.
 
 use std::fs;
 use std::io::{self, Write as _};

@@ -37,12 +37,12 @@ pub(super) enum Beginning {
     New,
     /// At its present state: an earlier command with the same key has created it.
     Existing,
-    /// After the end of this round.
+    /// After the events of this failed or cancelled run, which the command has just retried.
     Retried(Box<Run>),
 }
 
 impl Started {
-    /// The response to a request that creates a run, unless `is_existing`.
+    /// Wraps the node's response to a request that creates a run. `is_existing` says that the run existed already.
     pub(super) fn new(run: api::Run, is_existing: bool) -> Self {
         let from = match is_existing {
             true => Beginning::Existing,

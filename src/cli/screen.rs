@@ -7,8 +7,8 @@
 //!                                          └─> otherwise: printed with the command that answers them
 //! ```
 //!
-//! As soon as a run of this process waits for somebody or may need a worker, other commands can reach it, see
-//! [`LocalNode::listen`].
+//! As soon as a run of this process waits for somebody or may need a worker, the node starts to listen on a port, so
+//! that other commands can reach it. See [`LocalNode::listen`].
 
 mod answer;
 mod children;
@@ -116,7 +116,8 @@ impl Screen {
             never = Box::pin(dialog.ask_all()) => match never {},
             never = Box::pin(listen_when_needed(connection)) => match never {},
         };
-        // The last answer may have ended the work at once.
+        // The live view is paused (*held*) while the user types, and the last answer may have ended the work before the
+        // view was released.
         self.live().hold(false);
         if let Some((id, step)) = self.live().traced().filter(|_| outcome.is_ok()) {
             output::note(&watch::how_to_see_traceback(id, step, &connection.option));

@@ -1,4 +1,5 @@
-//! `crane threads`: lists and reads threads, stops their turns, and replaces their state.
+//! `crane threads`: lists and reads threads, stops their *turns*, and replaces their state. A turn is one run of a
+//! thread, and replacing the state is a turn too.
 
 mod show;
 

@@ -1,4 +1,5 @@
-//! Follows runs until they end, by folding their events, and reports their outcome.
+//! Follows runs until they end, by folding their events, and reports their outcome. In the hints that suggest a
+//! command, `option` holds the command-line options that select the same server or data directory.
 
 mod advice;
 mod repeats;
@@ -27,7 +28,7 @@ pub(super) use repeats::{names, steps};
 /// The option that a command needs to execute a workflow in its own process.
 pub(super) const WORK: &str = " --work \"COMMAND\"";
 
-/// Follows a run from its next event to the end of that round, even over restarts of its server.
+/// Follows a run from its next event until it next ends, even over restarts of its server.
 pub(super) async fn to_the_end(
     client: &Client,
     run: Run,
@@ -105,7 +106,7 @@ pub(super) fn how_to_end_hold(
     )
 }
 
-/// The commands that answer for a call in doubt.
+/// The commands with which a person reports whether a call in doubt has had its effect.
 pub(super) fn how_to_settle(id: RunId, step: &Address, option: &str) -> String {
     let answer = format!(
         "crane runs answer {id} {}{}",

@@ -1,5 +1,6 @@
 //! Formats calls for the person who must decide about them: calls that need an approval, and *calls in doubt*, which
-//! may or may not have had their effect.
+//! may or may not have had their effect. Such a call is *settled* by a person's answer, by a *look-up* with its
+//! `reconcile` function, or by a *late result* that arrives after its attempt has ended.
 
 use crane_api_types::OutcomeQuestion;
 use crane_core::event::{AddedEvent, Settled};
@@ -44,7 +45,7 @@ pub(crate) fn approval(call: &CallToApprove) -> String {
         + &String::from_iter(files)
 }
 
-/// The lines below the question about an outcome.
+/// The details that are printed below the question whether a call in doubt had its effect.
 pub(crate) fn outcome(call: &OutcomeQuestion) -> String {
     let late = call
         .late_result
@@ -67,14 +68,15 @@ pub(crate) fn outcome(call: &OutcomeQuestion) -> String {
         .collect()
 }
 
-/// The question about the outcome of a step's call with those lines, if a person is asked.
+/// The question whether a step's call had its effect, followed by the call's details; `None` unless a person is asked.
 pub(crate) fn outcome_question(run: &Run, step: StepIndex) -> Option<String> {
     let view = serde_json::to_value(outcome_question_view(run, step)?).ok()?;
     let call = serde_json::from_str(&view["outcome"].to_string()).ok()?;
     Some(one_line(view["text"].as_str()?, usize::MAX) + &outcome(&call))
 }
 
-/// What a rewind means for a run.
+/// Describes what a *rewind* means for a run. A rewind is a loss of acknowledged writes, as after a restore, and is
+/// marked in the store.
 pub(crate) fn rewound(run: &Run, rewound: &Rewound) -> String {
     let calls = match rewound.extent == Extent::Certain {
         true => "at-most-once calls",
@@ -110,7 +112,8 @@ pub(super) fn is_for_people(record: &Record) -> bool {
     )
 }
 
-/// The line for an added event of a step, without its address.
+/// The line, without the step's address, for a step's event of a kind that was added after the released ones (an
+/// `AddedEvent`).
 pub(super) fn sentence(
     run: &Run,
     step: StepIndex,

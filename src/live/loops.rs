@@ -1,5 +1,5 @@
-//! Summarizes loops in the live view: one line shows the progress of all items or iterations, instead of a line for
-//! each step inside.
+//! Summarizes loops in the live view: one line shows the progress of all items or iterations (*turns*), instead of a
+//! line for each step inside.
 //!
 //! Everything is read from counts that the run keeps, so that an event costs the same in a loop over 100,000
 //! items as in one over three.
@@ -89,7 +89,7 @@ fn items(counts: LoopProgress) -> (String, (u32, u32)) {
     (text, (counts.completed() + counts.failed, total))
 }
 
-/// What the line about the start or the end of a loop adds to that of any step.
+/// The extra text for the line about the start or the end of a loop, such as its number of items.
 pub(super) fn addition(run: &Run, record: &Record, index: StepIndex) -> Option<String> {
     let counts = LoopProgress::of(run, index);
     match (&record.event, counts) {

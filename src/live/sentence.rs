@@ -1,4 +1,6 @@
-//! Turns each event of a run into a human-readable line for the live view.
+//! Turns each event of a run into a human-readable line for the live view. A `Record` is an event with its time and
+//! step, and `Paint` colors the text. In the events of threads, a *turn* is one run of the thread, and an *inbox* step
+//! takes the thread's new messages. The step that *sends entries* is the one that runs a workflow's function.
 
 use std::time::Duration;
 

@@ -116,7 +116,8 @@ impl Versions {
     }
 }
 
-/// Whether an event of a workflow's function or wrapper step only repeats what the events of the run and its calls say.
+/// Whether an event only repeats what the events of the run and its calls say. This concerns two internal steps: the
+/// one that runs a workflow's function, and the *wrapper* that stands for the workflow of the whole run.
 pub(super) fn is_routine(run: &Run, record: &Record) -> bool {
     let Some((step, attempt)) = record.step.filter(|(step, _)| {
         run.executor(*step).is_body_of_parent() || names::is_wrapper(run, *step)

@@ -1,6 +1,7 @@
 //! A *gate* decides whether one more call to an endpoint may start. It combines the circuit breaker, the concurrency
 //! limit (permits), the rate limit and any pause that the endpoint asked for. It is a plain value, without a lock or a
-//! clock.
+//! clock. A *cap* is a cluster-wide limit, and a *quota* is a rate limit per minute. The `Throttle` is the pause and
+//! the used-up quota, which are saved across restarts.
 //!
 //! ```text
 //!   admit ──> pause? ──> breaker open? ──> a permit free? ──> rate used up? ──> a cap reached? ──> Passed
@@ -28,7 +29,7 @@ use crate::admission::caps::{CapBlocked, CapPermit};
 #[derive(Debug)]
 pub(super) struct Passed {
     pub(super) permit: Permit,
-    /// Its number in the quota, if the gate has one.
+    /// The call's sequence number in the gate's quota, if there is one, by which its token count is corrected later.
     pub(super) number: Option<usize>,
     pub(super) caps: Option<CapPermit>,
 }

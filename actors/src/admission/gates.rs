@@ -46,7 +46,7 @@ pub(crate) struct Admitted {
     permit: Permit,
     /// The call's index in the tool's `Calls`.
     place: usize,
-    /// Its number in the quota, if the gate has one.
+    /// The call's sequence number in the gate's quota, if there is one, by which its token count is corrected later.
     number: Option<usize>,
 }
 
@@ -70,7 +70,7 @@ pub(crate) struct Load {
     pub(crate) oldest: Duration,
 }
 
-/// What has become possible when a permit came back.
+/// Which waiting calls may start after a call has returned its permit, and whether the gate's state changed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Freed {
     /// The breaker or the throttle has changed.
@@ -105,8 +105,9 @@ impl Gates {
         (has_room.then_some(endpoint), has_room)
     }
 
-    /// Decides about one call. A `queued` one has waited for its turn; others may not overtake it.
-    /// Returns as well whether the breaker has changed.
+    /// Decides whether one call may start, and also returns whether the breaker has changed. A call is `queued` if it
+    /// has waited in the queue, and other calls may not overtake those. `caps` takes the permits of the cluster-wide
+    /// limits.
     pub(crate) fn admit(
         &self,
         Request {

@@ -35,21 +35,21 @@ impl Loads {
         Self { by_tenant, now }
     }
 
-    /// Adds runs, of which the first has been waiting `since` then.
+    /// Adds one tenant's active and pending runs. `since` is when its first pending run began to wait.
     pub(super) fn add_runs<K>(&mut self, load: &Load<'_, K>, since: Option<Timestamp>) {
         let sum = self.waiting_since(load.tenant, since);
         sum.active_runs += load.in_use;
         sum.pending_runs += load.waiting;
     }
 
-    /// Adds calls from a queue whose keys begin with their time.
+    /// Adds one tenant's calls from a queue that is sorted by the time at which each call began to wait.
     pub(crate) fn add_calls<K>(&mut self, load: &Load<'_, (Timestamp, K)>) {
         let sum = self.waiting_since(load.tenant, load.first.map(|(since, _)| *since));
         sum.running_calls += load.in_use;
         sum.waiting_calls += load.waiting;
     }
 
-    /// Sets what is in progress on a node without tenants, whose queues do not count that.
+    /// Sets the numbers of active runs and running calls on a node without tenants, whose queues do not count them.
     pub(crate) fn set_unlabeled(&mut self, active_runs: usize, running_calls: usize) {
         if active_runs + running_calls > 0 {
             let sum = self.waiting_since(&Tenant::default(), None);

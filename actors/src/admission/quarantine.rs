@@ -106,8 +106,8 @@ impl Quarantine {
         self.gathered.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Restarts the runs that arrive within the quiet time. Runs that arrive later, for example after another takeover,
-    /// get their own schedule.
+    /// Waits for the *quiet time*, in which the node runs without its suspected runs, and then restarts those that have
+    /// arrived. Runs that arrive later, for example after another takeover, get their own schedule.
     async fn restart_all(self: Arc<Self>, began: Instant) {
         sleep_until(began + limits::QUARANTINE_QUIET).await;
         let mut runs = std::mem::take(&mut *self.gathered());

@@ -17,13 +17,14 @@ pub(crate) type Endpoint = Option<Arc<str>>;
 /// A call that asks for its permit.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Request<'a> {
-    /// The tool, even if it passes the gates of its group; `model:NAME` for a model.
+    /// The name of the called tool, even if it shares its gates with a group of tools; `model:NAME` for a model.
     pub(crate) tool: &'a ToolName,
     pub(crate) endpoint: &'a Endpoint,
     pub(crate) share: &'a Share,
     /// The most tokens that a call to a model may use; 0 for other calls.
     pub(crate) tokens: u64,
-    /// The steps that wait for this call, innermost first. They lend it their places under caps.
+    /// The steps that wait for this call, innermost first. They can lend it the slots that they hold under caps on
+    /// parallel calls.
     pub(crate) lenders: &'a [Lender],
 }
 
@@ -100,7 +101,7 @@ impl Blocked {
         }
     }
 
-    /// What the queue is short of.
+    /// Whether slots (`Places`) or the rate are scarce, which decides how the fair queue picks the next tenant.
     pub(crate) fn scarce(&self) -> Scarce {
         match self.cause {
             Cause::Rate => Scarce::Rate,
@@ -113,7 +114,7 @@ impl Blocked {
         self.until.filter(|_| self.kind() == WaitKind::Rate)
     }
 
-    /// Names the cap, if there is one, in a step that readers see as waiting for its tool.
+    /// If a cap blocks the call, adds that cap's name to the step's reason for waiting, for views of the run.
     pub(crate) fn show(&self, run: &mut Run, step: StepIndex) {
         if let Some(cap) = &self.cap {
             run.show_cap(step, self.kind(), &cap.to_string(), self.next_call_at());

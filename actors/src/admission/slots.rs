@@ -32,7 +32,7 @@ pub(crate) enum Rank {
 /// What a run needs its slot for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Need {
-    /// For its first start, which the caps on `runs` count.
+    /// To start for the first time, which counts against the cluster-wide limits (*caps*) on `runs`.
     Start,
     /// To continue.
     #[default]

@@ -1,4 +1,6 @@
-//! The form of a [`ToolDefinition`] in the rows of tools and in messages between nodes: that of a [`Declaration`].
+//! Packs a [`ToolDefinition`], the settings that a worker declares for a tool, into a [`Declaration`], which is the
+//! form that is stored and sent to other nodes. That form has no field for the *safeguards*, such as the rules for
+//! approving and reconciling calls.
 //!
 //! An earlier release drops the members of a declaration that it does not know, but stores and relays `output_schema` as
 //! it is. A schema is never a list, so a definition with safeguards has the pair `[schema, safeguards]` in that member,

@@ -1,4 +1,5 @@
-//! The released forms of declarations, and the released functions that take or return them.
+//! Keeps the released API for *declarations*, the settings with which a worker registers a tool or a workflow. A tool's
+//! *safeguards* are its rules for approval and for reconciling calls.
 //!
 //! A [`Declaration`] is the packed form of a [`ToolDefinition`], so the codec converts between the two.
 
@@ -22,7 +23,8 @@ impl Declaration {
         output_schema_of(self)
     }
 
-    /// What the tool demands of every call, or how long the workflow waits out an outage.
+    /// The approval and reconciliation that the tool requires for its calls, or how long the workflow waits for a
+    /// model's provider that is down.
     pub fn safeguards(&self) -> Safeguards {
         safeguards_of(self)
     }
@@ -91,7 +93,8 @@ impl TaskService {
         Ok(record.map(ToolRecord::from))
     }
 
-    /// Declares a tool for a worker that takes no new runs, which replaces nothing. Returns the hash of its schema too.
+    /// Declares a tool for a worker that takes no new runs. Such a declaration does not replace an existing one. Also
+    /// returns the hash of the schema.
     ///
     /// # Errors
     /// As [`TaskService::declare`].

@@ -1,4 +1,5 @@
-//! Converts the released forms of a worker's reports, and has the released functions that take them.
+//! Keeps the released API for what workers send to a node: the results of their tasks, and *entries*, which are the
+//! requests of a workflow's function to its run. It converts the released types to the internal ones.
 
 use crane_core::workflow::Answer;
 use crane_store::Error;
@@ -21,7 +22,7 @@ impl From<Entries> for EntryBatch {
 }
 
 impl TaskEnd {
-    /// The end of a task that has taken too long by its worker's measure. Its call may go on.
+    /// The result of a task whose worker reports that it timed out. The call may still be running.
     pub fn timeout() -> Self {
         Self::Error {
             is_permanent: false,
@@ -64,7 +65,8 @@ impl From<TaskEnd> for TaskReport {
 }
 
 impl TaskService {
-    /// Ends tasks; one acknowledgment for each, in order. Dropping the future takes nothing back.
+    /// Records the results of tasks, and returns one acknowledgment for each, in order. Dropping the future cancels
+    /// nothing.
     ///
     /// # Errors
     /// As [`TaskService::update`].

@@ -1,6 +1,8 @@
-//! The released forms of tasks, and the released functions that claim them.
+//! Keeps the released API with which a worker's poll *claims* tasks, that is, takes them from a node's queues. One poll
+//! can collect tasks from several nodes, and `Taken` counts those that it already has.
 //!
-//! [`GivenTask`] has no field for the terms of its call, so it carries them as the label `:call`.
+//! A call's *terms* are its reference and its approval. [`GivenTask`] has no field for them, so it carries them as the
+//! label `:call`.
 
 use crane_core::Json;
 use crane_store::Error;
@@ -107,7 +109,7 @@ impl TaskService {
         self.claim_beside(poll, taken).await
     }
 
-    /// Claims tasks for a poll that may have taken functions, too.
+    /// Claims tasks for a poll that may already have tasks of workflow functions as well as tasks of tools.
     ///
     /// # Errors
     /// As [`TaskService::update`].

@@ -1,4 +1,5 @@
-//! A bulk action is a run: two loops over the selected runs, in batches, and a step that counts the results.
+//! A *bulk action* applies one command, such as cancel or retry, to many runs. It is itself a run, whose plan has two
+//! loops over batches of the selected runs, and a step that counts the results. All steps call one internal tool.
 //!
 //! Architecture Invariant: its tool is in no catalog and cannot be declared, so no plan of a user passes the check with
 //! it. Only [`submission`] makes a run that can change other runs.
@@ -59,7 +60,8 @@ enum Action {
     OnEffects(EffectAction),
 }
 
-/// The run that applies the `action` in `input` to these runs: to the `first` of them, then to the others.
+/// Builds the run that applies the `action` in `input` to `runs`, each given with its last event at the time of
+/// selection. `first` is how many of them are changed before any of the others.
 pub(crate) fn submission(
     input: Option<&Value>,
     by: Option<&str>,
@@ -84,7 +86,7 @@ pub(crate) fn submission(
     crate::jobs::job::submission(&PLAN, ("bulk", action), &input, request_hash)
 }
 
-/// Carries out an attempt of one of its steps.
+/// Performs one attempt of a bulk action's step: applies the action to a batch of runs, or builds the report.
 pub(crate) async fn call(services: &Services, start: &StartStep) -> Result<Json, ToolError> {
     let job = serde_json::from_str(start.input.as_str())
         .map_err(|error| ToolError::invalid_input(error.to_string()))?;

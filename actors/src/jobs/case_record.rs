@@ -1,4 +1,5 @@
-//! Reads what a run and its children have done, so that a replay can be compared with its source.
+//! Builds a *case record*, which has the input, calls and result of a run and includes the calls of its children. An
+//! evaluation compares the record of a replay with that of the original run, its *source*.
 
 use std::sync::Arc;
 
@@ -58,7 +59,8 @@ impl Services {
         })
     }
 
-    /// The message in the stored response of a proxied call, which is packed and in the provider's form.
+    /// Extracts the model's message from the stored response of a call that went through the model proxy. Such a
+    /// response is packed, and in the provider's own format.
     fn proxied_reply(&self, call: &Call) -> Option<Json> {
         let answer = Some(&call.output).filter(|_| call.kind == CallKind::Model);
         let exchange = Exchange {

@@ -1,5 +1,6 @@
 //! Erases a run, a thread or a tenant. Like a bulk action, the job is itself a run. Its plan is a loop, and each
-//! iteration, or *turn*, erases for a limited time.
+//! iteration, or *turn*, erases for a limited time. A thread's turn (`Subject::Turn`) is something else: one of its
+//! runs. A thread is identified by its `line`, and `marks` are the rows that revoke its chat tokens.
 //!
 //! ```text
 //!   find the runs ──> abort the unfinished ones, parents first ──> erase pages of them ──> a tenant's rows and files
@@ -66,7 +67,8 @@ struct Counts {
     /// How many of the erased runs had not ended, and so were stopped.
     stopped: usize,
     files: usize,
-    /// Whether one of the runs was a turn of a thread that stays.
+    /// Whether one of the erased runs belonged to a thread that is not erased, so that its state may still have that
+    /// run's data.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     has_left_state: bool,
 }

@@ -1,6 +1,7 @@
 //! Applies retention to files, at the start of a node and then every hour while there may be any.
 //!
-//! The nodes of a cluster share that work: each sweeps the tables whose numbers are those of its shards.
+//! The store spreads its files over numbered tables. The nodes of a cluster share the work: each sweeps the tables that
+//! have the same numbers as its shards.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};

@@ -1,4 +1,5 @@
-//! What the runs that work on other runs have in common: bulk actions, erasures and evaluations.
+//! Builds the submission of a *job*, which is a run that works on other runs: a bulk action, an erasure or an
+//! evaluation.
 
 use std::sync::Arc;
 

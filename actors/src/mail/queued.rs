@@ -52,7 +52,7 @@ impl Queued {
 pub(crate) enum Reply {
     /// Nobody.
     None,
-    /// Somebody who asked for a change.
+    /// A caller that asked for a change. Its `Viewer` is a closure that gets the resulting run, or the error.
     Verdict(Viewer),
     /// The task queues, which need no copy of the run.
     Durable(oneshot::Sender<Result<(), ChangeError>>),
@@ -62,7 +62,8 @@ pub(crate) enum Reply {
     Entry(TaskId, oneshot::Sender<Answer>),
     /// A workflow's function whose entry is decided, with its task and the answer that it will get.
     Answer(TaskId, oneshot::Sender<Answer>, Box<Answer>),
-    /// A workflow's function that streams text for a local call, with its task and the id of that call.
+    /// A workflow's function that streams text for a call that runs in its own worker, and asks which step and attempt
+    /// the text belongs to. It is identified by its task and the id of that call.
     Place(TaskId, Arc<str>, oneshot::Sender<Option<TextPlace>>),
     /// A client of the model proxy, whose request the run has not got yet.
     Proxy(Box<Asking>),

@@ -1,4 +1,5 @@
-//! The messages of a run actor.
+//! The messages of a run actor. The actor hands attempts of steps to step actors, which leave the outcomes (*reports*)
+//! in memory that they share with it.
 
 use crane_core::run::Command;
 use crane_core::{Json, Seq};
@@ -13,15 +14,15 @@ use crate::tools::waiting::{RunInputs, Verdict};
 /// A message to a run actor.
 #[derive(Debug)]
 pub(crate) enum RunMsg {
-    /// Something arrived for the run.
+    /// A command arrived for the run.
     Input(Queued),
     /// A batch up to this event is durable, or was refused.
     Durable(Seq, Result<(), crane_store::Error>, PendingAck),
     /// The buffered events have waited long enough, and must be written.
     Save,
-    /// This step actor has left its reports, and may take other attempts.
+    /// This step actor has finished its attempts, and may take others. Its reports can be collected.
     StepEnded(ActorId),
-    /// The attempt of this step actor has to wait, and the actor has reports or further attempts.
+    /// This step actor's current attempt has to wait, so its reports and its other attempts should be collected now.
     StepWaits(ActorId),
     /// This step actor reports on the call that it is about to make.
     StepInput(ActorId, Queued),
@@ -35,13 +36,13 @@ pub(crate) enum RunMsg {
     Interrupt,
     /// The node has its lease again: start the work that was put off.
     Leased,
-    /// The run's quarantine is over.
+    /// The run's steps may start again, after it was held back as a suspect in repeated crashes (its *quarantine*).
     Released,
     /// The time for which an idle actor stays in memory is over.
     Lingered,
-    /// There is room in memory for the payloads of these references.
+    /// The node's memory budget now has room to load the payloads that these references name.
     Room(Vec<Json>),
-    /// The timer for how long the run has kept its large values in memory has fired.
+    /// The run has kept its large values in memory for so long that it must drop them if other work waits for memory.
     MemoryTurn,
     /// Another task processed an input for the run directly, and left the remaining work to the actor.
     Proceed,

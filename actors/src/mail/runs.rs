@@ -35,9 +35,9 @@ pub struct Unreached {
 pub enum Hint {
     /// A schedule has changed.
     Schedules,
-    /// The queue (*line*) with this id has a free place.
+    /// The queue (*line*) of a concurrency key or a schedule has a free slot. A queue's id has the type of a run id.
     Line(RunId),
-    /// The thread with this line has changed, or waits for a run of the receiver.
+    /// The thread whose queue has this id has changed, or waits for a run on the receiving node.
     Thread(RunId),
 }
 
@@ -60,7 +60,8 @@ pub trait Runs: fmt::Debug + Send + Sync + 'static {
     /// Sends a hint to the owner of a shard, if that is another node.
     fn hint(&self, shard: ShardId, hint: Hint) -> BoxFuture<'_, ()>;
 
-    /// The next lines of threads that other nodes have changed, and whether none can have been missed. Advances the cursor.
+    /// The queue ids of the next threads that other nodes changed after the cursor, and whether it is certain that no
+    /// change was missed. Advances the cursor.
     fn changed_lines<'a>(
         &'a self,
         _cursor: &'a mut BTreeMap<NodeName, i64>,
@@ -102,20 +103,22 @@ pub trait Runs: fmt::Debug + Send + Sync + 'static {
         })))
     }
 
-    /// The conversation of a step without those that it continues; from its last summary unless it `is_whole`.
+    /// The conversation of a step, without the earlier conversations that it continues. Unless `is_whole` is set, it
+    /// begins at its last summary.
     fn conversation(
         &self,
         of: &EarlierStep,
         is_whole: bool,
     ) -> BoxFuture<'_, Result<Conversation, Unreached>>;
 
-    /// Sends an order to a child run, which may create it.
+    /// Sends a parent's instruction (*order*) to a child run, which may create the child.
     fn order_child(&self, order: Box<ChildOrder>) -> BoxFuture<'_, Result<ChildReport, Unreached>>;
 
     /// Gives a run the hint that the child of one of its steps has ended.
     fn notify_parent(&self, parent: RunId, step: Address) -> BoxFuture<'_, Result<(), Unreached>>;
 
-    /// Asks a run that waits in a thread to join this turn. Returns whether it has, now or earlier.
+    /// Asks a run that waits in a thread's queue to hand its message to `turn`, the thread's current run, instead of
+    /// running on its own. Returns whether it has done so, now or earlier.
     fn join(&self, _id: RunId, _turn: RunId) -> BoxFuture<'_, Result<bool, Unreached>> {
         Box::pin(async { Ok(false) })
     }

@@ -1,6 +1,7 @@
 //! Makes one call of a model: waits for a permit, reserves budget, sends the request and settles the cost. Steps, the
 //! planner and trial calls all use this. The *grounds* of an answer are its reasoning and sources, which a chat can
-//! show.
+//! show. `term` is the node's ownership of the run's shard, and `lenders` are the enclosing steps, which can lend the
+//! call their slots under cluster-wide limits.
 
 use std::time::Duration;
 
@@ -59,7 +60,7 @@ pub(crate) struct ModelCalled {
     pub(crate) grounds: Option<Grounds>,
     /// Time of the request; zero when it was not sent.
     pub(crate) took: Duration,
-    /// Set if the caller is to try again later, since it may still wait.
+    /// Set if the call left the queue before its wait limit, so that the caller should make it again later.
     pub(crate) put_off: Option<PutOff>,
 }
 
@@ -104,7 +105,7 @@ async fn admit_and_send(
     loop {
         let (permit, mut reservation) =
             admit_and_reserve(services, term, &entry, call, &how, entry.model.timeout()).await?;
-        // Not before the permit, or every call in the queue would have its files in memory.
+        // Load the files only after getting the permit, or every call in the queue would have its files in memory.
         let loaded = match files::load(services, call, how.labels).await {
             Ok(loaded) if loaded.is_none() || term.is_none_or(ShardTerm::may_call) => loaded,
             unused => {

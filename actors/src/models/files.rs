@@ -1,4 +1,5 @@
-//! Puts the contents of stored files into a request, for the time of its call.
+//! Replaces the references to stored files in a model request with the files' contents, for the duration of the call.
+//! Large contents first reserve *room* in the node's memory budget.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,7 +20,7 @@ use crate::tools::services::Services;
 /// How many times its size a file takes during a call: as base64 in the request, in its JSON, and in its body.
 const COPIES: usize = 4;
 
-/// The true type of a file and its base64, or why no model gets it.
+/// A file's media type as detected from its content, and that content in base64; or why it cannot be sent to a model.
 type Content = Result<(String, Arc<str>), String>;
 
 /// A call whose references to stored files have been replaced with their contents.
@@ -69,7 +70,7 @@ pub(crate) async fn load(
             })?;
         }
     }
-    // The run has limited these sizes, and they are the true ones.
+    // The run has already limited the declared sizes, and `check` has confirmed them.
     let bytes: usize = call.request.files().map(|file| file.bytes as usize).sum();
     let room = is_large(bytes).then(|| services.memory.hold());
     if let Some(room) = &room {
@@ -97,7 +98,7 @@ pub(crate) async fn load(
     Ok(Some(Loaded { call, _room: room }))
 }
 
-/// Gives a stored file its content, and the type that this shows.
+/// Replaces a reference to a stored file with the file's content and detected media type.
 fn fill(file: &mut Attachment, contents: &HashMap<FileId, Content>) -> Result<(), String> {
     if let Some(content) = stored(file).and_then(|id| contents.get(&id)) {
         let (media_type, data) = content.clone()?;

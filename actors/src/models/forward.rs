@@ -1,4 +1,6 @@
-//! One call of the model proxy. It passes the same gate and budgets as any other call of its model.
+//! Forwards a request that a workflow's code sent through the model proxy to its provider. Like any other call of that
+//! model, it needs a permit and a reservation in the budgets. A call is *put off* if it leaves the queue for its permit
+//! early, because the wait is too long (`Sleep`) or the node ended it (`Withdrawn`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,13 +36,14 @@ pub(crate) async fn forward(
             Ok(ended) => return ended,
             Err(refused) => refused,
         };
-    // An SDK hides the node's own refusals and resends the request. A program with a fallback must see the failure, so
-    // it is reported as the provider's.
+    // An SDK hides the node's own refusals and resends the request. A program that falls back to another model must see
+    // the failure, so it is reported as the provider's.
     let falls_back = call.has_fallback
         && error.kind == ErrorKind::Unavailable
         && put_off != Some(PutOff::Withdrawn);
     if put_off == Some(PutOff::Sleep) && !falls_back {
-        // A run cannot sleep with an open request. Without this pause, each quick repeat would be another attempt.
+        // A run cannot sleep while its client's request is open, so pause here. Otherwise each quick repeat of the
+        // request would be another attempt.
         let pause = error.retry_after.unwrap_or_default();
         tokio::time::sleep(pause.min(limits::PROXY_GATE_WAIT)).await;
     }

@@ -1,4 +1,5 @@
-//! From a prompt to a checked plan.
+//! Turns a prompt into a checked plan, by rules, by asking models, or from a cache of their earlier plans. An invalid
+//! plan is sent back to the model for a *repair*.
 //!
 //! ```text
 //!   prefer rules   rules ── no plan ──> cache ──> models, with repairs
@@ -30,11 +31,11 @@ use dialog::Dialog;
 /// A checked plan, or why the prompt has none.
 pub(crate) type Planned = Result<Arc<Plan>, NoPlan>;
 
-/// Records a call in the run that pays for it; fails if it does not fit into the budget.
+/// Records a model call of the planner in the run that pays for it; fails if the call exceeds the run's budget.
 pub(crate) type Payer<'a> =
     &'a (dyn Fn(PlannerCall) -> BoxFuture<'static, Result<(), ToolError>> + Sync);
 
-/// The outcome for a prompt, if it is known without a network.
+/// Plans a prompt with the rules alone; `None` if that planner needs the network, or if models have to be asked.
 pub(crate) async fn plan_at_once(services: &Services, prompt: &str) -> Option<Planned> {
     let models = services.model_planner.as_ref();
     if !services.planner.is_local() || models.is_some_and(|models| models.is_preferred) {
@@ -80,7 +81,7 @@ pub(crate) async fn plan(
     counted(services, planned, source, begun)
 }
 
-/// The outcome as a run takes it.
+/// Converts the outcome into the form that the run machine takes.
 pub(crate) fn for_run(planned: Planned) -> Result<Arc<Plan>, Arc<str>> {
     planned.map_err(|reason| reason.to_string().into())
 }

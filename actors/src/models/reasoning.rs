@@ -1,4 +1,4 @@
-//! The live reasoning of a model call. Only turns of threads have it, since only chats show it.
+//! Streams a model's reasoning while its call runs. Only the runs of threads do that, since only chats show reasoning.
 
 use std::sync::{Mutex, PoisonError};
 

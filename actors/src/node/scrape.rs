@@ -1,4 +1,5 @@
-//! The metrics that need the store. A scrape waits only briefly for them, since it matters most when the store hangs.
+//! Updates the metrics that have to be read from the store. A scrape waits only briefly for them, since metrics matter
+//! most when the store hangs. A *probe* is a request that tests whether the store responds.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

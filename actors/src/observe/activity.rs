@@ -1,4 +1,5 @@
-//! What a node notes for people who watch it. Nothing here has a timer or an actor, and no run depends on it.
+//! The logs that a node keeps for operators: a change feed of runs, statistics, and an audit log, which includes the
+//! commands of people and clients (*orders*). Nothing here has a timer or an actor, and no run depends on it.
 //!
 //! ```text
 //!   durable events ─┬─> changes   which runs have changed; only while a stream asks
@@ -50,7 +51,8 @@ impl Activity {
         if run.traits().unlisted.is_none() {
             self.stats.note(run, records, last.at);
         }
-        // The command to the parent is already in the log, and may have been passed on to thousands of children.
+        // Skip a command that came from a parent run. It was logged for the parent, and may have been passed on to
+        // thousands of children.
         let is_passed_on = records
             .iter()
             .any(|record| matches!(record.event, Event::ParentOrdered(_)));

@@ -49,7 +49,7 @@ pub enum ActorKind {
     Shard,
     /// One per active run.
     Run,
-    /// One per attempt.
+    /// Makes the attempts of steps, one at a time.
     Step,
 }
 

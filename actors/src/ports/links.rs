@@ -1,14 +1,15 @@
-//! Links under which people and services answer a run without a token of the API.
+//! Answer links: signed URLs with which people and services can answer a run without an API token. A link's *place*
+//! names the signal or the step that it answers, and its *proof* is the signature.
 //!
 //! ```text
 //!   https://crane.example/answer/0199...-....answer.page.3.5f0c...
 //!   └─ public address ──┘        └── run ──┘ └─ place ───┘ └ proof
 //! ```
 //!
-//! The proof is the first half of an HMAC-SHA256 (RFC 2104) of what is before it, with a random key that is a
-//! row of the store. So links are stored nowhere, they survive restarts, and nodes with a common store accept
-//! each other's. No event, log or response of the API has one: what a tool returns has the placeholder again
-//! (`links/hide.rs`).
+//! The proof is the first half of an HMAC-SHA256 (RFC 2104) of what is before it, with a random key that is a row of
+//! the store. So links are stored nowhere, they survive restarts, and nodes with a common store accept each other's. No
+//! event, log or response of the API contains a link. They have a placeholder that begins with `answer://`, and links
+//! in a tool's output are turned back into placeholders (`links/hide.rs`).
 
 mod hide;
 mod seal;

@@ -17,7 +17,8 @@ pub trait Planner: Send + Sync + 'static {
     /// the acknowledgement of a submission.
     fn is_local(&self) -> bool;
 
-    /// Whether one of its plans shows that the prompt was misread. A node whose models make plans does not use it.
+    /// Whether one of this planner's plans shows that it misread the prompt. A node that can also plan with models
+    /// discards such a plan.
     fn is_misread(&self, _plan: &Value) -> bool {
         false
     }

@@ -89,7 +89,7 @@ pub trait Prefix: Send + Sync {
 /// A request as its client has sent it.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct ProxyRequest {
-    /// What follows the parent in its address, such as `openai/v1/chat/completions`.
+    /// The provider's part of the URL's path, such as `openai/v1/chat/completions`.
     pub path: String,
     /// Its query, without the question mark and with only the parameters that may pass.
     pub query: String,

@@ -1,5 +1,7 @@
-//! The durability barrier. It buffers a run's new events, appends them in batches, and holds back replies and effects
-//! until the events that they depend on are durable.
+//! The durability barrier. It buffers (*holds*) a run's new events, appends them in batches, and delays replies and
+//! effects until the events that they depend on are durable. A *patient* reply goes to a submitter that waits for the
+//! run's end anyway, and so can wait for the next batch. A `Shortcut` delivers the store's acknowledgement without the
+//! actor's mailbox, and `term` is the node's ownership of the run's shard.
 
 use std::sync::atomic::Ordering;
 
@@ -45,7 +47,7 @@ impl RunState {
         }
     }
 
-    /// Appends what is held, and lets those who waited for that have their response.
+    /// Appends the buffered events, so that the patient replies can be sent once they are durable.
     pub(super) fn flush(&mut self) {
         if self.unsaved.held.is_empty() {
             return;

@@ -1,5 +1,6 @@
 //! Performs the effects that a turn decided, such as starting a step, once the events that they depend on allow it. It
-//! also counts, logs and publishes durable events.
+//! also counts, logs and publishes durable events. *Quick* attempts are expected to end at once, and share one step
+//! actor. A *look-up* is a task that finds out whether a call with an unknown outcome had its effect.
 
 use std::collections::VecDeque;
 
@@ -72,7 +73,7 @@ impl RunState {
         }
     }
 
-    /// Whether this call is allowed, which in a replay most are not. It backs up the check of the run machine, which
+    /// Whether this call is allowed; in a replay, most calls are not. This backs up the check in the run machine, which
     /// knows tools only by their names.
     fn may_call(&self, start: &StartStep, is_of_worker: bool) -> bool {
         self.run.traits().calls_tools

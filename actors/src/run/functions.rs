@@ -1,6 +1,6 @@
 //! Connects a run actor to the workers that execute its workflow functions. A worker sends *entries*, which are the
 //! function's requests to the run. They are checked before a turn and answered after it. *News* are durable changes
-//! that a function has yet to fetch.
+//! that a function has yet to fetch. A *local call*, such as a step, runs in the function's own worker.
 
 use crane_core::run::Command;
 use crane_core::workflow::{Answer, OverReason};
@@ -45,7 +45,8 @@ impl RunState {
                     if sent.entry.after.0 == 0 {
                         (self.run).meet_code(id.step, |caller| queues.is_held_with(id, caller));
                     }
-                    // No step runs in a rehearsal, so none counts against a cluster-wide limit.
+                    // A rehearsal only tests whether new code could continue a run. No step runs in it, so none counts
+                    // against a cluster-wide limit.
                     if self.run.rehearsed().is_none() {
                         queues.admit_local(id, sent, &self.run, now);
                     }
@@ -77,7 +78,7 @@ impl RunState {
         queues.answered(id, sender.send(answer).is_ok(), &self.run);
     }
 
-    /// Where the text of a running local call belongs.
+    /// The step and attempt to which the streamed text of a running local call belongs.
     pub(super) fn text_place(&self, id: TaskId, call: &str) -> Option<TextPlace> {
         let is_over = self.run.over_reason(id.step, id.attempt).is_some();
         let step = self.run.running_local(id.step, call).filter(|_| !is_over)?;

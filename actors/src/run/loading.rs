@@ -1,4 +1,6 @@
-//! Brings a run the payloads and conversations that its next decision needs.
+//! Loads what the run machine needs for its next decision: payloads, which are large values stored apart from the
+//! events, and the earlier conversation that an agent continues. Large payloads wait for *room* in the node's memory
+//! budget. `term` is the node's ownership of the run's shard.
 
 use crane_core::model::EarlierStep;
 use crane_core::run::Command;
@@ -40,8 +42,8 @@ impl RunState {
                 }
                 Err(error) => {
                     tracing::error!(run_id = %self.run.id, %error, "a payload cannot be read");
-                    // The poison comes first in the queue, so that the run has ended before it could ask for the
-                    // payload again.
+                    // `Poison` fails the run. It comes first in the queue, so that the run has ended before it could
+                    // ask for the payload again.
                     self.queue
                         .push_front(Queued::silent(Command::Loaded(Vec::new())));
                     self.queue
@@ -62,7 +64,7 @@ impl RunState {
         agent: StepIndex,
         earlier: &EarlierStep,
     ) -> Result<(), ActorProcessingErr> {
-        // Reading the other run may have to wait for room.
+        // Release this run's memory reservation, since reading the other run may have to wait for room.
         if let Some(memory) = &self.memory {
             memory.hold.set(0);
         }

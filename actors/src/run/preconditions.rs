@@ -1,5 +1,6 @@
 //! Checks the preconditions of commands: a sender can demand that a command apply only if the run is still in the state
-//! that the sender saw.
+//! that the sender saw. `Certain` demands that no call has an uncertain outcome, and that the run has neither ended nor
+//! been reopened (begun a new *round*) since the sender checked. `NoDoubt` demands that no call is in doubt.
 
 use crane_core::run::{Command, Precondition, Rejected};
 
@@ -16,7 +17,8 @@ impl RunState {
                 continue;
             };
             let is_for_round = matches!(precondition, Precondition::Certain { .. });
-            // The first such command may reopen the run, which the sender of the second has not seen.
+            // Only one `Certain` command is accepted per turn. It may reopen the run, and the sender of a second one
+            // has not seen that.
             if precondition.holds_for(&self.run) && !(is_for_round && may_reopen) {
                 has_any = true;
                 may_reopen |= is_for_round;

@@ -1,5 +1,6 @@
 //! Loads the data for a *rehearsal*, which replays a workflow function of an unfinished run (the *source*) to test
-//! whether new code could continue it. The replay works on a copy of the source's state.
+//! whether new code could continue it. The replay works on a copy of the source's state. An *entry* is a request from
+//! the function's worker, and *lending* hands loaded data to the run machine, which cannot read the store.
 
 use crane_core::Run;
 use crane_core::run::Command;
@@ -38,7 +39,7 @@ impl RunState {
         }
     }
 
-    /// Names an undo or a workflow of the source that neither the new code nor another program has.
+    /// Returns a message if the source needs an undo or a workflow that neither the new code nor another program has.
     fn lack(&self, source: &Run, input: &ReceivedEntry) -> Option<String> {
         let (new, own) = (input.entry.rehearsal.as_ref()?, self.run.tool(input.step)?);
         let (tasks, now) = (&self.services.tasks, self.services.clock.now());

@@ -1,4 +1,6 @@
-//! The step actors of a run: which of them gets an attempt, and what their reports and terminations mean for the run.
+//! Hands a run's attempts to step actors, and turns their outcomes (*reports*) and terminations into inputs for the
+//! run. A `StepWorker` is the handle of a step actor, not a worker process. The `term`, which is the node's ownership
+//! of the run's shard, is *cut off* when a closing shard no longer waits for running steps.
 
 use std::collections::VecDeque;
 
@@ -61,8 +63,8 @@ impl RunState {
         self.work.steps.values_mut().for_each(StepWorker::kill);
     }
 
-    /// Kills the actor of an attempt; its termination reports the abort. One that has not begun, or that continues
-    /// elsewhere, is reported here.
+    /// Aborts an attempt by killing its actor, whose termination reports the abort. If the attempt has not begun, or no
+    /// step actor has it, the abort is reported here.
     pub(super) fn abort_step(&mut self, id: AttemptId) {
         match self
             .work
@@ -75,7 +77,8 @@ impl RunState {
         }
     }
 
-    /// The attempt of a step actor has to wait, and its other attempts must not wait for that.
+    /// Handles a step actor whose current attempt has to wait. Its reports and its other attempts are taken from it, so
+    /// that they are not delayed.
     pub(super) async fn step_waits(&mut self, actor: ActorId) -> Result<(), ActorProcessingErr> {
         match self.work.steps.get(&actor).map(StepWorker::collect) {
             Some(attempts) => self.take_over(attempts).await,
@@ -83,9 +86,10 @@ impl RunState {
         }
     }
 
-    /// A step actor has left its reports, and is free for other attempts.
+    /// Collects the reports of a step actor that has finished its attempts, and keeps that actor as a spare or stops
+    /// it.
     pub(super) async fn step_reported(&mut self, actor: ActorId) -> Result<(), ActorProcessingErr> {
-        // If it was killed after that, its termination was handled before.
+        // The actor may have been killed after it reported, and its termination may already have been handled.
         let Some(worker) = self.work.steps.remove(&actor) else {
             return Ok(());
         };

@@ -1,4 +1,6 @@
-//! The steps of a run that workers carry out. They have no step actor: their tasks are in the node's task queues.
+//! Keeps the node's task queues in step with a run. Steps that workers perform have no step actor, but a task in those
+//! queues. A task's `holder` is the worker that took it, and a *look-up* is a task that finds out whether a call with
+//! an unknown outcome had its effect.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,8 +70,8 @@ impl RunState {
         }
     }
 
-    /// Withdraws the tasks that no worker has taken, if nothing new may begin in their part of the run, for good or
-    /// during a pause.
+    /// Withdraws the tasks that no worker has taken yet, if the run is paused or the part of the run that contains them
+    /// was stopped.
     pub(super) fn withdraw_tasks(&mut self) {
         let mut queues = self.services.tasks.lock();
         let tasks = queues
@@ -115,8 +117,8 @@ impl RunState {
         lingers
     }
 
-    /// How long the actor waits for the next entry of a function that a worker holds. That grows with the cost of
-    /// loading the run, so that slow calls in a row do not take quadratic time.
+    /// How long the actor waits for the next request (*entry*) from a workflow function that a worker is executing.
+    /// That grows with the cost of loading the run, so that slow calls in a row do not take quadratic time.
     fn time_for_functions(&self) -> Duration {
         let queues = self.services.tasks.lock();
         let mut tasks = queues.tasks_of(self.run.id);

@@ -37,7 +37,8 @@ impl Runtime {
         self.mark_checked_if(id, None, comment, withdrawn, by).await
     }
 
-    /// As [`Runtime::mark_checked`], if the precondition holds of the round and the late results that the mark covers.
+    /// As [`Runtime::mark_checked`], but only if the precondition holds for the state of the run that the mark covers.
+    /// That is its current round and its *late results*, which workers reported after their attempts had ended.
     ///
     /// # Errors
     /// As for [`Runtime::mark_checked`], and the run refuses the mark if the precondition does not hold.
@@ -67,7 +68,8 @@ impl Runtime {
             let (input, status) = ("this mark", run.status());
             return Err(Rejected::WrongStatus { input, status }.into());
         }
-        // The mark must cover all late results so far, even those dated by a clock that is ahead.
+        // Date the mark no earlier than any late result, so that it covers all of them even if another node's clock is
+        // ahead.
         let at = run
             .late_results()
             .iter()
@@ -96,7 +98,7 @@ impl Runtime {
     }
 
     /// Loads runs that the store lists as possibly having an unknown outcome, and returns those that have an unchecked
-    /// one or cannot be folded. It tells the store which have none at all, so that they are not read again.
+    /// one or cannot be folded. It tells the store which runs have no unknown outcome, so that they are not read again.
     ///
     /// # Errors
     /// When the store fails.

@@ -1,5 +1,6 @@
-//! The receiving side of messages between runs: a parent's instruction (*order*) to its child, a child's notice to its
-//! parent, and the request that a run waiting in a thread join the current turn.
+//! The receiving side of messages between runs: a parent's instruction (*order*) to its child, and a child's notice to
+//! its parent. It also lets a run that waits in a thread's queue *join* the thread's current run (its *turn*), which
+//! then takes its message.
 
 use crane_core::run::{ChildOrder, ChildReport, Command, NewChild};
 use crane_core::{Address, Run, RunId};
@@ -10,7 +11,7 @@ use crate::mail::submit::{Derived, Request, SubmitError, Terms};
 use crate::workers::look_ups::ReportedBodies;
 
 impl Runtime {
-    /// Brings a child run into the state that its parent wants, and reports how it stands.
+    /// Brings a child run into the state that its parent wants, creating it if necessary, and reports its state.
     ///
     /// # Errors
     /// When the run is not here, or the store fails. The order can be repeated.
@@ -47,7 +48,8 @@ impl Runtime {
         Ok(report)
     }
 
-    /// The child of an order. Its first order creates it without looking, since the store refuses a second creation.
+    /// Loads the child that an order is for. A first order tries to create the child without looking for it, since the
+    /// store refuses a second creation.
     async fn find_child(&self, order: &ChildOrder) -> Result<Option<Run>, ChangeError> {
         if let Some(run) = self.shards.parked.take_ended(order.run) {
             return Ok(Some(Box::pin(self.with_check(run)).await));
@@ -72,7 +74,7 @@ impl Runtime {
         Ok(run.joined() == Some(turn) && !run.status().is_ended())
     }
 
-    /// Lets a run ask for the child of this step now.
+    /// Tells a parent that the child of this step has changed, so that it asks for the child's state now.
     pub fn notify_parent(&self, parent: RunId, step: Address) {
         let changed = Queued::silent(Command::ChildChanged(step));
         self.shards.deliver(parent, changed);

@@ -1,5 +1,6 @@
 //! Puts new and retried runs into the queues (*lines*) of their concurrency keys and threads, and acts on other nodes'
-//! hints about those queues.
+//! notices (*hints*) about those queues. A `Claim` is a run's need for a slot under one key, and each retry of a run
+//! begins a new *round*.
 
 use crane_core::concurrency::Claim;
 use crane_core::event::Labels;

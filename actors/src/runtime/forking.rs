@@ -1,5 +1,6 @@
-//! Builds a fork, a new run that keeps recorded results of its source run. The node that accepts the fork reads the
-//! source, so the inherited results never travel in a request.
+//! Builds the submissions of runs that the node puts together itself (`Derived`), above all forks. A fork is a new run
+//! that keeps recorded results of its source run. The node that accepts the fork reads the source, so the inherited
+//! results never travel in a request.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,7 +21,7 @@ use crate::triggers::submit::{self, Checker};
 use crate::workers::look_ups::ReportedBodies;
 
 impl Runtime {
-    /// Checks a request that may be [`Derived`].
+    /// Checks a request and builds its submission, whether it is an ordinary request or a [`Derived`] one.
     pub(super) async fn derive(
         &self,
         request: &Request,
@@ -96,7 +97,8 @@ impl Runtime {
             || !unsettled.children.is_empty();
         drop((source, permit));
         if let Some(guard) = &request.fork_guard {
-            // A preview costs as much as the start of a fork, so most forks go without one.
+            // The guard needs a preview of the calls that the fork would repeat. That costs as much as starting the
+            // fork, so it is skipped if the source has no call or child whose outcome is in question.
             let (preview, running) = match may_repeat {
                 true => self.preview_with_unsettled(fork.clone()).await?,
                 false => (Preview::default(), None),
@@ -112,8 +114,8 @@ impl Runtime {
         Ok(fork)
     }
 
-    /// Lets the run see which calls workers are still executing after their attempts ended. Workers report those only
-    /// to the run's owner.
+    /// Lets the run see which calls' code (their *bodies*) is still running in workers after their attempts ended.
+    /// Workers report that only to the run's owner.
     fn watch_own_bodies(&self, run: &mut Run) {
         if self.holds(run.id.shard()) {
             run.watch_bodies(|| ReportedBodies::of(&self.services));

@@ -1,5 +1,7 @@
 //! Creates and verifies *chat passes*, the tokens with which a web page can use one thread without an API token, and
-//! the signed links to that thread's files. An *order* is the request for a pass. Any node can do both.
+//! the signed links to that thread's files. Any node can do both. An *order* is the request for a pass, and its `sight`
+//! says what the page may see. A pass carries the *marks* of earlier erasures of its thread and tenant, so that a later
+//! erasure revokes it.
 
 use std::sync::Arc;
 
@@ -93,8 +95,8 @@ impl Runtime {
         Ok(self.seal(&file_purpose(file), &pass.file_grant()).await?)
     }
 
-    /// Makes a pass show a link with each file that its calls return. `url` builds that link from the file and its
-    /// proof.
+    /// Makes the pass's page show a link with each file that the thread's calls return. `url` builds that link from the
+    /// file and its proof.
     ///
     /// # Errors
     /// When the store fails.

@@ -56,7 +56,8 @@ impl Runtime {
         Ok(replay)
     }
 
-    /// The submission of the replay of one open function. It has the labels of its source, and so its tenant.
+    /// Builds the run for a *rehearsal*, which replays one unfinished workflow function to test whether new code could
+    /// continue it. The run has the labels of its source, and so its tenant.
     pub(super) async fn derive_rehearsed(
         &self,
         request: &Request,
@@ -66,7 +67,7 @@ impl Runtime {
         let _permit = self.forks.acquire().await;
         let mut source = Source::read(&self.services, id).await?;
         let functions = source.with_payloads(&mut 0, Run::open_functions).await?;
-        // It may have ended since it was listed.
+        // The function may have ended since it was listed.
         let function = functions.into_iter().find(|open| open.step == *step);
         let (function, accepted) = function
             .zip(source.run.accepted)

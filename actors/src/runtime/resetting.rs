@@ -22,8 +22,8 @@ use crate::tools::entry::{ToolEntry, ToolMsg};
 const BY: &str = "reset";
 
 impl Runtime {
-    /// Forces the breakers of these entries. [`Mode::Auto`] also ends their pauses, and wakes their steps in the
-    /// background.
+    /// Sets the mode of the circuit breakers of these tools and models. [`Mode::Auto`] also ends their pauses, and
+    /// wakes their steps in the background.
     pub(super) fn force_gates(&self, entries: Vec<Arc<ToolEntry>>, mode: Mode) {
         let now = self.now();
         let (mut paused, mut latest) = (Vec::new(), now);
@@ -49,7 +49,8 @@ impl Runtime {
         });
     }
 
-    /// Wakes the steps that have slept for these entries since before `reset_at`, the oldest run first.
+    /// Wakes the steps that have been sleeping since before `reset_at` because these tools and models were paused, the
+    /// oldest run first.
     async fn wake_sleepers(
         &self,
         entries: &[Arc<ToolEntry>],
@@ -72,7 +73,7 @@ impl Runtime {
         Ok(())
     }
 
-    /// The runs of this node that run or have a timer until `latest`, newest first.
+    /// The runs of this node that are running, or have a timer that is due by `latest`, newest first.
     async fn runs_due_by(&self, latest: Timestamp) -> Result<Vec<RunId>, ReadError> {
         let filter = Filter {
             statuses: vec![RunStatus::Running, RunStatus::Waiting],
@@ -96,7 +97,8 @@ impl Runtime {
         Ok(found)
     }
 
-    /// The steps of a run that sleep through a pause of these entries, unless they were tried after `reset_at`.
+    /// The steps of a run that sleep because one of these tools and models is paused, unless they were tried after
+    /// `reset_at`.
     fn sleepers(&self, run: &Run, entries: &[Arc<ToolEntry>], reset_at: Timestamp) -> Vec<Address> {
         let steps = run
             .steps

@@ -51,18 +51,18 @@ impl Runtime {
         submitted.map_err(|error| self.refuse(error))
     }
 
-    /// The plan that [`Runtime::keep_parsed_plan`] has kept for exactly this text, unless that is long ago.
+    /// The parsed plan that [`Runtime::keep_parsed_plan`] cached for exactly this text, if it is still in the cache.
     pub fn parsed_plan(&self, written: &str) -> Option<ParsedPlan> {
         self.services.plans.parsed(written)
     }
 
-    /// Keeps `plan`, which is the JSON text `written` as a value, for further requests with that text.
+    /// Caches `plan`, the parsed form of the JSON text `written`, for later requests with that text.
     pub fn keep_parsed_plan(&self, written: &str, plan: serde_json::Value) -> ParsedPlan {
         self.services.plans.keep_parsed(written, plan)
     }
 
-    /// Refuses a request with `Terms`, or from a caller that is bound to a tenant, while a node of an earlier release
-    /// could take its run over.
+    /// Refuses a request that has newer options such as a delay or a thread (`Terms`), or whose caller is bound to a
+    /// tenant, while a node of an earlier release could take its run over.
     ///
     /// # Errors
     /// [`SubmitError::Invalid`] in that case; or when the store fails.
@@ -85,7 +85,7 @@ impl Runtime {
         error
     }
 
-    /// Counts a submission that got to no node which could take it in.
+    /// Counts a submission that reached no node that could accept it.
     pub fn count_unplaced(&self) {
         self.services.metrics.rejected(Rejection::Unplaced);
     }

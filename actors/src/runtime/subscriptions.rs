@@ -1,4 +1,6 @@
-//! Subscriptions as operators change them, and deliveries at the node that accepts them.
+//! Lets operators manage *subscriptions*, which send notifications about runs to a URL or a stored plan, and accepts
+//! *deliveries*, the runs that each send one notification. A subscription stores random *seeds*, from which its signing
+//! secrets are derived.
 
 use std::sync::Arc;
 
@@ -94,7 +96,8 @@ impl Runtime {
         self.save_subscription(name, &seed, change).await
     }
 
-    /// Writes what `change` makes of a subscription, and returns the secret of `seed` if that has become its own.
+    /// Applies `change` to a stored subscription. The result includes the secret that is derived from `seed` if the
+    /// subscription now uses that seed.
     async fn save_subscription(
         &self,
         name: &str,

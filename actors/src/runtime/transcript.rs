@@ -1,5 +1,5 @@
-//! Builds the chat messages of one turn of a thread. It feeds the core's pure view with the values that only the store
-//! and the providers' response parsers can supply. A `Sight` says what the chat page may see.
+//! Builds the chat messages for one run of a thread, a *turn*. It feeds the core's pure view with the values that only
+//! the store and the providers' response parsers can supply. A `Sight` says what the chat page may see.
 
 use std::sync::Arc;
 
@@ -32,7 +32,8 @@ impl Transcript {
         self
     }
 
-    /// Follows the run. Each reference in it must name a payload of the store. Dropping the future loses nothing.
+    /// Updates the messages from the run's current state. Each payload reference in the run must exist in the store.
+    /// Dropping the future loses nothing.
     ///
     /// # Errors
     /// When the store fails, or has lost a payload.
@@ -62,7 +63,7 @@ impl Transcript {
         self.view.add_piece(run, piece);
     }
 
-    /// The user's message if a pass has sent it, and then the answers with the messages between them.
+    /// The user's message if a chat page sent it, and then the answers with the messages between them.
     pub fn messages(&self) -> &[Message] {
         self.view.messages()
     }
@@ -78,7 +79,7 @@ pub fn of_kept(turn: &SentTurn) -> Vec<Message> {
     sent.chain(answer.map(Message::Answer)).collect()
 }
 
-/// The answer in a provider's response, with the text that its followers have got.
+/// Parses the model's reply from a stored response of the model proxy, and masks secrets as in the streamed text.
 fn proxied_reply(runtime: &Runtime, route: &str, answer: &StoredAnswer) -> Option<Reply> {
     let mut reply = runtime.wires()?.reply_for_chat(route, answer)?;
     // The stored response hides secrets only within each block. Also hide those that span two, as the live text did.

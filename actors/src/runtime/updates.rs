@@ -8,8 +8,9 @@ use crate::observe::activity::ChangedRuns;
 use crate::triggers::threads::updates;
 
 impl Runtime {
-    /// A signal that changes once at first, and then whenever the thread has changed on any node. It is closed when
-    /// an erasure revokes a pass with these marks, or when the store cannot be read.
+    /// A watch channel that changes once at first, and then whenever the thread changes on any node. `marks` are the
+    /// erasure marks in the page's token (its *pass*). The channel is closed when a later erasure revokes that token,
+    /// or when the store cannot be read.
     pub fn thread_updates(&self, thread: &Thread, marks: EraseMarks) -> watch::Receiver<()> {
         updates::subscribe(&self.services, thread.clone(), marks)
     }

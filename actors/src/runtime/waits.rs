@@ -1,5 +1,6 @@
 //! Adds to a loaded run the reasons why its calls wait. Only the node that owns the run knows them, from its task
-//! queues, circuit breakers, rate limits and cluster-wide limits (*caps*).
+//! queues, its *gates* (circuit breakers and rate limits) and the cluster-wide limits (*caps*). A `Holdup` is what
+//! delays the calls at one gate, and an *entry* is a tool or model in the node's registry.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -111,8 +112,8 @@ impl Runtime {
         }
     }
 
-    /// Whether only the owner of a run knows how its calls stand now: they are tasks of workers, or wait for a rate,
-    /// a cap or their next attempt.
+    /// Whether only the run's owner knows the current state of its calls, because they are tasks of workers, or wait
+    /// for a rate limit, a cap or their next attempt.
     pub fn needs_owner(&self, run: &Run) -> bool {
         let is_task = |step: StepIndex| {
             let tool = run.tool(step);

@@ -1,5 +1,7 @@
 //! Activates a stored run: loads it, queues the inputs that recover it, and spawns its actor. It also stops the actor
-//! again when the run is idle.
+//! again when the run is idle. A `Hold` is what the shard keeps for the run meanwhile, including the `permit` for its
+//! slot among the node's active runs. A `term` is one period of owning a shard, and a *parked* run is a cached copy
+//! that saves the load.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -40,7 +42,7 @@ fn needs_slot(queued: &Queued) -> bool {
     ) && !matches!(queued.reply, Reply::Durable(_))
 }
 
-/// The tools of the tasks that workers hold.
+/// The names of the tools whose tasks workers are executing for this run.
 fn held_tools(run: &Run) -> Vec<&str> {
     let held = run.running_calls().filter(|(_, it)| it.lease.is_some());
     Vec::from_iter(held.filter_map(|(step, _)| Some(run.tool(step)?.as_str())))
@@ -111,7 +113,7 @@ impl ShardState {
         Ok(())
     }
 
-    /// Hands something to a run, waking it if need be.
+    /// Sends an input to a run, and starts its actor if necessary.
     pub(super) fn deliver(&mut self, run: RunId, queued: Queued) {
         let shard = run.shard();
         let Some(term) = self.term(shard) else {

@@ -1,5 +1,6 @@
 //! Admits runs to a shard. A run gets an actor if one of the node's slots for active runs is free. Otherwise it is
-//! saved as pending, and queues with a `Wish`, which is its request for a slot.
+//! saved as pending, takes a *place* in the bounded backlog, and queues with a `Wish`, which is its request for a slot.
+//! A `term` is one period of owning a shard, and a `share` is a run's tenant and priority.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -42,7 +43,7 @@ impl ShardState {
             }
         };
         if self.runs.contains_key(&run) || self.pending.contains(run) {
-            // The same key twice at once: the first one's run answers both.
+            // Two requests with the same idempotency key arrived at once. The run of the first one answers both.
             drop(submit.reply.send(Err(SubmitError::Exists(run))));
             return None;
         }

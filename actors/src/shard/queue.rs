@@ -1,4 +1,5 @@
-//! The durable runs of a shard that wait for a slot. Their order is that of the node's [`Slots`].
+//! A shard's runs that wait for one of the node's slots for active runs. Their order is that of the node's [`Slots`]. A
+//! `Wish` is a run's request for a slot, and a `Ticket` finds that request in the node's queue.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -26,13 +27,13 @@ impl Queue {
         }
     }
 
-    /// Adds a run; one that waits already keeps its turn.
+    /// Adds a run. A run that is already waiting keeps its position.
     pub(super) fn push(&mut self, run: RunId, wish: Wish, place: Option<Place>) {
         let join = || (self.slots.wait(run, wish, &self.recipient), place);
         self.members.entry(run).or_insert_with(join);
     }
 
-    /// Takes a run out, wherever it is. Returns what it has waited for.
+    /// Removes a run from the queue, and returns its request for a slot.
     pub(super) fn remove(&mut self, run: RunId) -> Option<Wish> {
         let (ticket, _) = self.members.remove(&run)?;
         self.slots.withdraw(&ticket);

@@ -1,5 +1,7 @@
 //! Handles the end of a run's actor: cleans up after a normal stop, restarts the actor after a failure, and fails
-//! (*poisons*) a run whose actor fails too often.
+//! (*poisons*) a run whose actor fails too often. A `Slot` is the state of a run's actor, and its `hold` has the run's
+//! buffered messages and its `term`, the node's ownership of the shard. To *passivate* is to stop the actor of a run
+//! that only waits.
 
 use std::sync::Arc;
 
@@ -25,8 +27,8 @@ use crate::triggers::notify::{self, Outbox};
 use crate::triggers::threads::updates::Writing;
 
 impl ShardState {
-    /// An actor stopped without a failure: its run has ended or sleeps, its shard closes, or it could not
-    /// create its run, which then is there already. `left` is what it left behind.
+    /// Handles an actor that stopped without a failure: its run has ended or sleeps, its shard is closing, or the run
+    /// that it was to create already exists. `left` is the actor's final state.
     pub(super) fn run_stopped(&mut self, actor: ActorId, left: Option<BoxedState>) {
         let Some(run) = self.actors.remove(&actor) else {
             return;
@@ -52,11 +54,12 @@ impl ShardState {
                     self.budgets.remove(&run);
                     self.not_hot(run);
                 }
-                // While this actor was there, nobody else took the run up.
+                // The existing run could not be resumed while this actor had its id, so load it now.
                 Ending::RunExisted if hold.term().wakes() => self.load(run, hold),
                 Ending::RunExisted | Ending::NeedsSlot | Ending::Other => {
                     if hold.term().is_closing() && hold.term().is_leased() {
-                        // It continues on another node; a node that goes down makes its whole store durable.
+                        // The run continues on another node. A node that shuts down needs no such call, since it makes
+                        // its whole store durable.
                         self.services.store.passivate(run);
                     }
                 }

@@ -1,7 +1,8 @@
-//! What a step actor shares with its run actor: the attempts that it was given, and their reports.
+//! The *tray* is the state that a step actor shares with its run actor: the attempts that it was given, and the
+//! outcomes (*reports*) of those that ended.
 //!
-//! The run actor finds them here in any case. Messages would not do, since the termination of an actor may arrive
-//! before a message that it has sent.
+//! The run actor can read the tray however the step actor ends. Messages would not work, since the termination of an
+//! actor may arrive before a message that it has sent.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -27,7 +28,7 @@ pub(crate) struct Attempts {
     pub(crate) current: Option<(AttemptId, Instant)>,
     /// The attempts that have ended, each with its report.
     pub(crate) reports: Vec<(AttemptId, Report)>,
-    /// Whether the actor leaves the queued ones to others.
+    /// Whether the step actor must begin no more of the queued attempts.
     is_closed: bool,
 }
 
@@ -64,7 +65,7 @@ impl Tray {
         Some(next)
     }
 
-    /// Lets no further attempt begin. Returns whether there is more than the current one.
+    /// Lets no further attempt begin. Returns whether the tray has queued attempts or reports.
     pub(super) fn close(&self) -> bool {
         let mut attempts = self.lock();
         attempts.is_closed = true;
@@ -86,7 +87,8 @@ impl Tray {
         has_ended.then_some(Found::Ended)
     }
 
-    /// Takes out the reports and the queued attempts. The current one is named, and stays.
+    /// Takes out the reports and the queued attempts. The result also names the current attempt, which stays on the
+    /// tray.
     pub(super) fn collect(&self) -> Attempts {
         let mut attempts = self.lock();
         Attempts {

@@ -32,7 +32,7 @@ const QUICK_INPUT_BYTES: usize = 8 << 10;
 /// An attempt that is to be made.
 #[derive(Debug)]
 pub(crate) struct Work {
-    /// The term of the run's shard; `None` for a self-test.
+    /// This node's ownership of the run's shard; `None` for a self-test.
     pub(crate) term: Option<Arc<ShardTerm>>,
     /// `None` when the node has no such tool (any more).
     pub(crate) tool: Option<Arc<ToolEntry>>,
@@ -42,7 +42,7 @@ pub(crate) struct Work {
     pub(crate) large: Option<Box<LargeInput>>,
     /// The request and its readers, if it is a call of the model proxy.
     pub(crate) proxied: Option<Box<ProxyWork>>,
-    /// Whether the call, if it has to wait, begins only when the end of its wait is durable.
+    /// Whether a call that had to wait for its permit may begin only after the end of that wait is durable.
     pub(crate) needs_durable_permit: bool,
     /// When the first attempt of the step started.
     pub(crate) started_at: Option<Timestamp>,
@@ -63,7 +63,7 @@ pub(crate) struct Work {
 pub(crate) struct Report {
     pub(crate) outcome: Outcome,
     pub(crate) duration_us: u64,
-    /// Until when it continues elsewhere, if it does; then there is no outcome yet.
+    /// Set if the call continues outside this node, to the deadline for its result. There is then no outcome yet.
     pub(crate) taken_until: Option<Timestamp>,
 }
 
@@ -88,7 +88,8 @@ impl Work {
         (self.start.step, self.start.attempt)
     }
 
-    /// Whether it is expected to end at once: it has a small input, and calls a pure tool whose last call did.
+    /// Whether the attempt is expected to end at once, because it has a small input and calls a pure tool whose last
+    /// call was quick.
     pub(crate) fn is_quick(&self) -> bool {
         let is_quick = |tool: &Arc<ToolEntry>| tool.spec().pure && tool.is_quick();
         self.tool.as_ref().is_some_and(is_quick)

@@ -1,8 +1,8 @@
 //! Cheap timers for the case in which all have the same delay, and most are cancelled before they are due.
 //!
-//! Nearly every run sets an alarm for its lazy events, and ends long before it rings. A timer for each would cost a
-//! task and two wake-ups. With one delay the alarms are due in the order in which they were set, so they form a queue,
-//! and one task sleeps until the first that is still wanted.
+//! Nearly every run sets an alarm to flush its buffered events, and ends long before it rings. A timer for each would
+//! cost a task and two wake-ups. With one delay the alarms are due in the order in which they were set, so they form a
+//! queue, and one task sleeps until the first that is still wanted.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};

@@ -1,4 +1,4 @@
-//! Why a node does not read or change a run.
+//! The errors of loading, reading and changing a run, and the refusals of new runs by concurrency keys and threads.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ pub enum ReadError {
     /// The store failed.
     #[error(transparent)]
     Store(#[from] crane_store::Error),
-    /// What is stored makes no run.
+    /// The stored data is damaged, for example because its events do not fold into a run.
     #[error("{0}")]
     Damaged(String),
     /// The run's shard is not open on this node, or was closed while somebody listened; only with
@@ -60,7 +60,7 @@ pub(crate) const OVERLAP: &str = "the previous run of schedule";
 /// A concurrency key or a schedule has no room for another run.
 #[derive(Debug, thiserror::Error)]
 pub struct Occupied {
-    /// The place that the run needs.
+    /// The slot that the run needs, with its key and limits.
     pub claim: Claim,
     /// The oldest run that has the key.
     pub holder: RunId,
@@ -104,7 +104,7 @@ impl std::fmt::Display for Occupied {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ThreadRefusal {
-    /// It has an open turn, and no room for a message to wait.
+    /// The thread has an unfinished run, and no room in its queue for another message.
     #[error(
         "thread {name:?} with key {key:?} is busy with run {holder}{}; wait for that run or stop it",
         if *room > 0 { format!(", and its queue of {room} is full") } else { String::new() }
@@ -114,7 +114,7 @@ pub enum ThreadRefusal {
         name: Arc<str>,
         /// Its key.
         key: Arc<str>,
-        /// Its first run.
+        /// The run at the front of its queue.
         holder: RunId,
         /// How many messages may wait.
         room: usize,

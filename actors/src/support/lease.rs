@@ -29,11 +29,12 @@ pub struct Leased {
     /// Returns how much longer steps may start; while that is zero, they are put off. It is called at each start of a
     /// step and each call of a tool, so it must be cheap.
     pub left: Arc<dyn Fn() -> Duration + Send + Sync>,
-    /// A write of this fence was refused as fenced, or because the lease is lost: its shard is
-    /// stopped. Called once or more, from any thread; it must not block.
+    /// Called when the store refuses a write under this fence (a shard and its epoch), because the shard has a newer
+    /// owner or the lease is lost. The shard is then stopped. It may be called more than once and from any thread, and
+    /// must not block.
     pub fenced: Arc<dyn Fn(Fence) + Send + Sync>,
-    /// Whether the store works, by the outcome of writes. Changes are reported at once, the same again
-    /// at most once in [`crane_core::limits::WROTE_EVERY`]. From any thread; it must
+    /// Called with whether the store works, as the outcomes of writes show. A change is reported at once, and an
+    /// unchanged value at most once in [`crane_core::limits::WROTE_EVERY`]. It may be called from any thread, and must
     /// not block.
     pub wrote: Arc<dyn Fn(bool) + Send + Sync>,
 }
@@ -44,7 +45,7 @@ impl std::fmt::Debug for Leased {
     }
 }
 
-/// The time in which steps may start, and those that wait for it.
+/// The node's lease, and the work that waits for its renewal.
 #[derive(Debug)]
 pub(crate) struct Lease {
     leased: Leased,

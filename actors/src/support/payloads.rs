@@ -1,5 +1,6 @@
 //! Reads *payloads*, the large values that are stored apart from their events, for the run that needs them and for
-//! responses.
+//! responses. An event has only a *reference* to its payload. A large read first waits for *room* in the node's memory
+//! budget, and keeps a reservation (`Hold`) while it reads.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -34,7 +35,7 @@ impl PayloadReader {
         self.read(value).await
     }
 
-    /// Waits for room to read so many bytes; the store may have a copy of them meanwhile.
+    /// Reserves memory to read this many bytes, and for a second copy that the store may have meanwhile.
     async fn room(&self, bytes: usize) -> Option<Hold> {
         if clients::room(bytes).await {
             return None;
@@ -63,7 +64,7 @@ impl PayloadReader {
         self.read(value).await
     }
 
-    /// As [`PayloadReader::whole`], for a caller that has made room.
+    /// As [`PayloadReader::whole`], for a caller that has already reserved the memory.
     pub(crate) async fn read(&self, value: &Json) -> Result<Json, ReadError> {
         let Some(payload) = value.reference() else {
             return Ok(value.clone());
@@ -75,7 +76,7 @@ impl PayloadReader {
         Ok(whole)
     }
 
-    /// These bytes of the JSON text of a value, and fewer where it ends before.
+    /// Reads a range of bytes from a value's JSON text, or fewer if the text ends earlier.
     ///
     /// # Errors
     /// As [`PayloadReader::whole`].

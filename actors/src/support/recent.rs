@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use crane_core::RunId;
 use lru::LruCache;
 
-/// At most `N` values, by the ids of runs or lines.
+/// An LRU cache of at most `N` values. Its keys are the ids of runs, or of queues, which have the same type.
 #[derive(Debug)]
 pub(crate) struct Recent<T, const N: usize>(Mutex<LruCache<RunId, T>>);
 

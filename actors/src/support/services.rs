@@ -1,4 +1,5 @@
-//! What all parts of a node use: the store, the clock, the limits, and which shards it owns.
+//! What all parts of a node use: the store, the clock, the limits, and which shards it owns. A *term* is one period in
+//! which the node owns a shard, and its *fence* is that shard with the epoch under which the node writes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -47,7 +48,8 @@ impl Services {
         self.lease.is_some() && self.terms.open(shard).is_none()
     }
 
-    /// What a reader of a run has to watch: the term of its shard, if that may end.
+    /// The term of a shard, which a reader of one of its runs must watch because it can end; `None` if the node owns
+    /// its shards permanently.
     pub(crate) fn watched(&self, shard: ShardId) -> Result<Option<Arc<ShardTerm>>, ReadError> {
         if self.lease.is_none() {
             return Ok(None);

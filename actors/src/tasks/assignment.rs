@@ -74,7 +74,8 @@ pub struct AssignedTask {
     /// The tenant of the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
-    /// Whether all nodes [take details](super::messages::UpdateReply::takes_details), since any of them may get its run or its worker.
+    /// Whether all nodes [take details](super::messages::UpdateReply::takes_details), which are tracebacks and streamed
+    /// text. All of them must, since any node may take over the run or be polled by the worker.
     #[serde(default)]
     pub takes_details: bool,
     /// Whether it is a function, and all nodes [take `overdue`](super::messages::UpdateReply::takes_overdue).

@@ -1,4 +1,5 @@
-//! What a worker reports about its tasks: how a tool's call has ended, and the entries of its functions.
+//! What a worker reports about its tasks: how a tool's call ended, and the *entries* in which its workflow functions
+//! report their calls and results to their runs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,11 +56,11 @@ pub struct TaskFailure {
 #[doc(hidden)]
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct EntryBatch {
-    /// The session that holds their tasks.
+    /// The worker process that holds the functions' tasks.
     pub session: SessionId,
     /// At most one for each task.
     pub entries: Vec<WorkflowEntry>,
-    /// About how many bytes the record in each answer may have.
+    /// About how many bytes of recorded calls each answer may contain.
     pub room: usize,
     /// How long to wait for their runs.
     pub wait: Duration,

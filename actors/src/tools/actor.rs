@@ -1,5 +1,7 @@
 //! The actor of one tool. It grants permits to the calls in the tool's queue, stores and reports changes of its circuit
-//! breakers, and sets a timer for changes that depend only on time.
+//! breakers, and sets a timer for changes that depend only on time. The `entry` is the tool in the node's registry, and
+//! its `gates` hold the breaker and limits of each endpoint. A tenant is *parked*, and skipped in the queue, while a
+//! cluster-wide limit blocks it.
 
 use std::sync::Arc;
 
@@ -73,8 +75,8 @@ impl ToolState {
         }
     }
 
-    /// Reports breaker changes to the metrics, the audit log and the log, and stores the breakers and throttles that
-    /// changed.
+    /// Reports breaker changes to the metrics, the audit log and the log, and stores the breakers and throttles (pauses
+    /// and used-up quotas) that changed.
     fn publish(&mut self) {
         let now = self.services.clock.now();
         let tool = self.entry.spec().name.as_str();

@@ -1,5 +1,6 @@
 //! The policy for a call that waits for a permit of its tool: how long it may wait, for which causes (a breaker, a
-//! pause, the rate, a busy tool), and at which position in the queue.
+//! pause, the rate, a busy tool), and at which position in the queue. A cause *cuts off* the tool if the tool then
+//! takes no calls at all. Such a wait is limited even if the step sets no limit of its own.
 
 use std::time::Duration;
 

@@ -112,7 +112,7 @@ impl Pass {
         }
     }
 
-    /// Its name as the sender of an answer or an order.
+    /// The name under which the page's actions, such as an answer or a cancellation, are recorded.
     pub fn name(&self) -> Arc<str> {
         match &self.maker {
             Some(maker) => format!("pass {} of {maker}", self.id).into(),

@@ -36,7 +36,8 @@ pub(crate) struct Services {
 }
 
 impl Services {
-    /// Begins to own a shard. Returns whether that epoch is a new one.
+    /// Begins a *term*, this node's ownership of a shard in the epoch of `fence`. `hot` lists the runs to load first.
+    /// Returns whether that epoch is a new one.
     pub(crate) fn own(&self, fence: Fence, hot: Vec<RunId>) -> bool {
         let term = ShardTerm::new(fence, self.lease.clone(), hot, self.clock.now());
         let is_new = self.terms.begin(term);
@@ -48,7 +49,8 @@ impl Services {
         is_new
     }
 
-    /// Sends a hint to the node that owns a shard, without waiting for it.
+    /// Tells the node that owns a shard that a schedule, a concurrency key's queue or a thread has changed. It does not
+    /// wait for that node.
     pub(crate) fn hint(&self, shard: ShardId, hint: Hint) {
         if let Some(runs) = self.runs().filter(|_| self.is_elsewhere(shard)) {
             background(async move { runs.hint(shard, hint).await });
@@ -68,7 +70,7 @@ impl Services {
         self.notifier.leftovers.notify_one();
     }
 
-    /// Counts durable events of a run in the metrics. Deliveries have their own.
+    /// Counts durable events of a run in the metrics. Runs that deliver notifications have metrics of their own.
     pub(crate) fn count(&self, run: &Run, records: &[Record]) {
         match run.traits().carries_message {
             true => self.notifier.count(run, records),

@@ -1,12 +1,13 @@
 //! The catalog of tools and workflows that workers declare. It validates a declaration, stores it, and installs it in
 //! the node's registry and task queues.
 //!
-//! A tool has the row `NAME/` and a row `NAME/HASH` for each of its schemas, in a shared table. One write changes
-//! them all, if the first is still as it was read.
+//! A tool has the row `NAME/` and a row `NAME/HASH` for each of its schemas, in a shared table. One write changes them
+//! all, if the first is still as it was read.
 //!
-//! The first row of a tool with safeguards has a form that earlier nodes cannot read. Such a node would call the tool
-//! without them, so it can neither start nor declare the tool again. The `outage` of a workflow keeps the plain form: a
-//! node that ignores it only ends a run as it does without the option.
+//! *Safeguards* are options such as `approve` and `reconcile`. A node of an earlier release would call the tool without
+//! them. So the first row of a tool with safeguards has a form that such a node cannot read, and it can then neither
+//! start nor declare the tool again. A workflow's option `outage` (how long to wait for a model provider that is down)
+//! keeps the plain form, since a node that ignores it only ends a run as it would without the option.
 
 mod starting;
 

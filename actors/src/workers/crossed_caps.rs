@@ -16,7 +16,9 @@ use crate::mail::queued::Queued;
 use crate::mail::shards::Shards;
 use crate::triggers::services::Services;
 
-/// A deadlocked caller with the step of its function, and the names of the caps in its cycle.
+/// A caller that is part of a deadlock, and the names of the caps in its cycle. The caller is a `Lender`: a step or
+/// workflow function that keeps its slots while its own calls wait (it is *stalled*). The `StepIndex` is the step of
+/// the outermost function around it.
 type Member = ((Lender, StepIndex), Vec<Arc<str>>);
 
 /// Checks for deadlocks regularly, until the node stops.

@@ -1,5 +1,6 @@
 //! Delivers *entries* to their runs, and returns the runs' answers to the worker. An entry is the message in which a
-//! workflow's function reports its new calls and results.
+//! workflow's function reports its new calls and results. It names its task by a signed token, which the *seal*
+//! verifies.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -77,7 +78,8 @@ impl TaskService {
                     self.send(input(id, session, room, entry), id),
                 ))
             });
-            // The store takes up their events at once, and syncs once.
+            // Wake the store's writer only after the whole group is sent, so that it takes up the events of all these
+            // entries at once, and syncs once.
             crane_store::wake_together(|| sent.extend(each));
         }
         let (mut answers, mut is_kept) = (Vec::with_capacity(sent.len()), false);
@@ -99,8 +101,8 @@ impl TaskService {
         if !late::keep_refused(services, refused).await {
             return Ok(vec![Answer::later(); answers.len()]);
         }
-        // Delay the answer: a function that waits for a cluster-wide limit is not suspended, and a full worker would
-        // ask again at once.
+        // Delay the answer if a function asked to be suspended and was kept running, as happens while it waits for a
+        // cluster-wide limit. Otherwise a worker without free slots would ask again at once.
         if may_be_kept && is_kept {
             tokio::time::sleep(limits::TASK_SWEEP).await;
         }

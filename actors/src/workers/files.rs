@@ -1,4 +1,5 @@
-//! Finds the run on whose behalf a worker stores or reads a file, from the token of its task.
+//! Finds the run on whose behalf a worker stores or reads a file, from the signed token of its task. The *seal*
+//! verifies that token.
 
 use crane_core::RunId;
 use crane_store::Error;

@@ -1,6 +1,7 @@
 //! Tells this node's *held* runs which code versions the workers serve, so that they can continue on another version. A
-//! run is held when its workflow's code has diverged from its record. Such runs are not in memory, so they are listed
-//! from the store.
+//! run is held when its workflow's code no longer makes the calls that the run has recorded. Such runs are not in
+//! memory, so they are listed from the store. The `rosters` track which workers serve each workflow, and have *news*
+//! when a version has appeared that the held runs were not told of.
 
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
@@ -40,8 +41,8 @@ impl Sweeper {
         });
     }
 
-    /// Offers the current versions to the held runs that have not seen them. `done` has the shards, each with its
-    /// epoch, in which that is complete.
+    /// Offers the current versions to the held runs that have not seen them. `done` lists the shards, each with its
+    /// epoch, whose held runs have all got the offer.
     async fn offer_to_new(&self, done: &mut HashSet<Fence>) {
         let owned = HashSet::from_iter(self.services.fences());
         let served = {

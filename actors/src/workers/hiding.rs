@@ -1,5 +1,6 @@
-//! Prepares the values that a workflow's function reports (in an *entry*) for the journal: it normalizes their JSON,
-//! and masks secrets and links. Inputs and outputs are processed as text, without being parsed into values.
+//! Prepares the values that a workflow's function reports (in a message that is called an *entry*) for the journal: it
+//! normalizes their JSON, and masks secrets and links. Inputs and outputs are processed as text, without being parsed
+//! into values. A *local* call is one that runs in the function's own process.
 
 use std::sync::Arc;
 
@@ -87,8 +88,8 @@ fn hide_end(secrets: &Secrets, output: &mut Option<Json>, error: &mut Option<Cal
     }
 }
 
-/// Hides secrets and links in the changes that an entry reports, and returns whether that altered them. Changes that
-/// cannot be stored become `null`, and the run warns about that.
+/// Hides secrets and links in the list of changes that a call made to its arguments, and returns whether that altered
+/// the list. A list that cannot be stored becomes `null`, and the run warns about that.
 fn hide_changes(secrets: &Secrets, changes: &mut Option<Json>) -> bool {
     let Some(sent) = changes else {
         return false;

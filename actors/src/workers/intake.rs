@@ -1,6 +1,9 @@
 //! Puts *tasks* (step attempts that workers execute) into the task queues: when a step starts, and again when a run is
 //! loaded after a restart or a takeover. It also prepares each task's input, by filling in secrets and links and
 //! checking it against the tool's schema.
+//!
+//! The `Sweeper` connects the task queues to this node's runs, and a *term* is the node's ownership of a run's shard in
+//! one epoch.
 
 use std::sync::Arc;
 
@@ -44,8 +47,8 @@ impl Sweeper {
             return;
         }
         let (id, mut content) = (task.id, content_of(services, run, &start));
-        // A later attempt is recorded as waiting at once, so that repeated crashes are not blamed on a step that only
-        // waits.
+        // Record the task as waiting at once if the node is short of run slots, or if this is not the first attempt.
+        // Repeated crashes are then not blamed on a step that only waits.
         if services.admission.slots.is_short() || id.attempt.0 > 1 {
             task.due = task.since;
         }

@@ -3,6 +3,9 @@
 //!
 //! Workers name the queues of look-ups in their polls. These queues are never declared as tools, so no plan, agent or
 //! list of tools can refer to one.
+//!
+//! The `Sweeper` connects the task queues to this node's runs, and a *term* is the node's ownership of a run's shard in
+//! one epoch. A task's `mark` is the time of the last rewind (a loss of stored data) that its run had recorded.
 
 use std::sync::{Arc, Weak};
 

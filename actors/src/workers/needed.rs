@@ -1,4 +1,5 @@
-//! Finds the open runs that need an old code version, though the store does not list them under it.
+//! Finds the open runs that still need a worker of an old code version, although the store does not list them under
+//! that version.
 
 use std::collections::HashSet;
 
@@ -13,8 +14,9 @@ use crate::support::error::ReadError;
 use crate::tasks::queues::programs::OldSchema;
 
 impl TaskService {
-    /// Counts the runs that have not begun and whose input only this version accepts, and the runs of other programs
-    /// that are inside one of its workflows. It reads runs only if the workers show that there can be any.
+    /// Counts two kinds of runs: those that have not begun and whose input only this version accepts, and those of
+    /// other programs that are calling one of this version's workflows. It reads runs from the store only if the
+    /// workers' declarations show that there can be such runs.
     ///
     /// # Errors
     /// When the store fails.

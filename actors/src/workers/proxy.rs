@@ -33,7 +33,8 @@ use crate::workers::service::TaskService;
 const REQUEST_COPIES: usize = 4;
 
 impl TaskService {
-    /// Checks that a sender names a task of this store, whichever node has its run.
+    /// Checks that the sender of a request has a valid task token of this store, whichever node owns the task's run.
+    /// The *seal* verifies the token's signature.
     ///
     /// # Errors
     /// It does not, or the key of the store cannot be read.
@@ -51,8 +52,8 @@ impl TaskService {
             .ok_or(RefusalKind::Ended)?)
     }
 
-    /// Has a run of this node answer a request, and returns the step that does with its response. Dropping the future
-    /// takes nothing back.
+    /// Has a run of this node answer a model request. Returns the step that answers it, and the response. Dropping the
+    /// future does not withdraw the request.
     ///
     /// # Errors
     /// Why the request is not made.

@@ -19,7 +19,8 @@ impl TaskService {
         self.0.services.tasks.lock().frontend_of(session)
     }
 
-    /// Ends a poll of this node because another node knows this higher number. The next poll gets one above it.
+    /// Ends a poll on this node because another node already knows a poll of the same session with the higher `number`.
+    /// The session's next poll gets a number above that one.
     pub fn overtake(&self, poll: &PollId, number: i64) {
         let services = &self.0.services;
         let now = services.clock.now();
@@ -58,7 +59,8 @@ impl TaskService {
         Ok(Some((reply, claimed)))
     }
 
-    /// Notes the sessions of a batch, and waits until there are hints for its frontend, or its time is over.
+    /// Applies the session updates that a frontend has sent in a batch. It then waits until there are hints for that
+    /// frontend, or until `batch.wait` has passed.
     ///
     /// # Errors
     /// As [`TaskService::update`].
@@ -89,7 +91,8 @@ impl TaskService {
         }
     }
 
-    /// Notes one session of a batch. Whatever a hint cannot say, the frontend learns from the claim that follows it.
+    /// Applies one session's update from a batch, and returns a hint if this node has something for that session. A
+    /// hint has no details; the frontend gets those with the claim that follows it.
     async fn note_late(&self, update: &WorkerUpdate) -> Result<Option<Hint>, Error> {
         let services = &self.0.services;
         let now = services.clock.now();

@@ -1,5 +1,6 @@
 //! Accepts the results and progress that workers report for their tasks, masks secrets in them, and passes them to the
-//! runs. The store is read only for tasks that are not in the queues.
+//! runs. The store is read only for tasks that are not in the queues. The `Sweeper` connects the task queues to this
+//! node's runs.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -62,7 +63,8 @@ impl Sweeper {
             if !is_timeout {
                 queues.end_overdue(id);
             }
-            // A function must report its end in an entry, where the run checks it.
+            // A workflow's function must report its end in an *entry*, the message with its calls and results, because
+            // the run checks it there.
             if is_foreign || !is_release && queues.task(id).is_some_and(|task| task.is_function) {
                 return Acknowledgment::Stale;
             }

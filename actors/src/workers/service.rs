@@ -1,5 +1,6 @@
 //! The entry point for workers' requests on a node: declaring tools, polling for tasks and reporting results. The
-//! requests may come from a worker directly, or through the node that it polls.
+//! requests may come from a worker directly, or through the node that it polls. A worker names a task by a token, which
+//! the *seal* signs and verifies.
 
 use std::sync::Arc;
 
@@ -46,7 +47,8 @@ impl TaskService {
         catalog::declare(&self.0.services, name, definition, schema).await
     }
 
-    /// Declares a tool for a worker that takes no new runs, which replaces nothing. Returns the hash of its schema too.
+    /// Declares a tool for a worker that takes no new runs, without replacing the current declaration. Also returns the
+    /// hash of the schema.
     ///
     /// # Errors
     /// As [`TaskService::define`].
@@ -105,7 +107,8 @@ impl TaskService {
     }
 
     /// Verifies a task token, and returns its attempt. Returns `None` if the token is invalid, or belongs to an attempt
-    /// with the same numbers in a period that the store has lost (a *rewind*).
+    /// with the same numbers in a period that the store has lost (a *rewind*). An attempt's `mark`, the time of the
+    /// last rewind that its run had recorded, tells such attempts apart.
     pub(super) async fn open(&self, seal: &TaskSeal, token: &str) -> Result<Option<TaskId>, Error> {
         let (services, opened) = (&self.0.services, seal.open(token));
         let Some(id) = opened.filter(|_| seal.is_old(token)) else {

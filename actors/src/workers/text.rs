@@ -1,4 +1,6 @@
-//! Streams the text that a worker produces during a task to the clients that follow its run.
+//! Streams the text that a worker produces during a task to the clients that follow its run. Text can also come from a
+//! *local call*, which runs in the process of a workflow's function. Only the run knows the step and attempt (the
+//! *place*) to which that text belongs.
 
 use std::sync::Arc;
 
@@ -14,8 +16,8 @@ use crate::tasks::queues::text::{Streamed, TextPlace};
 use crate::tasks::token::TaskId;
 
 impl TaskService {
-    /// Streams pieces of text in their order; those of attempts that have ended are dropped. Returns false if one has
-    /// not reached its task, and all are to be sent again.
+    /// Streams pieces of text in order, and drops the pieces of attempts that have ended. Returns false if a piece did
+    /// not reach its task, in which case all pieces must be sent again.
     ///
     /// # Errors
     /// As [`TaskService::update`].

@@ -1,5 +1,5 @@
-//! Adds the thread's data, its state and its interrupted messages, to the task of a workflow's function. Large values
-//! are read from the store before the task is offered to workers.
+//! Adds the thread's data to the task of a workflow's function: its state, and its *interrupted* messages, which no
+//! completed turn has handled. Large values are read from the store before the task is offered to workers.
 
 use crane_core::tool::ToolError;
 use crane_core::{Run, StepIndex, limits};
@@ -11,7 +11,8 @@ use crate::tasks::messages::GivenThread;
 use crate::tasks::queues::task::TaskContent;
 use crate::tasks::token::TaskId;
 
-/// The thread of the function with this step. Its values may still be references.
+/// The thread data for the workflow function whose step is `code`. Its large values may still be references to
+/// payloads.
 pub(super) fn given(run: &Run, code: StepIndex) -> Option<Box<GivenThread>> {
     let (thread, handover) = run.thread_of_function(code)?;
     Some(Box::new(GivenThread {

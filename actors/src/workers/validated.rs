@@ -18,7 +18,7 @@ use crate::tasks::token::TaskId;
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Clearance {
-    /// The body may run.
+    /// The worker may run the tool's code.
     Run,
     /// The attempt has ended, and needs no result.
     Ended,
@@ -28,7 +28,8 @@ pub enum Clearance {
 }
 
 impl TaskService {
-    /// Judges the validated input of a task. If its attempt ends, that is durable when this returns.
+    /// Decides whether a task may run with its validated input. If the decision ends the task's attempt, that end is
+    /// durable when this returns.
     #[doc(hidden)]
     pub async fn judge_validated(&self, token: &str, input: Json) -> Clearance {
         let Ok(seal) = self.seal().await else {
@@ -51,7 +52,8 @@ impl Sweeper {
         let input = match found {
             Some((true, None)) => self.masked_text(id, input),
             Some((true, Some(tool))) => return self.judge_trial(id, &tool, &input),
-            // No condition applies to a function or a look-up.
+            // No approval rule applies to a workflow's function, or to a look-up (a check of whether a call took
+            // effect).
             Some((false, _)) => return Clearance::Run,
             None if matches!(self.stored_end(id).await, Ok(Some(_))) => return Clearance::Ended,
             None => return Clearance::NotNow,
@@ -65,7 +67,8 @@ impl Sweeper {
             input,
         }));
         let delivered = self.deliver(id, |_| Some(sent.clone())).await;
-        // The queues follow the events of a turn before its inputs are answered.
+        // The task queues are updated from a run's new events before the command gets its reply, so they already show
+        // whether the attempt has ended.
         let queues = self.services.tasks.lock();
         match (delivered, queues.task(id)) {
             (Ok(()), Some(task)) if !task.is_ending => Clearance::Run,

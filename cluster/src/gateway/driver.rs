@@ -1,5 +1,8 @@
 //! The gateway's event loop, which keeps a ractor session open to every other node. It dials the nodes that gossip
 //! lists, accepts their connections, dials again when a session is lost, and stops the sessions of nodes that are down.
+//!
+//! Each connection begins with the *greeting*, a handshake in which both sides prove that they know a secret of the
+//! cluster. `Papers` are this node's credentials for connecting.
 
 use std::collections::HashMap;
 use std::future::Future;
@@ -28,7 +31,8 @@ use crate::ownership::protocol::Elapsed;
 const TICK: Duration = Duration::from_millis(100);
 /// How often the driver checks what is due while all sessions are ready and no node has to be dialed.
 const IDLE_TICK: Duration = Duration::from_secs(2);
-/// How long a session may take to become ready after the greeting. ractor may prefer it to new ones meanwhile.
+/// How long a session may take to become ready after the greeting. Until then, ractor may prefer it to newer sessions
+/// with the same node.
 const INTRODUCTION: Duration = Duration::from_secs(5);
 
 /// After so many tries a warning is logged that the node cannot be reached.

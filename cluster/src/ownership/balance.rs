@@ -1,5 +1,6 @@
 //! Rebalances shards among live nodes. A node that lacks shards which it should own asks their owners for them, so the
-//! receiver sets the pace.
+//! receiver sets the pace. `wanted` has the desired owner of each shard, and a *life* is a node with one generation of
+//! its lease.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +23,8 @@ const PART: usize = 5;
 pub(super) struct State {
     /// When it asks next.
     due: Elapsed,
-    /// Shards a second. It does not fall as shards arrive, or the last few would take as long as all others.
+    /// The number of shards to ask for per second. It does not fall as shards arrive, or the last few would take as
+    /// long as all others.
     rate: usize,
     /// Shards that it may still ask for in this second.
     left: usize,
@@ -31,8 +33,8 @@ pub(super) struct State {
 }
 
 impl Machine {
-    /// Asks for a fifth of the shards that this node lacks in a second, bit by bit, while no node comes
-    /// or goes.
+    /// Asks other nodes for the shards that this node lacks. It asks for a fifth of them per second, in several small
+    /// requests, and only while no node is joining, draining or under suspicion.
     pub(super) fn balance(&mut self, out: &mut Vec<Action>) {
         let (Some(me), true) = (self.owner(), self.has_lease()) else {
             return;

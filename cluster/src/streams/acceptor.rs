@@ -1,5 +1,7 @@
 //! Accepts connections on the cluster port, which the replicated store and the gateway share. The first byte tells them
 //! apart: a connection of the store gets its handshake in a task of its own, and any other is passed to the gateway.
+//! The handshake is optional TLS and then the *greeting*, in which both sides prove that they know a secret of the
+//! cluster. `Papers` are this node's credentials for it.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};

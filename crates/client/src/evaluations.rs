@@ -1,4 +1,5 @@
-//! Evaluations, and the cases that they consist of.
+//! Client methods for evaluations, which replay recorded runs and judge the outcome. A *case* is an ended run that is
+//! exported for replay. A *rehearsal* replays open runs on new code, to find out whether they would continue with it.
 
 use crane_api_types::{Comparison, Evaluation, EvaluationPreview, EvaluationRequest, ExportedCase};
 use crane_core::RunId;

@@ -1,4 +1,5 @@
-//! The hooks of a server: samples, and the webhooks that it has refused.
+//! Client methods for incoming webhooks (*hooks*): trying one with a sample, and listing the requests that the server
+//! has refused.
 
 use crane_api_types::{HookResponse, HookSample, RefusedHook};
 

@@ -1,5 +1,6 @@
 //! Client methods that manage the store: the members of a replicated store, backups, and rewinds. A *rewind* is the
-//! record that the store was set back to an earlier state, for example by restoring a backup.
+//! record that the store was, or may have been, set back to an earlier state, for example by restoring a backup. If the
+//! rewind is certain, the affected runs hold back their deadlines and undos until an operator *clears* it.
 
 use crane_api_types::{Backup, ChangedMember, NEXT, NewBackup, NewMember, RunSummary, StoreRewind};
 use crane_core::RunId;

@@ -1,4 +1,5 @@
-//! The subscriptions of a server.
+//! Client methods for subscriptions, which send notifications about runs to a URL or start a plan with them. A
+//! *delivery* is the run that sends one notification.
 
 use crane_api_types::{NewSubscription, Run, Subscription};
 

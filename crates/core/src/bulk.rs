@@ -18,9 +18,9 @@ pub enum BulkAction {
     Resume,
     /// Makes every next attempt due, and runs held functions again.
     TryNow,
-    /// Answers its held functions with `keep`.
+    /// Answers its held functions with `keep`: each gets the result of the recorded call.
     Keep,
-    /// Answers its held functions with `repeat`.
+    /// Answers its held functions with `repeat`: the new call is made as well.
     Repeat,
 }
 
@@ -60,9 +60,9 @@ named!(BulkAction);
 pub enum EffectAction {
     /// Retries a run, unless that would repeat such a call.
     GuardedRetry,
-    /// Answers its questions about outcomes with `repeat`.
+    /// Answers the run's questions about unknown outcomes with `repeat`: the calls had no effect, and are made again.
     RepeatCalls,
-    /// Answers them with `fail`.
+    /// Answers the run's questions about unknown outcomes with `fail`: the calls had no effect, and fail.
     FailCalls,
 }
 

@@ -34,9 +34,11 @@ pub enum RunCommand {
     TryNow(Address),
     /// End the run's next sleep, wait or backoff as if its time had come.
     SkipTimer,
-    /// Make the next attempt of every step due, and run the functions that are held. Only a bulk operation sends it.
+    /// Make the next attempt of every step due, and run the workflow functions again that are held for a person. Only a
+    /// bulk operation sends it.
     TryAllNow,
-    /// End the run at once, without undos or orders to its children. Only the job that erases it sends this.
+    /// End the run at once, without undos and without telling its children. Only the job that erases the run sends
+    /// this.
     Abort,
     /// A retry that must also name the at-most-once calls which may have had an effect. A run checks its own calls, and
     /// the router those of its children.
@@ -49,7 +51,8 @@ pub enum RunCommand {
 pub enum Hazard {
     /// It can make the call or its undo again, in the run or in a child.
     Repeats,
-    /// It can start a look-up of a call in doubt before its time, and a look-up that finds nothing repeats the call.
+    /// The command can start a *look-up* early, which checks whether a call with an unknown outcome took effect. A
+    /// look-up that finds nothing repeats the call.
     HastensLookUp,
 }
 
@@ -61,7 +64,8 @@ impl RunCommand {
         match self {
             Self::Retry(_) | Self::GuardedRetry(_) | Self::Undo => Some(Hazard::Repeats),
             Self::TryNow(_) | Self::TryAllNow | Self::SkipTimer => Some(Hazard::HastensLookUp),
-            // A cancel leaves the call listed, and look-ups go on during a pause.
+            // After a cancel, the call stays listed as having an unknown outcome. During a pause, its look-ups
+            // continue.
             Self::Cancel | Self::Abort | Self::Pause | Self::Resume => None,
         }
     }

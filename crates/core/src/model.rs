@@ -59,7 +59,8 @@ pub struct ModelSpec {
     pub context: Option<u64>,
     /// Most tokens of one answer, if configured.
     pub max_output: Option<u64>,
-    /// What it costs below its first tier, if configured. [`TieredPrice`] has the whole price.
+    /// The model's base price, if configured. [`TieredPrice`] also has the rates for requests with a large input (its
+    /// *tiers*).
     pub price: Option<Price>,
 }
 
@@ -82,7 +83,8 @@ pub struct Models {
 }
 
 impl Models {
-    /// The model that a step gets for this name: its own entry, or else the stand-in of a testing kit.
+    /// The model that a step gets for this name: the one configured under it, or else the catch-all model (*stand-in*)
+    /// that only the node of a testing kit has.
     pub(crate) fn spec(&self, name: &str) -> Option<&ModelSpec> {
         self.specs.get(name).or_else(|| self.stand_in())
     }

@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 
 use crate::ids::{NodeName, ShardId};
 
-/// How far above the mean a node may be loaded, in percent of the mean.
+/// The highest load of a node, in percent of the mean load.
 const CAP_PERCENT: usize = 110;
 
 /// Most shards that one of `nodes` nodes is given, of `shards` in all: a tenth above the mean, but

@@ -9,6 +9,9 @@
 //! ```
 //!
 //! Only the data is here, and none of it depends on a provider's format. The decisions are in `run/workflow/proxy`.
+//!
+//! The recorded calls of a workflow are its *record*, and an *entry* is a message in which the function reports its new
+//! calls and results. A *local call* is a step that runs in the function's own process.
 
 mod digest;
 mod prompts;
@@ -36,7 +39,7 @@ pub use stored::{Exchange, StoredAnswer};
 pub struct Opening {
     /// The SHA-256 of the key in the function's proxy URL, as 64 hexadecimal digits.
     pub key_sha256: Arc<str>,
-    /// The worker's clock when this run of the function began, in milliseconds since 1970.
+    /// The worker's clock when this execution of the function began, in milliseconds since 1970.
     pub started_ms: i64,
     /// The worker's clock when it sent the entry.
     pub now_ms: i64,
@@ -59,7 +62,7 @@ pub struct Opening {
 /// A request on its way to the run.
 #[derive(Clone, Debug)]
 pub struct ProxyInput {
-    /// Chosen by the run's actor, and different for each input. The answer and the effect have it.
+    /// A number that the run's actor chooses, different for each input. The run's response and its effect carry it too.
     pub ticket: u64,
     /// The step of the function.
     pub step: StepIndex,
@@ -73,7 +76,8 @@ pub struct ProxyInput {
     pub request_id: Option<Arc<str>>,
     /// Whether the client says that it has sent this request before.
     pub is_retry: bool,
-    /// The name of its model, which has the [entry](crate::model::entry_of) that serves it.
+    /// The name of the request's model, which includes the [entry](crate::model::entry_of) in the node's model settings
+    /// that serves it.
     pub model: Arc<str>,
     /// The content of the request. It is `None` for a request that is not recorded as a step, such as a token count,
     /// which only gets [`ProxyAnswer::Allowed`] or a refusal.

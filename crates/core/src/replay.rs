@@ -59,14 +59,15 @@ pub struct Options {
 }
 
 impl Options {
-    /// The model that is asked in place of this one, which may be swapped by itself or with its whole entry.
+    /// The model that is asked in place of this one. A swap can name the model itself, or the entry in the node's model
+    /// settings that serves it.
     pub(crate) fn swap(&self, model: &str) -> Option<&str> {
         let other = self.models.get(model);
         Some(other.or_else(|| self.models.get(crate::model::entry_of(model)))?)
     }
 }
 
-/// What a replay does at a call that its source has not made.
+/// What a replay does at a *miss*, a call that its source has not made.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum OnMiss {

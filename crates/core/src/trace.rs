@@ -56,7 +56,7 @@ fn parse_trace_id(hex: &str) -> Option<[u8; 16]> {
 /// What identifies a span within its run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SpanKey {
-    /// A round of the run.
+    /// One try of the whole run, called a *round*. Each retry of the run begins a new one.
     Round(Round),
     /// A step with steps inside of it, in one round.
     Group(Round, StepIndex),

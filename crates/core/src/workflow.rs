@@ -40,8 +40,9 @@ pub const RULES: u32 = 2;
 /// What a worker declares about a workflow, beside what it declares about any tool.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WorkflowSpec {
-    /// Whether the guard holds a new call for any unreached call that it protects, even a repeatable one with another
-    /// target. A recorded call is *unreached* if this attempt has not made it again.
+    /// Whether the check against repeated effects (the *guard*) stops a new call for a person while any protected
+    /// recorded call is unreached, even a repeatable one with another target. A recorded call is *unreached* if this
+    /// attempt has not made it again.
     pub strict: bool,
     /// Its budget, written as in a plan.
     pub budget: Option<Value>,

@@ -1,5 +1,9 @@
 //! The HTTP client of a model: sends one request to the provider and reads its response. It follows no redirects, so
 //! the API key goes only to the configured URL.
+//!
+//! `Additions` are the extras from the model's configuration. The client also remembers what it learned from refused
+//! requests: how the provider deviates from its format (`Lessons`), and which earlier reasoning blocks the provider no
+//! longer accepts (`StaleReasoning`).
 
 mod forward;
 

@@ -1,5 +1,8 @@
-//! Answers the requests of other nodes, which arrive through the gateway. A node that does not own
-//! a run returns the owner; it passes a request on only when it is asked to relay it.
+//! Answers the requests of other nodes, which arrive through the gateway. A node that does not own a run returns the
+//! owner; it passes a request on only when it is asked to relay it.
+//!
+//! Besides requests about runs, it dispatches those for workers and the model proxy (`WorkerFrontend`), for
+//! cluster-wide limits (*caps*), and for a node's own statistics and logs (`Reports`).
 
 use crane_cluster::gateway::Dispatch;
 use crane_cluster::gateway::envelope::{self, Reply};

@@ -39,7 +39,8 @@ pub fn summary(run: &Run, node: &str) -> Result<Vec<u8>, serde_json::Error> {
     serde_json::to_vec(&summary_view(run, run.status(), node))
 }
 
-/// The steps inside of groups and loops that a query asks for, the newest first.
+/// The steps inside of groups and loops that a query asks for, the newest first. A *part* is a list of steps that was
+/// added to the run together, such as the plan's own steps or one item of a loop.
 pub(crate) fn find_steps(run: &Run, query: &StepQuery) -> Result<Vec<StepIndex>, RouteError> {
     let missing = |address: &str| {
         let message = format!("run {} has no step {address}", run.id);
@@ -106,7 +107,8 @@ pub(crate) fn waits(run: &Run, query: &RunWaits) -> Result<Vec<u8>, serde_json::
     serde_json::to_vec(&views)
 }
 
-/// What a list shows of a run whose events are damaged, in the form of the other runs.
+/// Renders a run whose events are damaged from its `outline`, which is what the store knows without reading them. A
+/// list can then show it in the same form as the other runs.
 pub fn outline(
     id: RunId,
     outline: &Outline,

@@ -1,5 +1,6 @@
-//! Collects what only each node knows about itself: its actors, statistics, audit log and recently changed runs. The
-//! command that forces a circuit breaker on all nodes is sent in the same way.
+//! Collects what only each node knows about itself: its actors, statistics, audit log and recently changed runs. A
+//! `Topic` says which report is wanted. Two other messages are sent in the same way: the command that forces a circuit
+//! breaker on all nodes, and *hints*, which let another node act without waiting for its timer.
 //!
 //! The node that gets a request asks the others once, all at the same time, and adds up what arrives. Nothing is sent
 //! between nodes while nobody asks.
@@ -49,7 +50,7 @@ enum Topic {
     /// The statistics of the one tenant in the list, or of all tenants if it is empty. An `Option` could not
     /// distinguish the default tenant from `None`.
     Tenants(Vec<Tenant>),
-    /// The ids (*lines*) of the threads that changed since the cursor.
+    /// The threads that changed since the cursor, each named by the id of its queue of runs (its *line*).
     Lines(ChangeCursor),
 }
 
@@ -77,8 +78,9 @@ pub(crate) async fn send_hint(cluster: &dyn ClusterView, shard: ShardId, hint: H
     }
 }
 
-/// The ids (*lines*) of the next threads that other nodes changed after `cursor`, and whether no change can have been
-/// missed, which takes a report without gaps from every node that can write.
+/// Asks the other nodes which threads they changed after `cursor`, and advances the cursor. Returns the ids of those
+/// threads' queues (*lines*), and whether no change can have been missed. That requires a report without gaps from
+/// every node that can write.
 pub(crate) async fn changed_lines(
     cluster: &dyn ClusterView,
     cursor: &mut ChangeCursor,

@@ -1,5 +1,8 @@
 //! Implements the trait `Runs`, through which the runtime's actors submit, read and message runs on any shard or node.
 //! Its results are for code, and are not rendered for users.
+//!
+//! In the names of its methods, a *line* is a thread's queue of runs and a *turn* is one of those runs. An *order* is a
+//! parent's command to its child run, and a run's *standing* says whether it has ended or lacks a worker.
 
 use crane_actors::runs::{Hint, Runs, Standing, Unreached};
 use crane_actors::submit;

@@ -33,7 +33,7 @@ pub enum StreamItem {
     Frames(Bytes),
     /// The reader fell behind the run. It can continue from its current position.
     Lagged,
-    /// The current round of the run has ended, and the reader has every event.
+    /// The run has ended, and the reader has every event. A retry of the run can add more events later.
     Ended,
 }
 

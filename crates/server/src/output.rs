@@ -1,8 +1,8 @@
 //! Everything the command line writes: results to standard output, the rest to standard error.
 //!
-//! No other module writes to the two streams. So a closed pipe (`crane runs list | head
-//! -1`) stops no work, log lines do not break progress bars, and color is decided in one place. So is
-//! what foreign text may do to a terminal (`foreign.rs`).
+//! No other module writes to the two streams. So a closed pipe (`crane runs list | head -1`) stops no work, log lines
+//! do not break progress bars, and color is decided in one place. This is also where *foreign* text, such as the errors
+//! of services and the answers of models, is filtered so that it cannot control the terminal (`foreign.rs`).
 
 #[doc(hidden)]
 pub mod caveats;
@@ -51,7 +51,8 @@ pub fn print(text: &str) -> io::Result<()> {
     write_stdout(text, line_end(text), Reader::Person)
 }
 
-/// As [`print()`], for a text that programs read as well: only on a terminal is it filtered.
+/// Writes a text that programs may read too, as [`print()`] does. Control characters are escaped only if standard
+/// output is a terminal.
 ///
 /// # Errors
 /// As [`print()`].

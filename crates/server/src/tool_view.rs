@@ -1,4 +1,6 @@
-//! Converts the runtime's state of a tool into the JSON that the API and the command line both show.
+//! Converts the runtime's state of a tool into the JSON that the API and the command line both show. A tool that
+//! workers serve also has a stored declaration (`record`) and counts of its workers and their free slots (`staffing`).
+//! An *origin* is one of the hosts that the tool's calls have reached.
 
 use std::sync::Arc;
 

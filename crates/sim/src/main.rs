@@ -1,15 +1,16 @@
-//! A deterministic simulation of a whole cluster (docs/internals/simulation.md). Each module uses only those below it.
+//! A deterministic simulation of a whole cluster (docs/internals/simulation.md). A *seed* is the number that decides
+//! all random choices, and also names the test run that follows from it. Each module uses only those below it.
 //!
 //! ```text
 //!   runner      the test program: one process for each seed
-//!   scripts     the faults that seeds have found, step by step
-//!   scenario    what a seed draws, and its course
+//!   scripts     bugs that seeds have found, as fixed sequences of steps
+//!   scenario    the setup, faults and workloads that a seed chooses, and how they are run
 //!   workloads   clients that check their own results
 //!   faults      what goes wrong
 //!   workers     processes that speak the workers' protocols
-//!   cluster     Crane's real nodes, their database, and the way to their routes
-//!   checks      invariants on the journal and on the effects outside
-//!   world       processes, time, chance and the network
+//!   cluster     Crane's real nodes, their database, and the HTTP client that calls them
+//!   checks      invariants on the stored events and on the effects outside
+//!   world       processes, time, randomness and the network
 //! ```
 
 #[cfg(target_os = "linux")]

@@ -46,8 +46,8 @@ pub(crate) enum Program {
         names: &'static [&'static str],
         function: Function,
     },
-    /// The workflow `payout` and the tools among `names`, which pay at the bank. The tools `wire` and `giro` have look-ups,
-    /// and `cheque` has no `reconcile`.
+    /// The workflow `payout` and the tools among `names`, which pay at the simulated bank. The tools `wire` and `giro`
+    /// have a `reconcile` function that looks up whether a payment was made, and `cheque` has none.
     Payer {
         names: &'static [&'static str],
         function: Function,

@@ -1,6 +1,7 @@
 //! The embedded store, which keeps runs in a local directory. Every write goes first to the *journal*, a write-ahead
 //! log. A checkpointer later moves unfinished runs into *snapshots* in sled, and ended runs into *history*, a series of
-//! append-only files.
+//! append-only files. In memory, the *live table* has the events that were not moved yet, and the *catalog* indexes all
+//! runs. The *large table* holds the rows of threads, and is read from disk on demand.
 //!
 //! ```text
 //!   submit ──> queue ──> journal thread ── fdatasync ──> live table + catalog ──> acks

@@ -6,10 +6,10 @@
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ClusterFeature {
-    /// The table [`THREADS`](crate::tables::THREADS).
+    /// The table [`THREADS`](crate::tables::THREADS), which is read from disk on demand.
     LargeTables,
     /// The events that were added after the released ones (*additions*). An older node would take over a run without
-    /// knowing about its reconciling or the terms of its approvals.
+    /// knowing that it is reconciling a call, or what conditions its approvals have.
     Additions,
     /// Values in chunks. An earlier node could not read them, so [`RunStore::begin_using`](crate::RunStore::begin_using)
     /// must lock it out before the first one is written. Every release with additions has chunks too.

@@ -1,5 +1,6 @@
 //! Uploaded files. A run only refers to (*names*) a file by its id, and the content is written and read one chunk at a
-//! time. A periodic *sweep* removes the files that nothing names.
+//! time. A periodic *sweep* removes the files that nothing names. A *receipt* is a small keyed record in a table that
+//! is deleted together with its run.
 //!
 //! ```text
 //!   row       file/ID     name, type and size; without a size while the upload lasts

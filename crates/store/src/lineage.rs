@@ -49,8 +49,8 @@ pub(crate) fn labels_of(run: &Run) -> Option<Arc<Labels>> {
     labels.extend(origin.map(|id| (REPORTED.to_owned(), id)));
     if let Some(unlisted) = traits.unlisted {
         let is_child = run.parent().is_some();
-        // An unlisted run is hidden from lists like a child run. The label that finds such runs must not be put on
-        // their children.
+        // Some kinds of runs, such as replays, are *unlisted*: lists hide them like child runs. The label that finds
+        // such runs must not be put on their children.
         let is_stored = !is_child || unlisted.index != Some(unlisted.stored);
         let keys = [
             Some(CHILD),

@@ -98,7 +98,8 @@ impl MemoryStore {
         hold
     }
 
-    /// Refuses new runs, with these figures of `(free, reserve)` bytes, until called with `None`.
+    /// Refuses new runs as a nearly full disk does, until it is called with `None`. The error reports the given `(free,
+    /// reserve)` bytes.
     pub fn set_disk_reserve(&self, reserve: Option<(u64, u64)>) {
         self.lock().reserve = reserve;
     }

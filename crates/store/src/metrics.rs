@@ -40,13 +40,14 @@ pub(crate) enum Trouble {
     CorruptionAccepted,
     /// The database did not take an append (yet).
     Append,
-    /// The database did not take a write of a tool (yet).
+    /// The database has not accepted a write of rows (yet).
     RowWrite,
     /// The database did not renew the lease (yet).
     Renew,
-    /// The database did not answer a question, or did not change an owner.
+    /// The database did not answer a query, or did not change the owner of a shard.
     Read,
-    /// Making history for SQL, merging or retention failed (for now).
+    /// Background maintenance on PostgreSQL failed (for now): preparing ended runs for the SQL views, merging a run's
+    /// rows of events, or retention.
     History,
     /// The store has stopped.
     Fatal,

@@ -1,4 +1,5 @@
-//! The store of a cluster: PostgreSQL.
+//! The store in PostgreSQL, which the nodes of a cluster share. Events are kept in the table `journal`. The *historian*
+//! is a background task for maintenance, and the *watch* is one that monitors the server.
 //!
 //! ```text
 //!   submit ──> queue of the shard's writer ──> one statement: fence, expected seq, insert ──> acks
@@ -9,25 +10,22 @@
 //!   renew, watch ──> a connection of its own each
 //! ```
 //!
-//! Every write is one statement in its own transaction and names the epoch of its shard and the
-//! run's last event: both are looked at by the statement that inserts (`sql.rs`). So a node that
-//! was paused, cut off or declared dead changes nothing when it returns, and no transaction is ever
-//! open while a client thinks.
+//! Every write is one statement in its own transaction. It names the ownership epoch of its shard (its *fence*) and the
+//! run's last event, and the statement that inserts checks both (`sql.rs`). So a node that was paused, cut off or
+//! declared dead changes nothing when it returns, and no transaction stays open while the database waits for a node.
 //!
-//! **When the database is away** writes wait and nothing is lost: what was sent and not answered is
-//! sent again, and the database distinguishes a repeat from a conflict. Reads and acquisitions wait for as
-//! long as a lease lives ([`Options::ttl`]), then they fail with
-//! [`Error::Unavailable`]. When the lease has run out meanwhile, every waiting and
-//! later write of the shards held is refused with [`Error::Fenced`], whether or not another node
-//! has taken them: their actors stop, and the next owner finds in the journal what was
-//! committed. New runs are refused while the database has been away for a moment
-//! ([`RunStore::refusing`]).
+//! **While the database is unreachable,** writes wait and nothing is lost: what was sent and not answered is sent
+//! again, and the database distinguishes a repeat from a conflict. Reads and acquisitions of shards wait for as long as
+//! a lease lives ([`Options::ttl`]), then they fail with [`Error::Unavailable`]. If the lease has run out meanwhile,
+//! every waiting and later write to this node's shards is refused with [`Error::Fenced`], whether or not another node
+//! has taken them. Their actors stop, and the next owner finds in the journal what was committed. New runs are refused
+//! once the database has been unreachable for a moment ([`RunStore::refusing`]).
 //!
-//! The store has threads of its own: a renewal is never behind the work of a node.
+//! The store has threads of its own, so that the node's other work never delays the renewal of the lease.
 //!
-//! Architecture Invariant: an acknowledgement waits for a commit that is durable on the server, and
-//! only statements of `sql.rs` that name an epoch write to the journal (merging, which changes no
-//! event, and retention are the exceptions).
+//! Architecture Invariant: an acknowledgement waits for a commit that is durable on the server, and only statements of
+//! `sql.rs` that name an epoch write to the journal. The exceptions are retention, and the merging of a run's rows,
+//! which changes no event.
 
 mod batch;
 mod chunks;

@@ -6,13 +6,16 @@
 //!   ack <── the member that proposed it <── machine: session, fence, event number ──> embedded store
 //! ```
 //!
-//! One thread, the *driver*, owns the Raft replica and applies its commands. Another one has the connections.
+//! One thread, the *driver*, owns the Raft replica and applies its commands. Another one has the connections. A node's
+//! *session* batches its writes into numbered commands. The state *machine* skips a command whose number is out of
+//! sequence, and checks a write's ownership epoch (its *fence*) and expected event number.
 //!
 //! * A write is acknowledged when a majority has synced it, and this node has applied it.
 //! * A read sees every write that any node has acknowledged before. Without a majority, lists and runs come from the
 //!   local copy.
-//! * Owners and epochs of shards are part of the replicated state, so the sequence of the log is the fence. Only the
-//!   ends of leases are not: the leader has them in memory, and a new leader first grants everybody a full lease.
+//! * Owners and epochs of shards are part of the replicated state, so the order of the log decides whether a write
+//!   still comes from the owner. Only the expiry times of leases are not replicated: the leader has them in memory, and
+//!   a new leader first grants everybody a full lease.
 //!
 //! What never lives here: sockets and secrets ([`Network`]), and the placement of shards.
 
@@ -73,7 +76,7 @@ pub struct Options {
     pub log_bytes: u64,
     /// Bytes a second at which it copies files from another member.
     pub copy_rate: u64,
-    /// Gets a line for the operator whenever the node has to wait for something new.
+    /// Receives a message for the operator whenever the node has to wait for something new.
     pub notify: Arc<dyn Fn(&str) + Send + Sync>,
     /// Switches off the fencing of writes, as a negative control for tests. Production builds do not have it.
     #[cfg(any(test, debug_assertions))]

@@ -31,7 +31,8 @@ pub const TENANT_LABEL: &str = "crane.tenant-label.1";
 /// The settings of tenants.
 pub const TENANTS: &str = "crane.tenants.1";
 /// The threads. This is the one *large* table: it is read from disk on demand, has no limit on its rows and bytes, and
-/// takes no receipts. Its values are text, never references to payloads.
+/// takes no *receipts*, which are the saved results of idempotent writes. Its values are text, never references to
+/// payloads.
 pub const THREADS: &str = "crane.threads.1";
 /// The todos of the default tenant. [`Tenant::table`](crane_core::tenant::Tenant::table) names those of the others.
 pub const TODOS: &str = "todo_store";
@@ -56,8 +57,9 @@ pub const TRIALS: &str = "crane.trials";
 
 // Shared tables of the store itself. No tool can have such a name.
 
-/// The tombstones (*marks*) of erased runs. Its receipts hold the scores, digests and late results of runs. PostgreSQL
-/// has SQL tables for all of these except late results.
+/// The tombstones (*marks*) of erased runs. The table's receipts hold the scores of runs, their cached summaries
+/// (*digests*), and the results that calls reported after their attempts had ended (*late results*). PostgreSQL has SQL
+/// tables for all of these except late results.
 ///
 /// A write can only expect rows of its own table. Scores are here so that their write can expect that the run has no
 /// tombstone, and so no comment arrives after its run was erased.

@@ -1,5 +1,6 @@
-//! Keeps an embedded node running for a script: finds or starts the node of the data directory, and restarts it at the
-//! same address if it ends.
+//! Keeps an embedded node running for a *script*, which is a user's program with an SDK. It finds or starts the node of
+//! the data directory, and restarts it at the same address if it ends. A node's `Contact` is its address, token and
+//! process id, and the *holder* is the process that has the directory open.
 //!
 //! If another command has the directory open, the script uses that command's node. When `crane run` ends, a node for
 //! the scripts is started in its place. When `crane serve` ends, none is started, since that server could then not

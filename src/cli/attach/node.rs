@@ -1,5 +1,6 @@
-//! `crane attach --node`: the embedded node that all scripts of a data directory share. It exits after the last of
-//! them.
+//! `crane attach --node`: the embedded node that all *scripts* (users' programs with an SDK) of a data directory share.
+//! Each process that needs the node holds a shared lock on the file `users`, and the node exits after the last of them
+//! has released it.
 //!
 //! It resumes all runs and fires schedules as `crane serve` does, but it listens only on a free loopback port, with the
 //! token that the process which started it chose.
@@ -49,8 +50,8 @@ pub(super) async fn serve(data: &Data) -> Result<u8, Failure> {
     Box::pin(session::with_node(data, Access::ResumeAll, &workers, work)).await
 }
 
-/// Returns with the lock `users` when no process needs the node, and no model call of a script is running. Such a call
-/// is paid for already, and the script's next process can join it.
+/// Returns with an exclusive lock on `users`, once no process needs the node and no model call of a script is running.
+/// Such a call is paid for already, and the script's next process can still get its answer.
 async fn until_unused(users: File, has_calls: impl Fn() -> bool) -> io::Result<()> {
     let users = Arc::new(users);
     loop {

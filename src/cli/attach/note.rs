@@ -1,4 +1,5 @@
-//! Lets a script that was killed rejoin its runs when it is started again.
+//! Lets a *script* (a user's program with an SDK) that was killed rejoin its runs when it is started again. A *session*
+//! is the random id under which one process of the script acts as a worker.
 //!
 //! Each process of a script has a *note*: a file named `GROUP.KEY`, which is locked while the process lives. `GROUP` is
 //! the script's worker group, and `KEY` is the prefix of its runs' idempotency keys. An unlocked note belongs to a

@@ -51,7 +51,7 @@ struct Check<'a> {
     parents: Vec<RunId>,
 }
 
-/// The number of events of a run, and its findings.
+/// The result of checking one run: the number of its events, whether it has children, and what is wrong with it.
 #[derive(Default)]
 struct Look {
     events: u64,

@@ -1,4 +1,5 @@
-//! Shows the progress of an evaluation: a progress bar, and a hint when a rehearsal stalls.
+//! Shows the progress of an evaluation: a progress bar, and a hint when a *rehearsal* stalls. A rehearsal replays the
+//! open runs against new code, and gives each a *verdict* on whether it would continue.
 
 use std::convert::Infallible;
 use std::time::Duration;

@@ -14,7 +14,8 @@ use serde_json::Value;
 
 use expressions::{braces, impossible_comparisons, needs_output, strings};
 
-/// The warnings about `plan`, which is written as `source`; `once` are the tools that are at most once.
+/// The warnings about `plan`, whose document is `source`. `once` lists the tools that are not idempotent, and so are
+/// called at most once.
 pub(super) fn of(plan: &Plan, source: &Value, once: &[ToolName]) -> Vec<Finding> {
     let mut review = Review {
         plan,

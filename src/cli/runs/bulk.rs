@@ -1,4 +1,5 @@
-//! `crane runs bulk`: counts the runs that match, and with `--expect` changes them.
+//! `crane runs bulk`: applies one action, such as a retry or a cancellation, to all runs that match a filter. Without
+//! `--expect`, it only counts them.
 
 mod examples;
 
@@ -90,7 +91,8 @@ fn action(text: &str) -> Result<Action, String> {
     request::one_of(&Vec::from_iter(all), Action::as_str, text)
 }
 
-/// How many of the selected runs wait for what, if any waits or was not read.
+/// A line that counts the selected runs by what they wait for, and the runs that the node did not read to find that
+/// out; `None` if there are neither.
 fn wait_counts(preview: &BulkPreview) -> Option<String> {
     let counts = preview.waiting_for.iter();
     let counts = counts.map(|(kind, count)| format!("{count} for {kind}"));

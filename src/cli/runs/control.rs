@@ -83,7 +83,7 @@ pub(super) struct Change {
 }
 
 impl Change {
-    /// The run is in this state now.
+    /// A change that is reported as "run ID is `state`".
     fn of(id: RunId, state: &str) -> Self {
         Self::new(id, format!("run {id} is {state}"))
     }
@@ -111,7 +111,7 @@ pub(super) async fn change(
         let mut change = Box::pin(work(connection)).await?;
         if format == Format::Json && change.run.is_none() {
             change.run = Some(match watch::as_json(&connection.client, change.id).await {
-                // A token that only approves has made its change, and may not read the run.
+                // A token that may only approve cannot read the run, although its change has succeeded.
                 Err(error) if error.is(ErrorType::Forbidden) => {
                     Json::from_value(&serde_json::json!({ "run_id": change.id }))
                 }

@@ -1,4 +1,5 @@
-//! `crane runs fork`: forks a run and follows the fork, or prints what it would do.
+//! `crane runs fork`: forks a run (the *source*) and follows the fork, or prints what it would do. The request's
+//! *guard* makes the node refuse to repeat a call with an unknown outcome, unless `--repeat` names it.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;

@@ -11,8 +11,8 @@ use crate::cli::watch;
 
 /// The idempotency key of a fork that repeats these `steps` of `source`.
 pub(super) fn default_key(source: &Run, steps: &[String]) -> String {
-    // The key includes the round and the creation time, since a retry has other calls, and so has a later run with the
-    // same id.
+    // A retry of the source makes other calls, and so does a later run with the same id. So the key includes the
+    // source's creation time and its *round*, which grows with each retry.
     let calls = json!([
         source.id.to_string(),
         source.created_at.0,
@@ -23,8 +23,8 @@ pub(super) fn default_key(source: &Run, steps: &[String]) -> String {
     format!("fork-{}", hash.to_hex())
 }
 
-/// The id that a fork with the default key has if it repeats all unknown calls of an ended run.
-/// The list of the run's forks would not show which of them repeats the calls.
+/// The id that a fork of an ended run has if it uses the default key and repeats all calls with unknown outcomes. The
+/// id is computed, since the list of the run's forks would not show which of them repeats the calls.
 pub(super) fn default_id(source: &Run) -> Option<RunId> {
     let key = source
         .has_ended_with_unknown_calls()

@@ -53,7 +53,7 @@ pub(super) async fn print(arguments: Arguments) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// The newest step that has called a model, or the agent whose turn that is.
+/// The newest step that has called a model or, if an agent made that call, the agent.
 fn last_conversation(run: &Run) -> Option<StepIndex> {
     let mut steps = (0..run.steps.len()).map(StepIndex::from_position);
     let call = steps.rfind(|step| run.model_use(*step).is_some())?;

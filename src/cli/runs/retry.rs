@@ -1,4 +1,5 @@
-//! `crane runs retry`: continues a failed or cancelled run, and follows it.
+//! `crane runs retry`: continues a failed or cancelled run, and follows it. With the *guard* on, the node refuses a
+//! retry that would repeat at-most-once calls that may have had an effect, so that the user can be asked first.
 
 use clap::Args;
 use crane_api_types::ErrorType;

@@ -1,6 +1,7 @@
 //! Explains why a run is not making progress, for `crane runs show`, and suggests what to do. The events do not show
-//! every reason: only the node knows that a call waits for a worker, a circuit breaker, a concurrency permit or its
-//! tool's rate limit.
+//! every reason: only the node knows that a call waits for a worker, a circuit breaker, a concurrency permit, its
+//! tool's rate limit or a cluster-wide limit (a *cap*). A call is *unserved* if its tool has workers, but none of them
+//! can take it.
 
 use std::collections::BTreeSet;
 

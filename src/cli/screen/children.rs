@@ -1,4 +1,5 @@
-//! Follows child runs for their questions, which the events of their parent do not show.
+//! Follows the child runs of the runs that a command shows, so that the user can be asked for the approvals and answers
+//! that they wait for. The events of a parent do not show those questions.
 
 use std::convert::Infallible;
 
@@ -46,7 +47,8 @@ impl Screen {
         }
     }
 
-    /// Follows each open child, and again after a pause: it may not have been created or retried yet.
+    /// Follows the child runs that have not ended, at most `FOLLOWED` at a time. If following one stops, it is tried
+    /// again after a pause, since the child may not have been created or retried yet.
     pub(super) async fn follow_children(&self, client: &Client) -> Infallible {
         let (mut changes, mut following, mut ids) = (
             self.children.subscribe(),

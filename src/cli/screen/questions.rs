@@ -1,5 +1,7 @@
 //! Tracks the open questions of the runs that a command follows, in the order in which they were asked. A question is
-//! any wait that somebody can end: an approval, a request for an answer, a signal, a held workflow or a call in doubt.
+//! any wait that somebody can end: an approval, a request for an answer, a signal, a workflow that is held because its
+//! replay *diverged* from its recorded calls, or a call whose effect is in doubt. A step's `Hold` is the reason why its
+//! call has not started, such as a budget that a person must `Raise`, or that has no `Room` until other calls end.
 
 use std::collections::{BTreeMap, VecDeque};
 

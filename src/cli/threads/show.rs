@@ -1,4 +1,5 @@
-//! Threads and turns as text for people.
+//! Formats threads and their *turns* as text, for `crane threads`. A turn is one run of a thread. A message starts a
+//! turn, or it can instead *join* another turn, and then ends as that turn does.
 
 use crane_api_types::{Thread, ThreadSummary, Turn};
 use crane_core::Json;

@@ -35,8 +35,8 @@ pub(super) fn list(tools: &[Tool]) -> String {
     table.render()
 }
 
-/// One tool with all its details, and the `outage` of a workflow. In a cluster, `node` is the node that has counted its
-/// calls.
+/// One tool with all its details. `outage` is a workflow's setting for how long its runs wait for a model provider that
+/// is down. In a cluster, `node` is the node that has counted the tool's calls.
 pub(super) fn describe(tool: &Tool, outage: Option<&str>, node: Option<&str>) -> String {
     let each = match tool.name.as_str() {
         "http" => " for each host",

@@ -1,5 +1,6 @@
 //! Finds the runs that a wait in `crane waits` blocks: the parents of the waiting run, and the runs that are queued
-//! behind any of these for a concurrency key or in a thread.
+//! behind any of these for a concurrency key or in a thread. A *claim* is a run's request for a slot under a
+//! concurrency key, and a *turn* is one run of a thread.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,8 +21,8 @@ fn key_of(claim: &Claim) -> Key {
     (claim.key.to_string(), claim.of_schedule)
 }
 
-/// Among the newest pending runs: the key of each queued one, and the turn ahead of each message of a thread. Also
-/// whether there are more pending runs.
+/// Reads the newest pending runs. Returns the concurrency key of each one that is queued for a key, the turn that each
+/// queued message of a thread waits for, and whether there are more pending runs.
 async fn queued(client: &Client) -> Option<(Vec<Key>, Vec<RunId>, bool)> {
     let query = RunQuery {
         statuses: vec![RunStatus::Pending],
@@ -39,7 +40,7 @@ async fn queued(client: &Client) -> Option<(Vec<Key>, Vec<RunId>, bool)> {
         let Some(key) = wait.and_then(|wait| wait.text) else {
             continue;
         };
-        // A summary does not show which of its two queues a scheduled run is in.
+        // A scheduled run can be queued for its schedule or for a concurrency key, and its summary does not show which.
         if run.scheduled_at.is_none() {
             keys.push((key, false));
         } else if let Ok(run) = Box::pin(client.folded(run.run_id)).await {
@@ -49,7 +50,8 @@ async fn queued(client: &Client) -> Option<(Vec<Key>, Vec<RunId>, bool)> {
     Some((keys, turns, page.total > PAGE_RUNS))
 }
 
-/// Lines for people about the runs that these waits block. `option` names the place for other commands.
+/// The notes that tell the user which runs these waits block. `option` holds the command-line options with which a
+/// suggested command reaches the same server or data directory.
 pub(super) async fn notes(waits: &[OpenWait], client: &Client, option: &str) -> Vec<String> {
     let (mut lines, mut has_pending) = (Vec::new(), false);
     if waits.is_empty() {

@@ -1,5 +1,6 @@
 //! Prints advice to standard error after a run ends: how to continue it if it failed or was cancelled, and which of its
-//! calls have an unknown outcome.
+//! calls have an unknown outcome. A call is *in doubt* until it is *settled* whether it had its effect. A run is
+//! *checked* once a person has marked its unknown outcomes and failed undos as dealt with.
 
 use crane_core::budget::BudgetKind;
 use crane_core::cause::ErrorCause;
@@ -16,7 +17,8 @@ use crate::output;
 /// Longest input of a call in a warning, in characters.
 const INPUT_CHARS: usize = 200;
 
-/// How to continue a run that has failed or was cancelled, and what a retry may do twice.
+/// Prints how to continue a run that has failed or was cancelled, and what a retry may do twice. `option` holds the
+/// command-line options with which a suggested command reaches the same server or data directory.
 pub(super) fn print(run: &Run, option: &str) {
     let id = run.id;
     if run.has_undos_left() && run.outcomes_checked().is_some() {

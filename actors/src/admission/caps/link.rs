@@ -1,5 +1,7 @@
 //! The methods with which the router exchanges messages about caps (cluster-wide limits). Each node *reports* its usage
-//! and demand to the node that owns the caps, which replies with grants. A *nudge* asks a node to report now.
+//! and demand to the node that owns the caps, which replies with grants. A *nudge* asks a node to report now. The
+//! `holder` keeps this node's grants. It has *claims* while calls run or wait under caps, and *news* when it has
+//! something to report.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,7 +13,8 @@ use crane_core::{Epoch, NodeName, Timestamp, limits};
 use super::Caps;
 
 impl Caps {
-    /// A fingerprint of this node's copy of the caps, which differs between copies with different caps.
+    /// A fingerprint of this node's copy of the caps' definitions, by which two nodes can tell whether their copies
+    /// differ.
     pub fn revision(&self) -> u64 {
         let caps = self.0.rows.current();
         let times = caps.values().map(|cap| cap.updated_at.0.unsigned_abs());
@@ -93,7 +96,7 @@ impl Caps {
         self.0.has_work.notify_one();
     }
 
-    /// Makes a report due, because the owner has asked for one or is another node.
+    /// Makes a report due, for example because the owner asked for one or because the caps have a new owner.
     pub fn nudge(&self) {
         self.lock().0.is_nudged = true;
         self.0.has_report.notify_one();

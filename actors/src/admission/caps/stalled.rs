@@ -1,6 +1,7 @@
 //! Collects this node's input for detecting deadlocks between caps (cluster-wide limits). A step or a workflow function
 //! is *stalled* if it holds a slot, or *place*, under one cap while a nested call waits for a slot under another. The
-//! steps and functions that enclose a call are its *lenders*.
+//! steps and functions that enclose a call are its *lenders*, since they can lend it their slots. A `Seat` names the
+//! pool of slots of one cap, or of one tenant under that cap.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard, PoisonError, Weak};

@@ -1,5 +1,7 @@
 //! The state behind the lock of `Caps`, the cluster-wide limits: this node's grants (`Holder`), the queues that wait
-//! for grants, and the `Owner` that issues grants while this node has that role.
+//! for grants, and the `Owner` that issues grants while this node has that role. The role goes with one shard, so it
+//! lasts for a *term*, the period in which the node owns that shard. A *claim* covers one tenant's calls to one
+//! resource.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -29,7 +31,8 @@ struct Tenure {
 impl Tenure {
     fn define(&mut self, caps: &Values<Cap>, now: Timestamp) {
         let rules = caps.iter().map(|(name, cap)| {
-            // The copy may have been out of date, and the clock that has created the cap may be ahead.
+            // Check both, because this node's copy of the caps may have been out of date, and the clock of the node
+            // that created the cap may be ahead.
             let known = self.inherited.get(name);
             let is_inherited = cap.created_at < self.began_at
                 || known.is_some_and(|known| known.created_at == cap.created_at);
@@ -49,9 +52,9 @@ pub(super) struct State {
     pub(super) adopting: BTreeMap<ShardId, (Arc<ShardTerm>, Timestamp)>,
     waiters: HashMap<ClaimId, (Tenant, Vec<CapWaker>)>,
     tenure: Option<Tenure>,
-    /// `None` until the link has looked at the cluster.
+    /// Which other nodes are alive, and when one last failed; `None` until the router has reported that.
     pub(super) surroundings: Option<Surroundings>,
-    /// Whether a report is due even without news.
+    /// Whether a report to the owner is due even if nothing has changed.
     pub(super) is_nudged: bool,
 }
 

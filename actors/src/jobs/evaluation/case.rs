@@ -1,5 +1,6 @@
-//! The step that evaluates one case, which is a recorded run. It starts the replay and then each scorer, and gives each
-//! the part of the case's budget that is left.
+//! The step that evaluates one case, which is a recorded run. It starts the replay and then each scorer (a plan that
+//! scores a run), and gives each the part of the case's budget that is left. The *order* is the evaluation's settings,
+//! and a `Task` names the case and its budget. A *baseline* is a second replay without the change, for comparison.
 
 use crane_core::budget::BudgetKind;
 use crane_core::cause::ErrorCause;
@@ -112,7 +113,7 @@ impl Part {
     }
 }
 
-/// Whether the run has asked a model without a price, or was not allowed to.
+/// Whether the run called a model that has no configured price, or was refused a call for that reason.
 fn lacks_price(record: &Record) -> bool {
     let of_calls = record.calls.iter().map(|call| &call.error);
     let mut errors = of_calls.chain([&record.error]).flatten();

@@ -1,5 +1,6 @@
 //! Streams a run's events in batches (*pieces*) without folding them, for readers that only pass them on. Stored events
-//! come from the store, and new ones from the *hub*, which broadcasts them in memory.
+//! come from the store, and new ones from the *hub*, which broadcasts them in memory. A *round* of a run lasts until
+//! the run ends, and a retry opens the next one.
 //!
 //! A reader that is slower than its run gets [`TailItem::Lagged`] and delays nobody: it holds one piece,
 //! and the hub forgets batches when [`limits::STREAM_BACKLOG`] newer ones have come.
@@ -45,7 +46,7 @@ pub struct Piece {
     pub batch: Arc<EventBatch>,
     /// The plan of the run, once there is one.
     pub plan: Option<Arc<Plan>>,
-    /// Where each step belongs.
+    /// The parts of the run, which say where each step belongs.
     pub graph: Arc<Graph>,
     /// The round before the first of the events.
     pub rounds: Rounds,

@@ -20,7 +20,8 @@ pub struct TextCursor(pub(crate) BTreeMap<(Seq, Channel), TextOffset>);
 pub(crate) struct TextOffset {
     bytes: usize,
     chars: usize,
-    /// The first piece of the text that `bytes` counts in.
+    /// The number of the first piece in the node's buffer for this text. It can change after a takeover, and `bytes`
+    /// then counts from 0 again.
     #[serde(default)]
     first: u64,
 }
@@ -32,7 +33,7 @@ pub(super) struct TextReader {
     /// The steps that run after the reader's last event, each with its `step_started`.
     running: BTreeMap<StepIndex, Seq>,
     cursor: TextCursor,
-    /// Attempts that have ended up to this event have no text for the reader.
+    /// The reader gets no text of attempts that ended at or before this event.
     since: Seq,
     /// `None` while the reader wants no text.
     changes: Option<Subscription<()>>,
@@ -76,7 +77,8 @@ impl TextReader {
         }
     }
 
-    /// The position of the first of these events that text may have to precede.
+    /// The index of the first of these events that ends an attempt with streamed text, which the reader must get before
+    /// that event.
     pub(super) fn first_end(&self, texts: &Texts, records: &[Record]) -> Option<usize> {
         if self.changes.is_none() || !texts.has_any(self.run) {
             return None;
@@ -88,7 +90,7 @@ impl TextReader {
         })
     }
 
-    /// The rest of the text of the attempt that the reader's `next` event ends.
+    /// If the event `next` ends an attempt, returns that attempt's unread reasoning, or else its unread text.
     pub(super) fn before(&mut self, texts: &Texts, next: &Record, seen: Seq) -> Option<LivePiece> {
         self.first_end(texts, std::slice::from_ref(next))?;
         let step = ended_step(next)?;

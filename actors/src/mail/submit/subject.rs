@@ -1,9 +1,10 @@
-//! The target of an erasure job: a run, a tenant, a thread, or one turn of a thread.
+//! The target of an erasure job: a run, a tenant, a thread, or one of a thread's runs (a *turn*). A thread is
+//! identified by its *line*, the id of its queue, which is derived from its name, key and tenant.
 
 use crane_core::RunId;
 use serde::{Deserialize, Serialize};
 
-/// What is erased. Sent to other nodes, and stored in the input of the job, as it stands here.
+/// What is erased. This type is serialized for other nodes, and stored in the input of the job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Subject {

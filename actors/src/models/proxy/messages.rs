@@ -13,14 +13,15 @@ use sha2::{Digest as _, Sha256};
 use super::caller::CallerHeaders;
 use crate::ports::wires::ProxyRequest;
 
-/// The workflow function that sent a request, as the request's URL identifies it.
+/// The workflow function that sent a request, as the request's URL identifies it. The URL has a token `KEY.TASK`, with
+/// a secret key and the function's task, and the id of the enclosing call, if any.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct ProxySender {
     /// The task of the function.
     pub task: String,
     /// The hash of its key, in hexadecimal digits. The key itself stays at the node that gets the request.
     pub(crate) key_sha256: String,
-    /// The id of the local call around the request.
+    /// The id of the call in the worker, such as a step, inside which the request was made.
     pub(crate) parent: Option<String>,
     /// The client's headers. A node of an earlier release ignores them.
     #[serde(default)]
@@ -28,7 +29,7 @@ pub struct ProxySender {
 }
 
 impl ProxySender {
-    /// Reads `KEY.TASK` and the parent, which is `-` if there is none.
+    /// Parses the token `KEY.TASK` and the id of the enclosing call, which is `-` if there is none.
     ///
     /// # Errors
     /// If either is malformed. The text shows neither.
@@ -81,7 +82,7 @@ impl fmt::Debug for ProxySender {
 pub struct ProxyCall {
     /// Who sends it.
     pub sender: ProxySender,
-    /// The base URL that its client has aimed at.
+    /// The provider's base URL, to which the client meant to send the request.
     pub origin: Option<String>,
     /// The id of the request, which stays the same when it is repeated.
     pub id: String,
@@ -115,7 +116,7 @@ pub struct Refusal {
 pub enum RefusalKind {
     /// A budget has no room for the call.
     Budget,
-    /// The attempt of the function is over, or the key is not its own.
+    /// The function's attempt has ended, or the key does not belong to that attempt.
     Ended,
     /// The worker's token may not call the model.
     Denied,

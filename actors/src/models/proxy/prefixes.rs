@@ -47,7 +47,7 @@ impl Prefixes {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The hold that the prefixes of a run have, or a new one.
+    /// The `PrefixHold` that already keeps this run's prefixes in the cache, or a new one.
     pub(crate) fn hold(self: &Arc<Self>, run: RunId) -> Arc<PrefixHold> {
         let all = self.lock();
         let mut own = all.iter().filter(|kept| kept.run == run);
@@ -94,7 +94,8 @@ impl Prefixes {
     }
 }
 
-/// Caches the masking of a request: the texts of its digest in order, each before and after its secrets were hidden.
+/// Caches the masking of secrets in a request's *digest*, the part that the run stores. It has the digest's texts in
+/// order, each before and after masking.
 #[derive(Default)]
 pub(crate) struct Hidden {
     /// The fingerprint of the secrets that were known then.

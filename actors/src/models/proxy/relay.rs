@@ -1,4 +1,5 @@
-//! Sends one request to its provider, and copies the response to its readers as it comes.
+//! Sends one request of the model proxy to its provider, and copies the response, as it arrives, into the buffer from
+//! which clients (its *readers*) get it.
 
 use std::time::Duration;
 
@@ -23,8 +24,8 @@ pub(crate) struct Relayed {
     pub(crate) result: Result<Completion, ModelFailure>,
 }
 
-/// Relays a request within its timeout. The secrets of the node are hidden in all that readers get, and in
-/// nothing else. Those that the caller has forwarded are hidden everywhere, since nobody else knows them.
+/// Relays a request within its timeout. The node's secrets are masked only in what readers get, and not in the returned
+/// result. Credentials that the client forwarded are masked in both, since no later code knows them.
 ///
 /// # Errors
 /// Why there is no whole response.

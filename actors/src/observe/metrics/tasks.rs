@@ -1,4 +1,5 @@
-//! What is counted for the tasks of a declared tool.
+//! The metrics of the tasks that workers perform for declared tools and workflow functions. An *entry* is a request
+//! that a workflow's function sends to its run, and a *session* is one start of a worker process.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,9 +21,9 @@ pub(crate) enum TaskOutcome {
     Stale,
     /// The task never arrived at its worker, and was handed out again.
     GivenAgain,
-    /// A function has left its worker until one of its calls ends.
+    /// A workflow's function was suspended, and has left its worker until one of its calls ends.
     Suspended,
-    /// A function is held for a person.
+    /// A workflow's function did not make its recorded calls, and is held for a person.
     Diverged,
 }
 

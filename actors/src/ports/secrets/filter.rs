@@ -1,12 +1,13 @@
-//! Hides secrets and links in text that arrives in pieces: what may be the beginning of one is held back.
+//! Masks secrets and answer links in streamed text. A secret may be split between pieces, so any ending that could be
+//! the beginning of one is held back until the next piece.
 
 use std::sync::{Arc, PoisonError, RwLock};
 
 use super::masker::{Masker, partial_at};
 use crate::ports::links;
 
-/// Up to so many bytes at the end of a word are passed on although a secret begins with them. Otherwise each key that
-/// begins with an `s` would delay the last letter of all plurals.
+/// Up to this many bytes at the end of a word are passed on even if a secret begins with them. Otherwise a key that
+/// begins with `s` would delay the last letter of every plural.
 const CHANCE_BYTES: usize = 2;
 /// What comes before the token of a link.
 const LINK_PATH: &str = "/answer/";

@@ -1,4 +1,5 @@
-//! Secrets and models: the credentials of a request, and what is hidden in its answer.
+//! Resolves the secrets that a model request is sent with, such as its API key, and masks secrets and answer links in
+//! the model's answer.
 
 use std::mem::take;
 use std::sync::{Arc, RwLock};
@@ -82,7 +83,7 @@ impl Secrets {
         Ok(value.to_owned())
     }
 
-    /// Hides every secret and link in the names that a provider gives to an answer.
+    /// Masks every secret and link in the response id and the model name that a provider reports.
     pub(crate) fn mask_receipt(&self, receipt: &mut Receipt) {
         for name in receipt.id.iter_mut().chain(&mut receipt.model) {
             *name = self.mask_text(take(name));

@@ -70,7 +70,8 @@ impl Taker {
     /// Whether a response that needs so many bytes may be made beside those that are unsent.
     fn fits(self, needed: usize, unsent: usize, limit: usize) -> bool {
         match self {
-            // The copies of the largest values may never fit, and smaller readers pass those that do not fit now.
+            // Count at most a quarter of the limit as needed, since the copies of the largest values might never fit.
+            // Smaller responses overtake those that do not fit yet.
             Self::Client => unsent + needed.min(limit / 4) <= limit / 2,
             Self::Worker => unsent <= limit / 2 + limit / 8,
         }
@@ -102,7 +103,8 @@ impl Hold {
 }
 
 impl Memory {
-    /// An empty hold for one read. Within [`apart`] it goes first, or large requests would pile up behind its lock.
+    /// An empty reservation for one read. [`apart`] marks work that others wait for, such as under a lock. There the
+    /// read goes first in the queue, or large requests would pile up behind that lock.
     pub(crate) fn hold_to_read(&self) -> Hold {
         match is_apart() {
             true => self.hold_from(self.0.clients.start, None),

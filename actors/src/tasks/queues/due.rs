@@ -1,6 +1,7 @@
 //! The periodic *sweep* of the task queues, which handles everything that depends on time. It has tasks recorded in the
 //! journal once they have waited or run for a while, ends those whose timeout or lease has expired, and forgets the
-//! sessions of workers that are gone.
+//! *sessions* (worker processes) that are gone. It also wakes workers again for waiting tasks: by an *offer* if they
+//! poll this node, and by a *hint* to their *frontend*, the node that they poll, otherwise.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -98,7 +99,8 @@ impl TaskQueues {
     fn follow_clock(&mut self, now: Timestamp) {
         let before = std::mem::replace(&mut self.swept_at, now);
         if now.since(before) > limits::NODE_PAUSE {
-            // The pause does not explain a connection that was closed before it.
+            // A connection that was closed (`cut_at`) before the pause still counts as closed, since the pause does not
+            // explain it.
             let healthy = self.awake_since..=before.after(limits::TASK_SWEEP);
             for session in self.sessions.values_mut() {
                 if session

@@ -1,4 +1,5 @@
-//! Compares the tasks that a worker says it holds with those that this node gave it.
+//! Compares the tasks that a worker says it holds with those that this node gave it. The worker names each task by a
+//! signed token, which a `TaskSeal` verifies. Its *session* is this node's state for that worker process.
 //!
 //! A listed task that this node has not given out may come from the run's previous owner, or be unknown here. A task
 //! that a poll omits usually never arrived, and is sent again or requeued. A token is *outdated* if it was issued in a
@@ -58,7 +59,7 @@ impl TaskQueues {
                 None => unknown.push((id, token.clone())),
                 // The worker means the task of a removed run that had the same id.
                 Some(task) if task.is_waiting() && self.overdue.contains_key(&id) => {}
-                // An earlier owner gave it out, perhaps without a record.
+                // An earlier owner of the run gave the task out, perhaps without recording that.
                 Some(task) if task.token.is_none() && seal.open(token).is_some() => {
                     task.token = Some(token.clone());
                     if task.is_waiting() {

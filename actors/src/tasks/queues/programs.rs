@@ -1,5 +1,7 @@
-//! Answers questions about the programs that workers run, from what their sessions serve: which workflows and tools are
-//! deployed together, and which inputs only an old code version accepts.
+//! Answers questions about the programs that workers run, from what the connected workers (*sessions*) serve: which
+//! workflows and tools are deployed together, and which inputs only an old code version accepts. A *crew* is a set of
+//! interchangeable workers for one workflow, and its `terms` include their code version. A workflow's *roster* lists
+//! its crews.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

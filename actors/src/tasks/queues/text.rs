@@ -1,5 +1,6 @@
-//! Passes on the text that a worker streams while it executes a task, or a local call of a workflow's function. The
-//! text arrives in numbered pieces, and repeated pieces are dropped.
+//! Passes on the text that a worker streams while it executes a task, or a *local call*, which is a step that a
+//! workflow's function runs in its own worker. The text arrives in numbered pieces, and repeated pieces are dropped. An
+//! *entry* is a message in which such a function reports its calls and results, and a *session* is one worker process.
 
 use std::collections::HashMap;
 use std::sync::Arc;

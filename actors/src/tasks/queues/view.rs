@@ -1,5 +1,6 @@
 //! Read-only views of the task queues, for the API and for metrics: why a step is waiting, and which workers are
-//! connected.
+//! connected. A *session* is one worker process. A *crew* is a set of interchangeable workers for one workflow, and the
+//! `rosters` list the crews.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -105,7 +106,8 @@ impl TaskQueues {
         }
     }
 
-    /// Why a task has no worker; `None` if that is because none serves its tool in its group.
+    /// Why none of the connected workers may take a task; `None` if the reason is that no worker in its group serves
+    /// its tool.
     fn unserved(&self, task: &Task, now: Timestamp) -> Option<Unserved> {
         let sessions = self.serving(&task.tool, now);
         let sessions = sessions.filter(|session| session.may_take(task));

@@ -46,7 +46,8 @@ impl CallPermit {
         }
     }
 
-    /// Whether a task holds a place that others may be waiting for: under a cap, or of its tool's `max_parallel`.
+    /// Whether this permit holds a slot that other calls may be waiting for, under a cap or under its tool's
+    /// `max_parallel`.
     pub(crate) fn is_limited(&self) -> bool {
         self.caps.is_some()
             || self.place.is_some()
@@ -64,7 +65,7 @@ impl CallPermit {
         }
     }
 
-    /// Offers its places under caps to the calls that `lender` waits for.
+    /// Lets the nested calls that the step `lender` waits for borrow this permit's slots under caps.
     pub(crate) fn lend(&mut self, admission: &Admission, request: Request<'_>, lender: Lender) {
         if let Some(caps) = self.caps.take() {
             let place = self.place.insert(admission.place(request, caps));

@@ -62,7 +62,8 @@ impl ToolEntry {
         }
     }
 
-    /// Waits for the place of one of the call's lenders, which the calls ahead of it in the queue cannot get.
+    /// Waits until the call can borrow the slot of one of its lenders, which the calls ahead of it in the tool's queue
+    /// cannot use. Borrowers have their own queue, the lender's `line`.
     async fn borrow(self: &Arc<Self>, admission: &Admission, request: Request<'_>) -> CallPermit {
         loop {
             let Some(line) = admission.line(request) else {

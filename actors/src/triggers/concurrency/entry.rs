@@ -2,7 +2,8 @@
 //! position, and a refused request leaves no run behind.
 //!
 //! A `Claim` names a key and its limits, a *place* is one of the key's slots, and a *round* is a run's first execution
-//! or one of its retries.
+//! or one of its retries. Besides its shared queue, a key can have one for each tenant. `then` is the tenant's queue,
+//! in which a run of the shared queue also needs a slot if that queue exists.
 
 use crane_core::concurrency::Claim;
 use crane_core::{Round, Run, RunId};
@@ -16,8 +17,8 @@ use super::scope::{LineName, Scope};
 use crate::support::error::Occupied;
 use crate::triggers::services::Services;
 
-/// Puts a run into its lines, unless one of them refuses it. Returns those that it has joined. If the round turns out
-/// to exist, the caller has to [`retract`] it.
+/// Puts a run into its queues, unless one of them refuses it. Returns the queues that it has joined. If this round of
+/// the run turns out to exist already, the caller has to [`retract`] the new entries.
 pub(crate) async fn enter(
     services: &Services,
     run: RunRound,

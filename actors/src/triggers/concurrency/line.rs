@@ -39,7 +39,7 @@ pub(super) struct Head {
     pub(super) waiting: usize,
 }
 
-/// A run that waits, or is about to be created or opened again.
+/// The entry of a run that waits, or is about to be created or retried.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct LineEntry {
     pub(super) run: RunRound,
@@ -75,15 +75,16 @@ pub(in crate::triggers) async fn state_of(
     Ok(summary.map_or(RoundState::Missing, |it| RoundState::of(&it, round)))
 }
 
-/// The head of the key's shared queue, as it was read in order to create a tenant's queue.
+/// The head of a key's shared queue, as it was read in order to create a tenant's own queue for that key. `_turn` is
+/// this node's lock on the shared queue.
 struct SharedHead {
     id: RunId,
     stored: Option<Json>,
     _turn: Option<OwnedMutexGuard<()>>,
 }
 
-/// A key's queue as this node last saw it, locked against other changes on this node. After an error it has to be read
-/// again.
+/// A key's queue as this node last saw it (`seen`). The lock `turn` keeps out other changes on this node. After an
+/// error the queue has to be read again.
 pub(super) struct Line<'a> {
     services: &'a Services,
     name: LineName,

@@ -1,5 +1,6 @@
-//! One attempt to deliver a notification to a subscriber. Each attempt reads the subscription again, so a corrected URL
-//! or a new secret also applies to the backlog.
+//! One attempt to deliver a notification to a subscriber. A *delivery* is a run whose one step sends the notification,
+//! and a *lane* limits the concurrent requests of one subscription. Each attempt reads the subscription again, so a
+//! corrected URL or a new secret also applies to the backlog.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -21,7 +22,7 @@ use crate::triggers::services::Services;
 /// The status with which a receiver asks for no more messages.
 const GONE: u16 = 410;
 
-/// The input of the step.
+/// The input of a delivery's step.
 #[derive(Deserialize)]
 struct Job {
     subscription: String,

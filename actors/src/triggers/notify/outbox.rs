@@ -104,8 +104,9 @@ impl Drop for Claim {
     }
 }
 
-/// As [`Services::append`], for a batch whose last turn may have an outbox. Then the append waits for its mark, so the
-/// caller must not append behind it before `then` is called.
+/// Appends a batch of events, as [`Services::append`] does. If the batch's last turn has an outbox, the outbox row is
+/// written first, and the append waits for that. The caller must then not append anything further before `then` is
+/// called.
 pub(crate) fn append(
     services: &Arc<Services>,
     term: &Arc<ShardTerm>,

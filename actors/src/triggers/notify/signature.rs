@@ -1,7 +1,8 @@
 //! Signs outgoing notifications with their subscription's secret, in the headers of Standard Webhooks
 //! (<https://www.standardwebhooks.com>).
 //!
-//! A secret is an HMAC of a random seed with the key of links, so no row contains it.
+//! A secret is not stored in any row. It is the HMAC of the subscription's random seed, under the key that also signs
+//! the links with which people answer runs.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

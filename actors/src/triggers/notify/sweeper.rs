@@ -1,6 +1,7 @@
 //! The background task that recovers undelivered notifications. It finds the outbox rows (*marks*) that a crash, a
-//! takeover or a refused delivery left behind, creates their deliveries, and deletes the rows. While there are none, it
-//! sleeps without a timer.
+//! takeover or a refused delivery left behind, creates their *deliveries* (the runs that send the notifications), and
+//! deletes the rows. While there are no such rows, it sleeps without a timer. A *term* is this node's ownership of a
+//! shard in one epoch.
 
 use std::sync::Arc;
 
@@ -52,7 +53,8 @@ pub(crate) fn start_sweeping(services: &Arc<Services>) {
 
 /// Looks at all marks of this node's shards once. Returns whether none is left that needs another look.
 async fn sweep(services: &Arc<Services>) -> bool {
-    // The sweeper is woken again when the runs are connected.
+    // Until the node has connected its port for reaching runs, no delivery can be created. Connecting the port wakes
+    // the sweeper again.
     if services.notifier.subscriptions.is_empty() || services.runs().is_none() {
         return true;
     }

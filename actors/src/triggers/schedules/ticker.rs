@@ -1,4 +1,5 @@
-//! The background tasks (*tickers*) that start a run at each tick of a schedule. Two tickers for one schedule do no
+//! The background tasks (*tickers*) that start a run at each tick of a schedule. A node runs the tickers of the
+//! schedules whose shards it owns, and a *term* is that ownership in one epoch. Two tickers for one schedule do no
 //! harm, because the run's id is derived from the tick.
 
 use std::collections::HashMap;
@@ -112,7 +113,8 @@ async fn read_all(services: &Services) -> Result<(Option<Json>, Vec<ScheduleStat
     })
 }
 
-/// Resolves when another node has changed a schedule, in case its hint was lost.
+/// Polls the store, and resolves when a schedule has changed. This is needed in case another node's message about its
+/// change was lost.
 async fn changed_elsewhere(services: &Services, known: Option<Json>) {
     loop {
         sleep(limits::SCHEDULES_CHECK).await;

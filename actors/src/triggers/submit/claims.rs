@@ -1,5 +1,8 @@
 //! Computes a new run's *claims*: the concurrency slots that it needs before it may start. One can come from its
 //! schedule's `overlap` rule, and one from its concurrency key.
+//!
+//! A *line* is the queue of a concurrency key. The request for a child run has an `order`, the instruction of its
+//! parent, which lists the lines in which its ancestors hold slots.
 
 use crane_core::concurrency::{Claim, Concurrency};
 use crane_core::{Json, Plan, limits};
@@ -24,7 +27,8 @@ pub(super) fn of(
     let declaration = || services.tasks.workflow(plan.only_workflow()?);
     let key = match &plan.concurrency {
         Some(own) => Some(claim(own, declaration().as_deref(), input, tenant)?),
-        // A function calls a workflow by its name alone, so the plan of such a run has none of its settings.
+        // A function calls a workflow by its name alone, so the plan of the called run has none of the workflow's
+        // settings. The concurrency key comes from the workflow's declaration instead.
         None if is_called(request) => {
             let declared = declaration().map(|tool| declared(services, &tool, input, tenant));
             let held = request.order.iter().flat_map(|order| &order.held_lines);

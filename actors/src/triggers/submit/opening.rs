@@ -1,5 +1,9 @@
 //! Computes a new run's `Opening`, the facts that are recorded in addition to its request: its delay, its thread, the
-//! people involved, and its *lineage* (what it inherits to stay safe after the restore of a backup).
+//! people involved, and its *lineage* (what it inherits to stay safe after the restore of a backup, which is called a
+//! *rewind*).
+//!
+//! A request's `terms` are its rarely used options, and its `order` is the parent's instruction to a child run. A
+//! thread's `line` is its id.
 
 use crane_core::concurrency::thread::{Opening, Thread};
 use crane_core::event::RequestHash;

@@ -1,5 +1,6 @@
 //! Validates a request (`Order`) for a chat pass, the token with which a browser page may chat with one thread. The
-//! backend that asks for the pass thus learns of a mistake at once, instead of the chat page that later uses it.
+//! backend that asks for the pass thus learns of a mistake at once, instead of the chat page that later uses it. The
+//! request's `sight` says what the page may see, which approvals it may answer, and which inputs are fixed.
 
 use crane_core::concurrency::thread::{Thread, ThreadSpec};
 use crane_core::plan::{Finding, nearest};
@@ -25,7 +26,7 @@ pub(crate) fn check_pass(services: &Services, order: &Order) -> Result<Thread, V
             findings.push(finding(&format!("input.{name}"), problem));
         }
     }
-    // The run of a message must pass all checks, whatever its text is.
+    // Check a sample run, since the run of each message must pass all checks, whatever its text is.
     let unfit = workflow
         .as_deref()
         .and_then(|it| unfit(it, &order.workflow));

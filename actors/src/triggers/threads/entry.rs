@@ -25,9 +25,11 @@ use crate::triggers::services::Services;
 pub(crate) enum Kind {
     /// A message that is due.
     Message,
-    /// A message that first needs the slots of its concurrency keys. It gets its number when it has them.
+    /// A message that first needs the slots of its concurrency keys. It gets its sequence number in the thread when it
+    /// has them.
     Claiming,
-    /// A message that gets its number when it is due, whatever `overflow` says.
+    /// A delayed message. It gets its number in the queue when it is due, whatever the thread's `overflow` setting
+    /// says.
     Delayed,
     /// A turn that replaces the state.
     State,
@@ -89,7 +91,8 @@ pub(crate) struct Entry<'a> {
 }
 
 impl<'a> Entry<'a> {
-    /// `epoch` is that of the run's shard. The round must begin in no other.
+    /// Prepares an entry. `epoch` is the current ownership epoch of the run's shard, and the round must not begin in
+    /// any other epoch.
     pub(crate) fn new(
         services: &'a Services,
         thread: &'a Thread,
@@ -114,7 +117,8 @@ impl<'a> Entry<'a> {
         Self { sent, ..self }
     }
 
-    /// Sets the time for which the run may wait. A run that also needs a concurrency key must get that key first.
+    /// Sets the time at which a delayed run is due. Pass `None` for a run that also needs a concurrency key, since it
+    /// must get that key first.
     pub(crate) fn due_at(self, due: Option<Timestamp>) -> Self {
         Self { due, ..self }
     }

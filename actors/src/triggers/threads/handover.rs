@@ -11,7 +11,8 @@ use serde::Serialize;
 use super::line::Line;
 use super::rows::{Numbered, Work, row};
 
-/// An item of `interrupted`. Functions get it without the `agents` of its work.
+/// A message that no completed turn has handled, as an item of the list `interrupted`. `work` is what its run did
+/// before it ended. A workflow's function gets the item without `work.agents`, the conversations of the run's agents.
 #[derive(Serialize)]
 struct Interrupted {
     run_id: RunId,

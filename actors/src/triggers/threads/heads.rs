@@ -1,5 +1,6 @@
 //! A cache of the *head* rows (the main row of each thread) that this node recently wrote, or read under the thread's
-//! lock. It saves round trips to the store.
+//! lock. It saves round trips to the store. A `line` is the id of a thread, and a *place* is a run's entry in the
+//! thread's queue.
 //!
 //! A cached head may be stale. That is safe, because a write is conditional on the head from which it started, and
 //! fails if that head is stale.
@@ -18,7 +19,7 @@ use super::rows::{self, Head, parse};
 pub(super) struct Stored {
     pub(super) row: Option<Json>,
     pub(super) head: Head,
-    /// The row that it has replaced, if this node has written it.
+    /// The previous head row, if this node wrote the current one.
     pub(super) replaced: Option<Json>,
 }
 

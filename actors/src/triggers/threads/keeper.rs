@@ -102,7 +102,8 @@ impl Keeper {
         let mut supervisor = Supervisor::new("thread keeper");
         while supervisor.needs_restart(Box::pin(self.keep())).await && !self.services.is_stopping()
         {
-            // The last pass may have taken a hint, or left orders undone. Ended runs are settled from the store.
+            // The keeper has panicked. Its last check of the queue may have consumed a hint, or left its `Orders`
+            // undone, so check everything again. Ended runs are settled from the store.
             self.local(|local| {
                 local.is_asked = true;
                 local.waiters.values_mut().for_each(|it| it.number = None);
@@ -115,7 +116,8 @@ impl Keeper {
         let mut backoff = Backoff::new();
         let mut is_timer = false;
         loop {
-            // Discard a pending wake-up, since this pass sees everything that has happened so far.
+            // Discard a pending wake-up, since the following check of the queue (a *pass*) sees everything that has
+            // happened so far.
             changed.notified().now_or_never();
             match self.pass(is_timer).await {
                 Ok(orders) => self.carry_out(orders).await,

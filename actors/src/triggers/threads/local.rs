@@ -11,14 +11,15 @@ use super::heads::Heads;
 use super::settle::Ended;
 use super::updates::Updates;
 
-/// A run that is durable, and waits for its turn or for the end of the turn that it has joined.
+/// A run that is durable, and waits for its turn. If another turn has taken over its message, `joined` names that turn,
+/// and the run waits for the end of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Waiter {
     pub(super) round: Round,
     pub(super) joined: Option<RunId>,
-    /// Whether it cancels the runs before it.
+    /// Whether this run cancels the runs ahead of it in the queue.
     pub(super) cancels: bool,
-    /// `None` until the keeper has found it in the line.
+    /// The run's sequence number in the thread; `None` until the keeper has found the run in the stored queue.
     pub(super) number: Option<u64>,
 }
 
@@ -27,7 +28,7 @@ pub(super) struct Waiter {
 pub(super) struct LocalLine {
     pub(super) waiters: BTreeMap<RunId, Waiter>,
     pub(super) ended: Vec<Ended>,
-    /// Whether another node has asked for a check since the keeper's last pass.
+    /// Whether another node has asked for a check of the queue since the keeper last checked it.
     pub(super) is_asked: bool,
     /// Wakes the keeper of the line.
     pub(super) changed: Arc<Notify>,
@@ -81,7 +82,7 @@ impl LocalThreads {
         lock(&self.lines)
     }
 
-    /// Lets the keeper of a line check it now, and a turn here look for messages.
+    /// Wakes the thread's keeper to check the queue, and any turn on this node that is waiting for further messages.
     pub(super) fn wake(&self, line: RunId) {
         if let Some(local) = self.lock().get(&line) {
             local.changed.notify_one();
@@ -98,7 +99,8 @@ impl LocalThreads {
         lock(&self.coming).contains_key(&(line, run))
     }
 
-    /// A signal that a message may have come to the thread with this line. It works for as long as it is held.
+    /// A signal that a new message may have arrived in the thread with the id `line`. It works for as long as the
+    /// caller holds it.
     pub(crate) fn arrival(&self, line: RunId) -> Arc<Notify> {
         let mut arrivals = lock(&self.arrivals);
         if arrivals.len() == arrivals.capacity() {

@@ -1,12 +1,12 @@
-//! The rows of a thread's state. A large one is kept in pieces, so that a turn writes only those that are new.
+//! The rows of a thread's state. A large state is kept in pieces, so that a turn writes only the pieces that are new.
 //!
 //! ```text
 //!   whole:      state        ["a long", "text"]
 //!   in pieces:  state/order  [1,0]      state/1  "[\"a lo"      state/0  "ng\", \"text\"]"
 //! ```
 //!
-//! One write changes all of these rows, and one read gets them. They have no text but that of the current state. The
-//! numbers are used again, so that a read does not pass ever more deleted rows.
+//! One write changes all of these rows, and one read gets them. They never contain text of an earlier state. The
+//! numbers of the pieces are reused, so that a read does not have to skip a growing number of deleted rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 

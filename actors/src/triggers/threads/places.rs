@@ -2,7 +2,8 @@
 //! have ended or were never created.
 //!
 //! A *place* is a run's entry in the queue, and the *holder* is the run whose turn it is. *Settling* an ended run saves
-//! its turn and the new state, and frees its place.
+//! its turn and the new state, and frees its place. Each place is also stored under the run's id (`spare_key`), in a
+//! row that keeps retention from deleting the run.
 
 use crane_core::{Run, RunId, Timestamp, limits};
 use crane_store::Error;

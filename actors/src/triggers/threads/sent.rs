@@ -1,6 +1,7 @@
 //! Handles the messages that chat pages send to a thread: finding the turn of a message by its id, refusing duplicates
 //! and too many waiting messages, and checking whether a file belongs to the thread. A `Line` is the thread's stored
-//! queue, and its *holder* is the run whose turn it is.
+//! queue, a *place* is a run's entry in it, and its *holder* is the run whose turn it is. A turn is *settled* when it
+//! has ended and is saved with the thread.
 
 use std::collections::BTreeSet;
 
@@ -55,7 +56,7 @@ pub(crate) async fn turns(
     Ok((turns.into_iter().map(view).collect(), before))
 }
 
-/// Whether a thread names a file: in what it keeps, or in the message of an open turn.
+/// Whether a thread refers to a file, either in its stored rows or in the message of a turn that is not settled yet.
 pub(crate) async fn has_file(
     services: &Services,
     line: RunId,
@@ -73,7 +74,7 @@ pub(crate) async fn has_file(
             return Ok(true);
         }
     }
-    // Its turn may have been settled meanwhile.
+    // Check the stored rows again, since the turn with the file may have been settled meanwhile.
     Ok(line.keeps_file(file).await?)
 }
 
@@ -100,8 +101,8 @@ impl Line<'_> {
         Ok(is_full.then_some(ThreadRefusal::TooManyMessages))
     }
 
-    /// Indexes a turn that is being settled by the ids of its messages. Call it only where the thread's rows are
-    /// consistent.
+    /// Indexes a turn that is being settled by the ids of its messages. This may commit the staged changes, so call it
+    /// only where the thread's rows are consistent.
     pub(super) async fn note_sent(&mut self, number: u64, turn: &Turn) -> Result<(), Error> {
         for id in turn.sent() {
             self.make_room().await?;

@@ -24,12 +24,12 @@ pub(super) struct Ended {
     state: Option<Json>,
     /// What the run did, if its message was handled by no completed turn.
     work: Option<Work>,
-    /// Whether agents have continued the thread in that work.
+    /// Whether agents have continued the thread's conversation in a run that did not complete.
     has_agents: bool,
     was_due: bool,
     was_admitted: bool,
-    /// The other messages that the turn took, and that end with it. A completed turn releases those that were not
-    /// delivered to it.
+    /// The waiting messages that the turn took over, and whose runs end with it. If the turn completed, this has only
+    /// the messages that were delivered to it, and the others are released.
     taken: Vec<RunId>,
     /// The messages that the turn handled, if it completed.
     reached: BTreeSet<RunId>,

@@ -1,5 +1,6 @@
 //! Lists the waiting messages of a thread that its running turn may *take*, that is, handle itself instead of leaving
-//! each to a turn of its own.
+//! each to a turn of its own. The run of a taken message has *joined* the turn. A `Line` is the thread's stored queue,
+//! and its *holder* is the running turn.
 
 use crane_core::concurrency::thread::Thread;
 use crane_core::{Json, RunId, Timestamp, limits};

@@ -1,6 +1,7 @@
-//! Encodes the messages between a parent run and its child, the parent's [`Order`] and the child's [`Report`], in the
-//! released types that nodes send and journals hold. Those types cannot grow, so newer facts reuse existing fields. One
-//! is `held_lines`, which normally lists the ids of concurrency keys (*lines*) that the child's ancestors hold.
+//! Encodes the messages between a parent run and its child in the released types that nodes send and journals hold. The
+//! parent's [`Order`] is the state that it wants the child to be in, and the child's [`Report`] is the response. The
+//! released types cannot grow, so newer facts reuse existing fields. One is `held_lines`, which normally lists the ids
+//! of concurrency keys (*lines*) that the child's ancestors hold.
 //!
 //! | fact | packed form |
 //! |---|---|
@@ -80,8 +81,9 @@ impl Event {
 }
 
 impl HeldFor {
-    /// What a held call waits for, or `None` if it waits for a person. `Hold::Room` has two meanings, so the fold
-    /// remembers whether the call `was_unconfirmed` when its wait began.
+    /// What a call that is held back waits for, or `None` if it waits for a person. `Hold::Room` means either room in a
+    /// budget or the parent's confirmation, so the fold remembers whether the call `was_unconfirmed` when its wait
+    /// began.
     pub(crate) fn unpack(hold: Hold, was_unconfirmed: bool) -> Option<Self> {
         match hold {
             Hold::Room if was_unconfirmed => Some(Self::Confirmation),

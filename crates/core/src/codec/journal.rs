@@ -1,13 +1,14 @@
 //! Stores newer kinds of events (*added events*) and the run machine's internal *notes* in the journal. The released
-//! [`Event`] cannot get a variant, so both are stored as a `value_recorded` with a reserved id.
+//! [`Event`] cannot get a variant, so both are stored as a `value_recorded` with a reserved id. That event normally
+//! holds a time or a random value that a workflow's function has drawn.
 //!
 //! | fact | id | value |
 //! |---|---|---|
 //! | an [`AddedEvent`] | `:note.TYPE` | its data |
 //! | a [`Note`] | `:note.SEQ`, with the run's last event at that time | the note, as an object with one member |
 //!
-//! A fork copies a note as it does any value of a record, so a `call_remembered` may have one too. The stores hold these
-//! bytes, and nodes of earlier releases fold a note as a value that no function asks for.
+//! A fork copies a note like any other recorded value, so its event `call_remembered` may contain a note too. The
+//! stores hold these bytes, and nodes of earlier releases fold a note as a value that no function asks for.
 
 use std::sync::Arc;
 

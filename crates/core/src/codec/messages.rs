@@ -1,5 +1,7 @@
 //! Encodes a [`RunMessage`] for another node. Every release can read a [`Signal`], so each message travels as one. An
-//! ordinary signal is sent unchanged, and the other messages get a reserved key.
+//! ordinary signal is sent unchanged, and the other messages get a reserved key. A *late output* is one that a worker
+//! reported after its attempt had ended. A *rewind* is a loss of stored data, which an operator later clears, and a
+//! *turn* is a run of a thread.
 //!
 //! | message | key | receiver | data |
 //! |---|---|---|---|

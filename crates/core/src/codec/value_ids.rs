@@ -1,7 +1,8 @@
-//! Encodes and parses the reserved ids of recorded workflow values. SDKs and the node use such ids to exchange
-//! information for which the protocol has no field.
+//! Encodes and parses the ids under which a workflow's values are recorded. Most values are *drawn* by the function,
+//! such as a time or a random number. SDKs and the node use reserved ids to exchange information for which the protocol
+//! has no field, and the variants of `ValueId` say what each means.
 //!
-//! Released SDKs send and expect these texts, and records hold them. `sdks/workflow-replay.md` and
+//! Released SDKs send and expect these texts, and stored runs contain them. `sdks/workflow-replay.md` and
 //! `sdks/workflow-protocol.md` describe them for the authors of SDKs.
 
 use std::borrow::Cow;

@@ -1,4 +1,5 @@
-//! Converts between the released [`Addition`] and the internal `AddedEvent`. Variants of the same name have the same
+//! Converts between the released [`Addition`] and the internal `AddedEvent`. Both list the kinds of events that were
+//! added after `Event` was released, and are stored inside an existing kind. Variants of the same name have the same
 //! JSON, so the conversion goes through JSON.
 
 use crate::event::{Addition, Event, Fact, read_variant};

@@ -1,5 +1,5 @@
-//! Adapters for the released functions that take a parent run's request to its child ([`ParentOrder`]) or return the
-//! child's response ([`ChildReport`]).
+//! Adapters for the released functions that take an *order* ([`ParentOrder`]), in which a parent run says what state it
+//! wants its child to be in, or return the child's response ([`ChildReport`]).
 
 use crate::event::ParentOrder;
 use crate::run::{ChildOrder, ChildReport, Order, Report, Run};

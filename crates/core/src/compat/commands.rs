@@ -15,7 +15,8 @@ use crate::run::{
 use crate::time::Timestamp;
 use crate::workflow::ServedVersion;
 
-/// In [`RetryOptions::repeat`], this says that the retry is guarded. It is no step's address.
+/// A marker in [`RetryOptions::repeat`] for a *guarded* retry, which must also name the at-most-once calls that may
+/// have had an effect. No step has this address.
 const GUARDED: &str = ":guarded";
 
 impl From<Input> for Command {

@@ -1,5 +1,9 @@
-//! The released forms of the entry that a workflow's function sends to its run, and the released functions that take one.
-//! The run machine works with [`WorkflowEntry`], which can grow.
+//! The released forms of an *entry*, the message in which a workflow's function reports its new calls and results to
+//! its run, and the released functions that take one. The run machine works with [`WorkflowEntry`], which can grow.
+//!
+//! A function's *record* is its recorded calls and values, which it gets in the run's *answer* to an entry. A *local
+//! call* is a step that runs in the function's own process. The *guard* is the check that holds a run for a person when
+//! its function no longer makes the recorded calls.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -38,15 +42,16 @@ pub struct EntryInput {
     pub withheld: BTreeSet<Arc<str>>,
 }
 
-/// What a function says. Its members are decided in their order.
+/// One message from a workflow's function to its run. The run handles the fields in the order in which they are
+/// declared.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Entry {
-    /// The sealed name of the function's task. The run does not read it.
+    /// The signed token of the function's task. The run does not read it.
     pub task: String,
     /// Counts the entries of the task. One with a lower number than an earlier one changes nothing.
     pub n: u64,
-    /// The `after` of the last answer.
+    /// The last event whose changes to the record the function knows. It is the `after` of the last answer.
     pub after: Seq,
     /// The id of each local call whose body goes on after its result. The run does not read it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -87,7 +92,7 @@ pub struct Entry {
     /// How the function has ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub end: Option<End>,
-    /// What only a rehearsal needs to know.
+    /// Data that only a rehearsal needs, which is a trial replay of an open run on new code.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rehearsal: Option<Rehearsing>,
 }

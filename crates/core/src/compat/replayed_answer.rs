@@ -19,10 +19,12 @@ impl ReplayedAnswer {
         Json::from_value(&answer)
     }
 
-    /// Reads that JSON; `None` for a reference, and for an output that a person has assumed.
+    /// Parses the JSON that the run hands to the proxy. Returns `None` for a reference to a payload, and for an output
+    /// that a person supplied in place of the model's response.
     pub fn from_released(answer: &Json) -> Option<Self> {
         let response = StoredAnswer::read(answer)?;
-        // Only an error that is not recorded as an output can have the member, so no answer is parsed twice.
+        // Only an error response that is not recorded as the call's output can have the member `broken_off`. Checking
+        // the status first avoids parsing any other response twice.
         let is_broken_off =
             !StoredAnswer::is_recorded(response.status) && answer.to_value()[BROKEN_OFF] == true;
         Some(Self {

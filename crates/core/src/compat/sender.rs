@@ -1,4 +1,6 @@
-//! The released methods by which a [`Sender`] carries the rest of an [`IdentifiedSender`].
+//! The released methods that store the extra fields of an [`IdentifiedSender`] (its *marks*) inside a [`Sender`], which
+//! cannot get new fields. A sender is the caller that decides an approval or answers a question, and its marks are its
+//! aliases and whether it owns an embedded node.
 
 use std::sync::Arc;
 

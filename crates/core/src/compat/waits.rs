@@ -1,7 +1,8 @@
-//! The released [`StepWait`], and the fields of [`StepState`] that hold it.
+//! Converts between the released [`StepWait`] and the internal [`WaitReason`], which both say why a step waits.
 //!
-//! `StepState` can get no other field, so a step keeps its [`WaitReason`] there. A reason that `StepWait` lacks is kept as
-//! `Planned` with a kind that no `wait` step has: any but `Time`, `Signal`, `Approval` and `Ask`.
+//! [`StepState`] cannot get a new field, so a step keeps its reason in the existing fields for a `StepWait`. A reason
+//! that `StepWait` lacks, such as a call with an unknown outcome (`InDoubt`), is kept as `Planned` with a kind that no
+//! `wait` step has: any but `Time`, `Signal`, `Approval` and `Ask`.
 
 use crate::event::WaitKind;
 use crate::run::{StepState, StepWait, WaitReason};

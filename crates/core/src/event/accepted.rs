@@ -1,4 +1,9 @@
 //! The content of a run's first event: the request that created the run.
+//!
+//! A *place* is a slot under a concurrency key, and a *reference* is the identifier of a call for other services, which
+//! can use it as an idempotency key. References are normally derived from the run's id. Some runs that another run
+//! caused, such as children but not forks, derive them from a *seed* instead. Such a run makes the same references as
+//! an earlier copy of it (a *twin*) that the store has lost.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,6 +2,10 @@
 //!
 //! Users see each under a type of its own. Released clients skip such types, so the other events of a run must fold
 //! without them. A node of an earlier release cannot load a run that has one. `codec/journal.rs` stores them.
+//!
+//! A call is *in doubt* while it may or may not have taken effect, and is *settled* once that is decided. A *look-up*
+//! runs the user's `reconcile` function to find out. A *rewind* is a loss of stored data, such as the restore of a
+//! backup. A *turn* is a run of a thread, and the *terms* of an approval are the conditions under which it is asked.
 
 use std::ops::Not;
 use std::sync::Arc;

@@ -1,5 +1,9 @@
-//! The released form of the added events. It does not grow, and Crane itself works with those of `added.rs`.
-//! `compat/additions.rs` converts it from and to an event.
+//! The released form of the events that were added after `Event` was released. It does not grow, and Crane itself works
+//! with the events of `added.rs`. `compat/additions.rs` converts it from and to an event.
+//!
+//! A call is *in doubt* while it may or may not have taken effect, and is *settled* once that is decided. A *look-up*
+//! runs the user's `reconcile` function to find out. A *rewind* is a loss of stored data, such as the restore of a
+//! backup. A *turn* is a run of a thread, and the *terms* of an approval are the conditions under which it is asked.
 
 use std::ops::Not;
 use std::sync::Arc;

@@ -1,5 +1,8 @@
 //! The data in events about child runs: what a parent records about its child, and what the child records about its
 //! parent's requests (*orders*).
+//!
+//! A *round* is a run's first execution or one of its retries. A *slice* is the part of a loop's items that one child
+//! executes, and a *line* is the id of a concurrency key's queue.
 
 use std::sync::Arc;
 

@@ -1,5 +1,6 @@
-//! Classifies events by what they end: a round of the run, a step, an attempt or a wait. Code that only needs to know
-//! this matches on the class instead of listing events.
+//! Classifies events by what they end: a *round* of the run (its first execution, or a retry), a step, an attempt, a
+//! *turn* (one iteration of a step that repeats) or a wait. Code that only needs to know this matches on the class
+//! instead of listing events.
 
 use super::{AddedEvent, Event};
 

@@ -1,5 +1,8 @@
-//! The results that a fork copies from its source run, so that it can keep steps instead of executing them again. A
-//! *slice* is the part of a loop's items that one child run executes.
+//! The results that a fork copies (*remembers*) from its source run, so that it can *keep* steps instead of executing
+//! them again. A step is found by its `key`, a hash of its *place* (its address without the numbers), its tool and its
+//! input.
+//!
+//! A *slice* is the part of a loop's items that one child run executes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

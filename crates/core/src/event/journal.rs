@@ -1,5 +1,6 @@
 //! `JournalEvent`, the decoded form of a stored event, which the run machine checks and folds. It is an ordinary event,
-//! an event of a kind that was added after the release, or an internal note.
+//! an event of a kind that was added after the release, or a *note*: the node's own bookkeeping among the recorded
+//! calls and values of a workflow (its *record*).
 
 use super::{AddedEvent, Event, Note};
 use crate::workflow::RecordedValue;

@@ -1,4 +1,9 @@
-//! What events record of models and of the calls that they ask for.
+//! What events record about requests to models, and about the tool calls that models ask for. Before a request, a
+//! `Reservation` sets its possible cost aside, and afterward a `Settlement` records how it ended and what it cost.
+//!
+//! A *dynamic step* is an agent or a workflow, and its *driver* is the model or function that decides which calls it
+//! makes. A *turn* of an agent is one model call and the tool calls that it asks for. A *stub* is a short placeholder
+//! that replaces an old tool result in a conversation that has grown too long.
 
 use std::sync::Arc;
 

@@ -1,5 +1,9 @@
-//! Notes: the node's own bookkeeping entries in the record of a workflow, such as which calls were made again or which
-//! approvals and questions were asked again. Workflow functions never see them.
+//! Notes: the node's own bookkeeping entries among the recorded calls of a workflow. Workflow functions never see them.
+//!
+//! Notes serve three purposes. They track which results a *question* (an approval or another request to a person) is
+//! about, so that it is asked again if a replay changes those results. They keep an inner workflow on the code version
+//! of its caller, which *renews* the call by making it again. And they keep a model provider's error that the calling
+//! code went on from, so that a replay gets the same error.
 //!
 //! Unlike an added event, a note does not keep a node of an earlier release from loading the run. `codec/journal.rs`
 //! stores it.

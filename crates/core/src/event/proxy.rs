@@ -1,8 +1,9 @@
 //! What events record for the model proxy: the key with which a workflow function sends model requests, and the hashes
 //! (*terms*) by which a repeated request is matched to its recorded answer.
 //!
-//! A request's *head* is everything except its messages. The *clock rule* lets two requests match although they mention
-//! different current dates or times.
+//! A request's *head* is everything except its messages. If its first messages are those of an earlier call, that call
+//! is its *base*, and they are not stored again. A *local call* is a step that runs in the function's own process. The
+//! *clock rule* lets two requests match although they mention different current dates or times.
 
 use std::sync::Arc;
 

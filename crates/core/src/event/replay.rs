@@ -1,5 +1,9 @@
 //! What a replay stores in addition to the results that every fork copies from its source run. These types are stored
 //! formats, and cannot get new fields.
+//!
+//! A *replay* is a fork that answers the calls of steps and tools from its source's results instead of making them. Its
+//! *terms* are its settings. A *miss* is a call for which the source has no result, and a *local call* is a step that
+//! runs in the process of a workflow's function.
 
 use std::sync::Arc;
 

@@ -1,6 +1,10 @@
 //! Types for *rewinds*. A store is rewound when it loses writes that it had acknowledged, for example when a backup is
 //! restored. An operator, or a node that notices the loss, then adds a *mark* to the store. The mark tells the affected
 //! runs that they may already have made calls that their events no longer show.
+//!
+//! The mark's `Extent` says which of these calls are *in doubt*, and so must be looked up or decided by a person before
+//! they are made. A run's *key* is the idempotency key of its request, and *references* are the identifiers of its
+//! calls for other services.
 
 use std::ops::Not;
 use std::sync::Arc;

@@ -1,4 +1,6 @@
-//! The kinds of waits.
+//! The kinds of waits: the reasons for which a step or a run cannot continue. A *place* is a concurrency slot, and a
+//! *turn* is one iteration of a step that repeats. A workflow's function has *left its record* when its replay no
+//! longer makes the recorded calls.
 
 use std::str::FromStr;
 

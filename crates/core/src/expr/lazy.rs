@@ -1,5 +1,8 @@
 //! Exposes the lists and objects of large JSON documents to the expression engine lazily. They remain text, and only
 //! the parts that an expression touches are parsed. To the expression, they behave exactly like parsed values.
+//!
+//! An `Excerpt` is one value inside such a document, held as a byte range. A long one has an *outline*, an index of the
+//! offsets of its items or members.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -22,7 +25,8 @@ impl Excerpt {
     /// Its value for the engine.
     pub(super) fn into_value(self) -> Value {
         if let Ok(number) = self.text().parse::<u64>() {
-            // The shortest items, of which an expression can afford the most.
+            // Unsigned integers take a fast path. They are the shortest items, so an expression can read the most of
+            // them within its cost limit.
             Value::from(number)
         } else if self.is_list() && self.outline.is_none() {
             Value::from(self.inside().map(Self::into_value).collect::<Vec<_>>())
@@ -84,7 +88,7 @@ struct Items {
     list: Arc<Excerpt>,
     /// The indexes of the remaining items.
     left: Range<usize>,
-    /// The offset behind the last one that was taken from the front.
+    /// The byte offset after the last item that was taken from the front.
     at: usize,
 }
 

@@ -1,4 +1,6 @@
-//! Plain paths such as `steps.a.output.items[0].id`: their roots and segments.
+//! The parsed form of a plain path in an expression, such as `steps.a.output.items[0].id`. Its *root* names a value of
+//! the run (`steps.a.output`), and its *segments* are the keys and indexes that follow. A *turn* here is one iteration
+//! of an `until` loop.
 
 use std::fmt;
 
@@ -9,7 +11,7 @@ use crate::ids::{StepId, StepIndex};
 pub struct StepRef {
     /// How many lists of steps further out it is; 0 for a step of the same list.
     pub up: u8,
-    /// Its place in that list.
+    /// The step's position in that list.
     pub index: StepIndex,
 }
 
@@ -57,7 +59,7 @@ pub(crate) enum Root {
     StepInput(StepName),
     /// `steps.X.error`
     StepError(StepName),
-    /// A name that only some places of a plan know.
+    /// A variable that is in scope only in some parts of a plan.
     Word(Word),
     /// `signals.X.url`
     SignalUrl(Box<str>),
@@ -68,7 +70,7 @@ pub(crate) enum Root {
 pub enum Word {
     /// `item`: the item of a `for_each`.
     Item,
-    /// `index`: the place of that item in its list, from 0.
+    /// `index`: the position of that item in its list, from 0.
     Index,
     /// `turn`: the turn of an `until`, from 1.
     Turn,
@@ -111,7 +113,7 @@ impl Word {
         }
     }
 
-    /// Where it is known.
+    /// The part of a plan in which the variable is in scope, in words.
     pub(crate) fn place(self) -> &'static str {
         match self {
             Self::Item | Self::Index => "inside a for_each",

@@ -1,5 +1,8 @@
 //! Provides the variables that an expression reads from its run (`input`, `steps`, `run` and so on). Values are built
 //! lazily, only for the parts that the expression uses.
+//!
+//! A *word* is a variable that is in scope only in some parts of a plan, such as `item` in a loop. A *document* is a
+//! whole `Json` value, such as the output of a step.
 
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
@@ -57,7 +60,7 @@ pub trait ScopeSource {
         None
     }
 
-    /// The JSON text of a name that only some places know.
+    /// The JSON text of a variable such as `item`; `None` if it is not in scope.
     fn word(&self, _: Word) -> Option<Cow<'_, str>> {
         None
     }

@@ -1,6 +1,9 @@
 //! Chooses which of several lanes (sub-queues of the fair queue) is served next, by comparing the tenants of their
 //! first entries. Only usage in the competing lanes counts; otherwise a tenant that is busy elsewhere would never be
 //! served here.
+//!
+//! A tenant's `Standing` is its weight, the concurrency slots that it holds, and its recent usage in the virtual time
+//! of a `Clock`. `Classes` schedules the tenant's three priorities, and a `Share` is a tenant with a priority.
 
 use std::collections::BTreeMap;
 
@@ -55,7 +58,8 @@ impl Across {
         account.waiting[share.priority as usize] -= 1;
     }
 
-    /// Counts a turn, and returns the tenant's use after it. Costs in different lanes cannot be compared, so each is 1.
+    /// Records that one entry of a tenant was served, and returns the tenant's usage after that. Costs in different
+    /// lanes cannot be compared, so each entry costs 1. `is_last` means that the queue is now empty.
     pub(super) fn charge(&mut self, share: &Share, weight: u32, is_last: bool) -> u128 {
         let (account, clock) = self.account(&share.tenant);
         account.standing.set_weight(weight);

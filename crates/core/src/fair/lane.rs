@@ -1,5 +1,8 @@
 //! One lane (sub-queue) of the fair queue. Each tenant has a `Line` with its entries. The tenants are kept sorted by
 //! the concurrency slots (*places*) that they hold and by their recent usage, so that the next one is found quickly.
+//!
+//! A `Standing` holds those two measures and the tenant's weight, `Classes` schedules the tenant's three priorities,
+//! and a `Share` is a tenant with a priority. A *parked* tenant is skipped until the queue's owner unparks it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! Files in the messages of a conversation.
+//! Files that are attached to the messages for a model. A run keeps only the id of a stored file, and its content is
+//! loaded just before the call. A *wire* is the adapter for one provider's API format.
 //!
 //! ```text
 //!   the run: Stored(id) ── the runtime loads it, just before the call ──> Base64 ──> a wire's part for its kind

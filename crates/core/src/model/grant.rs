@@ -1,6 +1,9 @@
 //! Resolves the names and patterns in an agent's `tools` to the list of tools that it may call, which is recorded when
 //! the agent starts. A `Grant` is one such tool or plan, with its rules for approvals, retries and fixed arguments. An
 //! *entry* is one item of `tools` as written.
+//!
+//! The *terms* of an approval say who may approve a call, what they are shown, and how long the call waits. An entry
+//! without a rule of its own, as with `approve: always`, has *short* terms.
 
 use std::collections::BTreeMap;
 

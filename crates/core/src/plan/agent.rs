@@ -6,6 +6,9 @@
 //!                        ├─ tool_call ──> a call    solve.1.1    which tool, only the run knows
 //!                        └─ plans ──────> a plan    solve.1.2
 //! ```
+//!
+//! `Reader` parses one step, and `Reading` is the parser's shared state. With the option `steer`, an agent also adds
+//! *inbox* steps, which fetch the new messages of its thread.
 
 mod warnings;
 

@@ -1,4 +1,8 @@
 //! Parses a plan step that calls a tool: the tool's name, its input, and options such as `timeout`, `retry` and `pure`.
+//!
+//! Problems are collected as *findings*, each with its path in the plan (its *place*). `against` has the node's tools
+//! and limits, and is `None` when a stored plan is loaded. A *dynamic* step, such as an agent, adds further steps at
+//! run time.
 
 use std::time::Duration;
 

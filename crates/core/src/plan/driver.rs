@@ -1,7 +1,12 @@
 //! Dynamic steps: agents and workflows, whose inner steps are not written in the plan. Their *driver*, a model or a
 //! worker's function, decides on them at run time.
 //!
-//! This is the only file of the plan that tells drivers apart. What a driver does in a run is in `run/graph/dynamic.rs`.
+//! The driver has a step of its own, which calls the model or runs the function. It is compiled as a list of steps
+//! (`Body`) with just that step. An agent works in *turns*, each a model call and the tool calls that it asks for. A
+//! workflow keeps a *record*, the log of its function's calls.
+//!
+//! This is the only file of the plan that tells drivers apart. What a driver does in a run is in
+//! `run/graph/dynamic.rs`.
 
 use serde_json::Value;
 
@@ -14,9 +19,9 @@ use crate::model::AGENT;
 /// What decides which steps a dynamic step adds, and when it ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Driver {
-    /// A model. The list has its call.
+    /// A model. The index names the list with the step that calls it.
     Agent(BodyIndex),
-    /// A function of a worker. The list has the step that runs it.
+    /// A function of a worker. The index names the list with the step that runs it.
     Workflow(BodyIndex),
 }
 

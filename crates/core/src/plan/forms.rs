@@ -1,5 +1,6 @@
 //! Adds the calls of workflow functions to a run's plan. These calls are not known in advance, so the run adds a *form*
-//! for each: a plan of one step, without an input. All calls with the same action and options share one form.
+//! for each: a plan of one step, without an input. All calls with the same action and options share one form. A plan
+//! stores its steps in numbered *lists* (`Body`), and each form appends its own.
 //!
 //! ```text
 //!   the plan as written      lists 0 to 2       shared by all of its runs
@@ -45,8 +46,8 @@ struct Form {
 }
 
 impl Plan {
-    /// Adds the form that a record brings, for a reader that follows the plan and not the whole run. The plan is only
-    /// copied if the record changes it.
+    /// Adds the form to the plan if this journal record is a `form_added` event. This is for code that tracks only a
+    /// run's plan, and not the whole run. The plan is only copied if the record changes it.
     pub fn follow(plan: &mut Arc<Self>, record: &Record) {
         if let Event::FormAdded { form } = &record.event
             && let Ok(form) = Self::load(form)

@@ -1,5 +1,6 @@
 //! Name resolution for the expressions of a plan. At each location, an expression can refer to the steps of its own and
-//! of enclosing lists, to loop variables such as `item`, and to the plan's signals and questions.
+//! of enclosing lists, to loop variables such as `item`, and to the plan's signals and questions. Such a variable is a
+//! `Word`, and a *turn* is one iteration of an `until` loop.
 //!
 //! ```text
 //!   plan   approval, page                 <── steps of the groups inside may name them

@@ -1,5 +1,6 @@
 //! Parses the `thread` option of a workflow's declaration, and computes from a run's input which thread the run belongs
-//! to.
+//! to. A thread queues its runs like a concurrency key, whose settings are called `line` here. A *message* is a run
+//! that is submitted to a thread.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -84,7 +85,8 @@ impl ThreadSpec {
     }
 }
 
-/// `key` and `overflow` are those of a concurrency key, and are read as in a plan.
+/// Parses the thread's `key` and `overflow`. They mean the same as for a concurrency key, so they are compiled as the
+/// `concurrency` of a dummy plan.
 fn line(fields: &Map<String, Value>) -> Result<(Concurrency, InputNames), Vec<Finding>> {
     let plan = json!({
         "concurrency": { "key": fields.get("key"), "overflow": fields.get("overflow") },

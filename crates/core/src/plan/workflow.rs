@@ -65,7 +65,7 @@ impl Reader<'_> {
         let (written_input, input) = self.workflow_input(&name, fields, reading);
         let code = Step {
             start_within: duration(fields, "start_within", &self.place, reading.findings),
-            // The workflow fails with it, once its calls have ended.
+            // If the function fails, the workflow fails too, but only once its calls have ended.
             on_error: OnError::Continue,
             ..Step::new(id.clone(), Action::Call(name))
         };

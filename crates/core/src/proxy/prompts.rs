@@ -2,6 +2,8 @@
 //! separates the *prompt* (instructions, tool definitions and sampling settings) from the conversation, so that a
 //! recorded answer can still be matched after the prompt was edited. A request's *head* is everything except its
 //! messages.
+//!
+//! A `Piece` is the head or one message, as canonical JSON with its hashes.
 
 use std::collections::BTreeMap;
 use std::fmt;

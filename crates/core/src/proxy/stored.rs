@@ -1,5 +1,5 @@
 //! The stored form of a provider's response to a call through the model proxy, and the whole request and response as
-//! reassembled for readers.
+//! reassembled for readers. A request's *head* is everything except its messages.
 
 use std::sync::Arc;
 
@@ -33,7 +33,8 @@ impl StoredAnswer {
         serde_json::to_string(self).map_or_else(|_| Json::null(), Json::from_string)
     }
 
-    /// The answer with this JSON; `None` for a reference, and for an output that a person has assumed.
+    /// Parses a stored answer. Returns `None` for a reference to a payload, and for an output that a person supplied in
+    /// place of the call's own.
     pub fn read(stored: &Json) -> Option<Self> {
         serde_json::from_str(stored.as_str()).ok()
     }

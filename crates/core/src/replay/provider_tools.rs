@@ -25,7 +25,8 @@ const SWITCHES: [&str; 4] = [
     "web_search_options",
 ];
 
-/// Why a request with this head cannot be replayed, if it has such a tool.
+/// Why a model request cannot be replayed, if it uses a tool that the provider executes. `head` is the request without
+/// its messages.
 pub(crate) fn provider_tool(head: &Json) -> Option<String> {
     let head = head.to_value();
     let is_on = |name: &&str| !head[*name].is_null() && head[*name] != Value::Array(Vec::new());

@@ -1,6 +1,7 @@
 //! Aborting a run that is about to be erased: it is cancelled in one turn, without undos.
 //!
-//! Its children get no order, since a cancel would start their undos. The caller aborts them afterwards.
+//! The run does not tell its child runs to cancel, since that would start their undos. The caller aborts them
+//! afterwards.
 
 use crate::event::Event;
 use crate::run::machine::context::Context;

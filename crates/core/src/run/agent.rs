@@ -52,7 +52,7 @@ impl Run {
         self.added_by(step).filter(|around| self.is_agent(*around))
     }
 
-    /// The tools and models of the node, during a turn.
+    /// The tools and models of the node, which the run's actor provides for its decisions.
     fn catalog(&self) -> Result<&dyn ToolCatalog, ToolError> {
         self.live
             .catalog

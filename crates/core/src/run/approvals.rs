@@ -1,4 +1,6 @@
-//! Approvals: whether a call must ask a person before it starts, what it asks, and how long the consent holds.
+//! Approvals: whether a call must ask a person before it starts, what it asks, and how long the consent holds. The
+//! *terms* of an approval say who may approve, what they are shown, and how long the call waits. A call that waits
+//! before it starts is *held*, and is *released* when it may start.
 //!
 //! Two parties can demand an approval: the caller (an agent or a workflow's function) and the tool's declaration. They
 //! share one question, unless the tool's approvers may be outside the caller's groups. In that case the caller's

@@ -1,4 +1,6 @@
-//! What happens when a call does not fit into the budgets around it, and how budgets are raised.
+//! What happens when a call does not fit into the budgets around it, and how budgets are raised. A budget's *owner* is
+//! the step that has it, or `None` for the run. A call in progress reserves its estimated cost, and *settles* when it
+//! ends and the real cost is known. A *held* call waits before it starts.
 //!
 //! ```text
 //!   fits ───────────────────────────────────────────────> it starts

@@ -12,6 +12,9 @@
 //! ```
 //!
 //! This file has the fold. A child outlives a step that is given up, but never its run.
+//!
+//! A *hint* only tells the parent to ask again. The child's *grant* is its share of the parent's budget, and a *slice*
+//! is a range of a loop's items that one child executes.
 
 mod grant;
 mod obey;

@@ -56,17 +56,18 @@ pub struct Inheritance {
     /// The addresses of the source's calls with an unknown outcome. Only a [`Preview`] uses them.
     unknown_outcomes: Vec<String>,
     unsettled: Unsettled,
-    /// The inner workflows that are not kept as a whole.
+    /// The source's calls of inner workflows whose results are not reused as a whole.
     left: Vec<Left>,
-    /// For a replay: its terms, and what keeps the source from being replayed.
+    /// For a replay: its settings, and the reason why the source cannot be replayed, if there is one.
     replay: Option<(ReplayTerms, Option<Miss>)>,
-    /// For a replay in a rehearsal: its `run_rehearsed`.
+    /// The event `run_rehearsed`, if the replay tries new code on an open run (a *rehearsal*).
     rehearsed: Option<Event>,
     /// The source's thread, and what that thread handed to the source.
     thread: Option<(Arc<Thread>, Handover)>,
 }
 
-/// A step of the source, with what it has changed in its arguments if it is a local call.
+/// A finished step of the source. For a call that ran in the process of its workflow's function, `changes` has what it
+/// changed in its arguments.
 #[derive(Clone, Debug)]
 struct Done {
     step: Remembered,
@@ -87,7 +88,8 @@ impl Done {
 }
 
 impl Inheritance {
-    /// Adds the steps of another slice of the same loop. The fork names the first one.
+    /// Adds the steps of a further source: another child run that executed items of the same loop. The fork names only
+    /// the first one as its source.
     pub fn join(mut self, other: Self) -> Self {
         self.steps.extend(other.steps);
         self.records.extend(other.records);

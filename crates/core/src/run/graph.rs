@@ -1,5 +1,6 @@
 //! The tree of a run's steps: which group, loop item or turn each step belongs to. A *driver* is the logic of an agent
-//! or a workflow, which adds steps while the run goes on.
+//! or a workflow, which adds steps while the run goes on. Such steps are *dynamic*. A *turn* here is one iteration of
+//! an `until` loop or an agent.
 //!
 //! A run begins with the steps of its plan. Groups, loops and calls of other plans add theirs as *parts*:
 //! one for each item, turn or call. A step keeps its index for ever; people see its address.

@@ -1,4 +1,5 @@
-//! What a user can repeat: an ended run in a new round, or the next attempt of a call before its time.
+//! The retries that a user can request: reopening an ended run for another execution (a *round*), and making the next
+//! attempt of a call before its time.
 
 mod once;
 mod options;

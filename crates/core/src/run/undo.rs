@@ -1,11 +1,14 @@
-//! Undos: a run that fails or is cancelled takes its steps back before it ends, the last completed first.
+//! Runs a run's undos (compensations). A run that fails or is cancelled undoes its steps before it ends, the last
+//! completed first.
 //!
 //! ```text
 //!   run_undoing ──> children have ended ──> step_undoing ──> hotel:undo runs ──┬──> run_failed, run_cancelled
 //!                                                ^─────────── the next ────────┘
 //! ```
 //!
-//! Meanwhile the run is in [`Phase::Running`] with its own part stopped, so an undo is a call like any other.
+//! Meanwhile the run is in [`Phase::Running`] with its top-level list of steps (*part* 0) stopped, so an undo is a call
+//! like any other. Reopening an ended run begins a new *round*. Undos are *kept back* until a person asks for them if a
+//! call was cut off before its outcome was settled.
 
 use crate::event::{Event, Fact};
 use crate::ids::{PartIndex, Round, StepIndex};
@@ -31,7 +34,8 @@ impl Run {
             })
     }
 
-    /// Puts off the end of a run that has undos or children. Every way to fail passes here.
+    /// Replaces an event that would end the run with `run_undoing`, if the run has undos or open children and is not
+    /// being aborted. Every failure and cancellation goes through this function.
     pub(super) fn defer_end(&self, event: &mut Event) {
         let (reason, error) = match event {
             Event::RunFailed { reason, error, .. } => (Some(*reason), Some(error.clone())),
@@ -42,14 +46,15 @@ impl Run {
             return;
         }
         if let Some(undoing) = &self.facts.undos.undoing {
-            // Also if an undo has poisoned the run: users need the first cause.
+            // Keep the original failure even if an undo has poisoned the run, since users need the first cause.
             *event = self.end_after(undoing);
         } else if self.may_undo() {
             *event = Event::RunUndoing { reason, error };
         }
     }
 
-    /// The start of the next undo, or the end of the run; `None` while an undo or a child is at work, or a rewind holds it.
+    /// The event that starts the next undo, or ends the run. `None` while an undo or a child is running, or while undos
+    /// wait until an operator clears a rewind (a loss of events, as after restoring a backup).
     pub(super) fn next_undo(&self) -> Option<Fact> {
         let undoing = self
             .facts
@@ -100,8 +105,8 @@ impl Run {
     pub(super) fn reopen_undos(&mut self, round: Round, at: Timestamp) {
         let failure = self.failure.zip(self.error.clone());
         self.facts.undos.work_round = Some(self.open_round(round, at));
-        // Undos neither read nor write the state of a thread, and later turns must not prevent them, so the run needs
-        // no turn.
+        // Undos neither read nor write the state of a thread, and the thread's later runs must not prevent them, so the
+        // run does not wait in the thread's queue.
         self.facts.queuing.needs_turn = false;
         self.begin_undoing(failure, true);
     }

@@ -1,5 +1,8 @@
 //! The node's answer to an *entry*, the message in which a workflow's function reports its calls and results. The
 //! answer brings the function up to date with its *record* of calls and values, and says which local calls to run.
+//!
+//! A *local call* is a step that runs in the function's own process. The *guard* is the check that stops (*holds*) a
+//! changed function for a person before it repeats an effect.
 
 use std::sync::Arc;
 
@@ -42,7 +45,8 @@ pub struct Answer {
     /// The warnings that the run got since the entry's `after`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Warning>,
-    /// Whether the task is a rehearsal, which shows the record only to an entry with the function's declaration.
+    /// Whether the task is a rehearsal, which tries new code on a copy of a run. The function gets the record only
+    /// after it has sent an entry with its declaration.
     #[serde(skip_serializing_if = "is_default")]
     pub rehearsal: bool,
 }

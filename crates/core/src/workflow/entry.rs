@@ -1,5 +1,9 @@
 //! An *entry* is the message that a workflow's function sends to its run. It has all that the function has to report at
 //! one moment: results of local calls (steps that run in its own process), new calls, and its suspension or end.
+//!
+//! The run's *record* holds the function's calls and values so far, and the *answer* to an entry brings the function up
+//! to date with it. The *guard* is the check that stops (*holds*) a changed function for a person before it repeats an
+//! effect. A *rehearsal* tries new code on a copy of an open run.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -45,9 +49,10 @@ pub struct ReceivedEntry {
 pub struct WorkflowEntry {
     /// The sealed name of the function's task. The run does not read it.
     pub task: String,
-    /// Counts the entries of the task. One with a lower number than an earlier one changes nothing.
+    /// The sequence number of this entry within its task. An entry with a lower number than an earlier one changes
+    /// nothing.
     pub n: u64,
-    /// The `after` of the last answer.
+    /// The last event that the function has read, which is the `after` of the last answer.
     pub after: Seq,
     /// The id of each local call whose body goes on after its result. The run does not read it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -105,7 +110,7 @@ pub struct Rehearsing {
     /// The names of the steps that its program defines outside of workflows, and of its tools and workflows with the
     /// prefix `tool:`.
     pub steps: Option<Vec<Arc<str>>>,
-    /// Set if it has been quiet: whether it waits for nothing but calls.
+    /// Set once the function has been quiet for a second, and true if it waits for nothing but its calls.
     pub idle: Option<bool>,
 }
 

@@ -12,9 +12,10 @@ pub(crate) enum ValueId<'a> {
     // An SDK sends these.
     /// The ids of the waits that the function's replay has passed. The value is not stored.
     PassedWaits,
-    /// The ids of the times that the function itself has read begin with this `prefix`.
+    /// The prefix of the ids under which the function records its own clock readings.
     Clock { prefix: &'a str },
-    /// Whether the function leaves the interrupted turns of its thread to its agents.
+    /// Whether the function lets its agents handle the earlier runs (*turns*) of its thread that were interrupted,
+    /// instead of reading them itself.
     InterruptedTurns,
     /// Marks that the SDK follows version 2 of the rules for what is recorded, or a later one.
     Rules,

@@ -16,9 +16,11 @@ pub(crate) type Version = Option<Arc<str>>;
 pub struct VersionWish {
     /// Whether a worker has run the function before. If not, the attempt goes to workers that take new runs.
     pub has_begun: bool,
-    /// The version that the rest of its run has, or is moving to. It comes first, if it serves the workflow.
+    /// The version that the rest of the function's run has, or is moving to. Workers of this version are preferred if
+    /// they serve the workflow.
     pub shared: Option<Arc<str>>,
-    /// Otherwise, while a worker has this version, no other gets the attempt.
+    /// The version to use if `shared` does not apply. While a worker has this version, no other version gets the
+    /// attempt.
     pub pinned: Option<Arc<str>>,
     pub(crate) held_by: Vec<Option<Arc<str>>>,
 }
@@ -56,7 +58,8 @@ impl ServedVersion {
     }
 }
 
-/// The news for a child run that the function in its parent has made its call again.
+/// Tells a child run that the function in its parent has made the child's call again (*renewed* it), so that the call
+/// now belongs to that function's current code version.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RenewedCall(pub(crate) Caller);

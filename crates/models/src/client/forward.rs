@@ -1,5 +1,10 @@
 //! Forwards a request of the model proxy to the provider, and reads the response piece by piece as the caller asks for
 //! more.
+//!
+//! If the provider refuses something that Crane can correct, the request is sent again, up to `MODEL_RESENDS` times.
+//! Crane either leaves out earlier reasoning that the provider no longer accepts (*stale* reasoning), or learns how the
+//! provider deviates from its format (a *lesson*). The `form` applies the learned lessons to the members that Crane
+//! adds.
 
 use std::collections::VecDeque;
 
@@ -93,7 +98,8 @@ impl HttpModel {
                 return Ok(Box::new(refusal));
             }
             let sent = || serde_json::from_slice(&write()).unwrap_or_default();
-            // An equal request may have been refused first, and then nothing is left to learn.
+            // A concurrent request may have been refused for the same stale reasoning first. Then nothing is left to
+            // learn, but this request must still be sent again.
             let is_known = || {
                 self.stale.refusals() != refusals && StaleReasoning::is_cause_of(&Words::of(&said))
             };

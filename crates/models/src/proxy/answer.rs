@@ -2,6 +2,9 @@
 //!
 //! The caller's own client interprets these bytes, so this reader is more lenient than the decoder. Any answer that the
 //! provider brought to an end counts as complete, whatever the stop reason.
+//!
+//! The body is split into *frames*, such as the events of a stream. A `Piece` is a frame on its way to the caller, and
+//! a `Fragment` is the bit of streamed text, reasoning or arguments in it. The `Draft` is the answer so far.
 
 use crane_actors::proxy::{Fragment, Piece};
 use crane_core::model::{Completion, Grounded, ModelFailure, StopReason, TokenUsage};

@@ -1,5 +1,8 @@
 //! Computes the *digest* of a proxied request, which is what the run machine needs of its content: its hashed pieces
 //! for matching against recorded calls, its tool results, and the tokens to reserve from budgets.
+//!
+//! A *piece* is one message, or the request's *head* (its other members and its leading system messages), as normalized
+//! text with its hashes.
 
 use std::collections::HashMap;
 use std::sync::Arc;

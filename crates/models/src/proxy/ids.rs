@@ -1,5 +1,7 @@
 //! Reads and replaces the ids of tool calls in a request's messages, so that a replay can match a recorded request
 //! although a framework invented other ids.
+//!
+//! A `Piece` is one message as normalized text with its hashes.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -36,7 +38,8 @@ pub(super) fn exchanged(
         .iter_mut()
         .for_each(|message| exchange(message, others));
     canonical::arrange(&mut messages);
-    // The hashes of a piece are from before its secrets were hidden.
+    // Reuse the original piece for an unchanged message. Its hashes were computed before its secrets were masked, so
+    // they cannot be computed again from its text.
     let unchanged: HashMap<_, _> = pieces.iter().map(|it| (it.json.as_str(), it)).collect();
     let mut numbers = HashMap::new();
     let read = |mut message: Value| {

@@ -26,7 +26,7 @@ pub struct Worked {
     pub refused: Vec<TaskToken>,
     /// How often it has to send a request while it holds tasks.
     pub heartbeat: Duration,
-    /// Its functions whose records have changed.
+    /// The tasks of the worker's workflow functions whose recorded calls have changed.
     pub news: Vec<TaskToken>,
 }
 
@@ -63,8 +63,9 @@ impl WorkerFrontend {
         self.end_tasks(reports(ends), allowed).await
     }
 
-    /// Has the runs' owners decide these entries, and returns one answer for each, in order. An entry whose run cannot
-    /// be reached or written in time gets `later`, and may or may not have been stored.
+    /// Sends these *entries* (messages from workflow functions) to the owners of their runs, and returns one answer for
+    /// each, in order. An entry whose run cannot be reached or written in time gets `later`, and may or may not have
+    /// been stored.
     pub async fn enter(&self, sent: Entries) -> Vec<Answer> {
         self.take_entries(sent.into()).await
     }

@@ -1,6 +1,9 @@
 //! The long poll that a *frontend* (the node that workers poll) keeps open to each other node while it has worker
 //! sessions. Once a second, the call carries a *batch* of the sessions that changed. It returns as soon as that node
 //! has *hints*, which say that it has something for a session.
+//!
+//! A session has a *link* to each node that knows it and sends hints for it. *Relaying* here means sending these
+//! batches.
 
 use crane_actors::workers::messages::{SessionId, Taken, WorkerUpdate};
 use crane_actors::workers::relay::{Hint, Offers, RelayBatch};

@@ -1,5 +1,10 @@
 //! The JSON calls between nodes on behalf of workers: what a *frontend* (the node that a worker polls) asks of the
 //! nodes that own the runs, and how those respond.
+//!
+//! `Update` passes on a worker's request. For a worker's long poll, `Watch` waits until the node has something, `Claim`
+//! and `Take` fetch tasks, and `Leave` ends the poll. `Enter` delivers messages from workflow functions, and `Merge` a
+//! tool's declaration. `Relay` carries the periodic batch of worker sessions, and is unrelated to the module `relay`,
+//! which reaches a node through a third one.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -31,12 +36,14 @@ pub(super) enum WorkCall {
     Leave(PollId, bool),
     Report(Vec<(TaskToken, TaskReport)>),
     Input(TaskToken),
-    /// Progress that this node has checked, and has sent to its own followers.
+    /// Progress of tasks, which the named node has checked and already published to the clients that follow their runs
+    /// there.
     Progress(NodeName, Vec<TaskProgress>),
     Merge(Box<CatalogRecord>),
     /// Return the declarations that are newer than these revisions.
     Records(HashMap<ToolName, i64>),
-    /// A claim of a poll that has taken functions; earlier versions know only [`WorkCall::Claim`].
+    /// A claim for a poll that has already taken workflow functions from other nodes; earlier versions know only
+    /// [`WorkCall::Claim`].
     ClaimBeside(PollId, Taken),
     Dismiss(Dismissal),
     Enter(EntryBatch),

@@ -1,5 +1,5 @@
-//! Bulk actions, which cancel, retry or otherwise change all runs that match a filter. The runs are selected once, and
-//! a run of Crane's own then applies the action to each of them.
+//! Bulk actions, which cancel, retry or otherwise change all runs that match a filter. The request for one is a
+//! `BulkOrder`. The runs are selected once, and an internal run then applies the action to each of them.
 
 mod answers;
 
@@ -42,10 +42,11 @@ pub struct BulkOrder {
 }
 
 impl Router {
-    /// All runs that match, newest first, each with its last event.
+    /// All runs that match, newest first, each with the sequence number of its last event.
     ///
     /// # Errors
-    /// The filter is empty or matches too many runs; the store is unavailable, or an owner that has to confirm a wait.
+    /// The filter is empty or matches too many runs, or the store is unavailable. It also fails if a run's owner has to
+    /// confirm what the run waits for, and is unavailable.
     pub async fn select(&self, order: &BulkOrder) -> Result<Vec<(RunId, Seq)>, RouteError> {
         let runs = self.select_with_status(order).await?;
         Ok(runs.into_iter().map(|(run, _)| run).collect())

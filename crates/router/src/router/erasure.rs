@@ -1,4 +1,5 @@
-//! Starts the job that erases a run, a thread or a tenant.
+//! Starts the *job*, an internal run, that erases a run, a thread or a tenant. Each run of a thread is one of its
+//! *turns*, and `Thread::line` is the thread's id.
 
 use crane_actors::erasure::Subject;
 use crane_actors::submit::{self, Derived};
@@ -47,10 +48,10 @@ impl Router {
         Ok(summary.filter(|of| !of.status.is_ended()).map(|_| parent))
     }
 
-    /// Submits the job that erases a thread, or only its `turn`. `wait` as in [`Router::route_submit`].
+    /// Submits the job that erases a thread, or only its run `turn`. `wait` as in [`Router::route_submit`].
     ///
     /// # Errors
-    /// The thread has no such turn, that has not ended, or no node accepts the job.
+    /// The thread has no such turn, the turn has not ended, or no node accepts the job.
     pub async fn erase_thread(
         &self,
         thread: &Thread,
@@ -98,7 +99,7 @@ impl Router {
         let subject = Subject::Tenant(name.to_owned());
         let started = self.start_erasure(subject, Some(job), by, wait).await;
         if started.is_err() {
-            // If the job was created despite the error, its first turn blocks the tenant's runs again.
+            // If the job was created despite the error, it blocks the tenant's runs again when it begins its work.
             Box::pin(self.runtime.withdraw_erasure(name, job)).await;
         }
         started

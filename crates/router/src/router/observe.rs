@@ -1,10 +1,11 @@
 //! Views of one run, and searches over many.
 //!
-//! Stores do not know what is in a run, so a search lists runs by the other filters and reads them or their digests,
-//! newest first. That needs no index, which every run would pay for. Its work is bounded, and it returns where it has
-//! stopped.
+//! Stores do not know what is in a run. So a search lists runs by the filters that the store can evaluate, and then
+//! reads each run or its precomputed summary (its *digest*), newest first. That needs no index, which every run would
+//! pay for. The work of a search is bounded, and it returns where it stopped.
 //!
-//! Unknown outcomes must not be overlooked, so stores do list the runs that may have one, and a search reads all of these.
+//! Unknown outcomes must not be overlooked, so stores do list the runs that may have one, and a search reads all of
+//! these.
 
 use std::ops::Deref;
 use std::pin::pin;

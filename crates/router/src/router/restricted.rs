@@ -65,7 +65,9 @@ impl Router {
         Ok(Precondition::certain(&run))
     }
 
-    /// Checks that a command with this `hazard` is safe for the run, and returns the precondition to send with it.
+    /// Checks that a command is safe for the run, and returns the precondition to send with it. `hazard` is the
+    /// command's risk: it may repeat a call, or start the look-up of a call in doubt early. A look-up that finds
+    /// nothing repeats the call.
     async fn precondition(&self, id: RunId, hazard: Hazard) -> Result<Precondition, RouteError> {
         let run = self.read_for_check(id).await?;
         if hazard == Hazard::HastensLookUp {

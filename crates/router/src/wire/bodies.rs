@@ -1,5 +1,8 @@
 //! The JSON bodies of requests between nodes. To stay compatible with earlier versions, fields are only added, and each
 //! new field has a default.
+//!
+//! The `terms` of a submission are its rarely used options, such as a delay. An `OrderBody` carries some of the
+//! commands for a run, and the messages between a parent and its child or between the runs of a thread.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,7 +71,8 @@ pub(super) enum OrderBody<'a> {
     TryNow(Address, By),
     ToChild(Cow<'a, ChildOrder>),
     ToParent(Address),
-    /// Earlier versions refuse it. No thread exists while one of them is in the cluster.
+    /// Asks a run that is queued in a thread to hand its message to this run of the same thread. Earlier versions
+    /// refuse the request, but no thread exists while one of them is in the cluster.
     Join(crane_core::RunId),
 }
 

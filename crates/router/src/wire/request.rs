@@ -1,4 +1,6 @@
-//! Encodes and decodes the requests about runs that nodes send to each other.
+//! Encodes and decodes the requests about runs that nodes send to each other. Each request has a numeric *kind*, in
+//! which the bit `WAITS` marks a long poll. `NEWS` is the long poll for a run's events, and `ORDER` carries some of the
+//! commands for a run, and the messages between a parent and its child or between the runs of a thread.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -42,8 +44,8 @@ mod kind {
     pub(super) const NEWS: u16 = WAITS | EVENTS;
     /// A submission that waits for the run's end.
     pub(super) const SUBMIT_AND_WAIT: u16 = WAITS | SUBMIT;
-    /// A submission that has `terms`. It has its own kind because earlier versions would ignore the terms in the body,
-    /// and start the run at once.
+    /// A submission that has `terms`, which are rarely used options such as a delay. It has its own kind because
+    /// earlier versions would ignore the terms in the body, and start the run at once.
     pub(super) const SUBMIT_ON_TERMS: u16 = 35;
     pub(super) const SUBMIT_ON_TERMS_AND_WAIT: u16 = WAITS | SUBMIT_ON_TERMS;
 }

@@ -1,5 +1,6 @@
-//! The middleware around every request: request id, access control, connection limits, parameter checks, time limit and
-//! metrics. It is a single layer, since each layer is cloned and boxed for every request.
+//! The middleware around every request: request id, access control, connection limits (*room*), parameter checks, time
+//! limit and metrics. It is a single layer, since each layer is cloned and boxed for every request. A *guest* is a
+//! request of an outside caller, for which only a part of the connections is available.
 //!
 //! ```text
 //!   request ──> id ──> access (auth.rs) ──> room (room.rs) ──> known parameters (query.rs) ──> handler, in time
@@ -97,7 +98,8 @@ struct Route {
 impl Route {
     /// The response to a request that does not reach its handler.
     fn refuse(&self, refusal: ApiError) -> Response {
-        // A browser never opens a follow link again after a status other than 200.
+        // After any status but 200, a browser never reconnects to the event stream of a follow link. So it gets an
+        // empty stream instead of a 429.
         match self.path == follow_links::ROUTE && refusal.error_type == ErrorType::TooManyRequests {
             true => follow_links::put_off(&refusal),
             false => refusal.into_response(),

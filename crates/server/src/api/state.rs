@@ -102,12 +102,12 @@ impl Api {
         &self.shared().backups
     }
 
-    /// The groups that runs ask for their approval, as far as the inboxes of approvers have read them.
+    /// A cache of the groups whose approval each run waits for. It is filled when approvers list their approvals.
     pub(super) fn asked_groups(&self) -> &AskedGroups {
         &self.shared().asked_groups
     }
 
-    /// The streams of passes, follow links and bound callers.
+    /// The counts of the event streams that chat pages, links and tenant-bound callers have open.
     pub(super) fn open_streams(&self) -> &OpenStreams {
         &self.shared().open_streams
     }

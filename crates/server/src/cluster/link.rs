@@ -1,6 +1,6 @@
 //! Connects the runtime with *ownership*, the task that decides which shards this node has. The runtime reads how long
 //! its lease lasts, and reports its writes. The link is cheap, works from any thread, and stays valid while ownership
-//! restarts.
+//! restarts. A `Standing` is ownership's status: the node's phase, its lease and its number of shards.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{OnceLock, PoisonError, RwLock};

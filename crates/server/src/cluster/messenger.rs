@@ -1,4 +1,5 @@
-//! Sends the messages of ownership to other nodes, through the gateway. A message may be lost.
+//! Sends the messages of *ownership*, the task that decides which shards a node has, to other nodes through the
+//! gateway. A message may be lost.
 
 use std::time::Duration;
 

@@ -1,4 +1,6 @@
-//! Implements the router's trait `ClusterView` for this node's `Cluster`.
+//! Implements the router's trait `ClusterView` for this node's `Cluster`, so that the router can find and call the
+//! owner of a shard. A shard's *place* says whether this node, another node or no node owns it. A *life* is one
+//! incarnation of a node, which begins when the node starts.
 
 use crane_cluster::Owner;
 use crane_cluster::gateway::CallError;

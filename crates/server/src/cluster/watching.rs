@@ -1,4 +1,6 @@
-//! Observes the cluster whenever it changes, and reports its [`Outages`].
+//! Observes the cluster whenever it changes, and reports its [`Outages`], such as shards without an owner, unreachable
+//! nodes and lost leases, to the health checks and the metrics. A shard's *place* says which node owns it, and the
+//! node's *standing* is its ownership status, including its lease.
 
 use std::sync::{MutexGuard, PoisonError};
 
@@ -20,7 +22,7 @@ impl Cluster {
             let seen = self.observe();
             self.outages().note(seen);
             tokio::time::sleep(limits::CLUSTER_CHECK_PAUSE).await;
-            // Their senders live in `self`.
+            // Neither channel can close, since `self` keeps both senders.
             tokio::select! {
                 _ = changes.changed() => {}
                 _ = sessions.changed() => {}
@@ -47,7 +49,8 @@ impl Cluster {
         let is_unowned = |place: &Place| match place {
             Place::Local(_) => false,
             // A node that started during a partition has never heard of the others, so their shards count as unowned.
-            // That does not apply to a standby, which never hears of others.
+            // That does not apply to a standby, which shares the database without `cluster.listen` and never hears of
+            // others.
             Place::Remote { node, .. } => {
                 self.0.options.config.listen.is_some()
                     && known.members.iter().all(|member| member.node != *node)

@@ -4,6 +4,10 @@
 //!   members ──> wanted sessions        refused ──> gone (ownership)
 //!   table, standing ──> routes, changes
 //! ```
+//!
+//! The gateway keeps a session with each member that gossip lists, and a node that refuses connections is reported to
+//! ownership as gone. Ownership's table of shards updates the routing table. A new table or a change of ownership's
+//! status (its *standing*) also wakes those who watch the cluster. `boot` is the id of a node's process.
 
 use std::sync::Arc;
 

@@ -1,4 +1,8 @@
-//! Loads a configuration: collects its layers, reads the settings and runs the checks.
+//! Loads a configuration: collects its *layers* (the file, environment variables and flags), reads the settings and
+//! runs the checks.
+//!
+//! *Ambient* settings come from variables that other programs read too, such as `HTTPS_PROXY`. `kit` is the token of an
+//! SDK's testing kit, if one started this node.
 
 use std::collections::BTreeMap;
 use std::path::Path;

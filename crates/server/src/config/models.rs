@@ -1,4 +1,6 @@
-//! `[models]`, `[models.NAME]` and `[budgets.labels.NAME]`.
+//! Reads the language models of a node from `[models]` and `[models.NAME]`, and the budgets of labels from
+//! `[budgets.labels.NAME]`. A model's *wire* is its provider's API format, and its *additions* are the settings that
+//! add to its requests. A *tier* is a set of rates that replaces the price for large requests.
 
 mod additions;
 mod configured;

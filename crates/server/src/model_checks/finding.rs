@@ -1,4 +1,5 @@
-//! Why a check did not pass, with the advice for each way in which a model can miss its task.
+//! Explains why a check of `crane models try NAME --all` did not pass, and what to change. A *miss* means that the
+//! provider accepted the request, but the model's answer was not what the check asked for.
 
 use crane_actors::models::Advice;
 use crane_api_types::{ModelAdvice, ModelCheckOutcome};
@@ -49,7 +50,8 @@ impl Finding {
         })
     }
 
-    /// A check whose request no longer fits into the announced maximum.
+    /// The finding for a check that is skipped, since its request could exceed the maximum cost that was announced to
+    /// the user.
     pub(super) fn too_costly() -> Box<Self> {
         let mut finding = Self::skipped("it could exceed the announced cost");
         finding.advice = Some(ModelAdvice {

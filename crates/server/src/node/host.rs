@@ -1,4 +1,6 @@
-//! The adapter through which the cluster's shard ownership opens, stops and closes shards of the runtime.
+//! The adapter through which the cluster's shard ownership opens, stops and closes shards of the runtime. A `Fence` is
+//! a shard with its ownership epoch, and `hot` lists the runs to restore first. `unfenced` is a switch for tests that
+//! makes the node ignore the loss of its lease and its shards.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

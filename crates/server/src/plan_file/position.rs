@@ -1,5 +1,5 @@
-//! Finds the line and column of a value in a plan file. That takes a second parse, which is made only when there are
-//! findings to report.
+//! Finds the line and column of a value in a plan file. That takes a second parse, which is made only when the checks
+//! of the plan have problems (*findings*) to report.
 
 use std::fmt;
 
@@ -28,8 +28,8 @@ impl fmt::Display for Position {
 pub(super) struct Positions(Option<Tree>);
 
 impl Positions {
-    /// Nothing is found in a text that the located reading does not understand (such as JSON
-    /// that is indented with tabs): a finding without a line is still a finding.
+    /// Parses `text` again, with positions. If this parser does not understand the text (such as JSON that is indented
+    /// with tabs), no position is found, and findings are reported without a line.
     pub(super) fn of(text: &str) -> Self {
         let tree: Result<Spanned<Tree>, _> =
             serde_saphyr::from_str_with_options(text, strict::options());

@@ -1,4 +1,6 @@
 //! Tracks whether each connection waits for its client or for the node, so that the listener can time out slow clients.
+//! *Places* are the listener's connection slots. A *guest* is a request from an outside caller, such as a customer's
+//! chat page, and guests may take only some of the slots.
 //!
 //! ```text
 //!   accepted ──> first head ──> requests in progress ──> idle ──> requests in progress ...
@@ -63,7 +65,8 @@ impl InProgress {
     }
 }
 
-/// The connection of a request, as an extension of it, for a handler that has to notice when its client leaves.
+/// A handle to a request's connection, kept among the request's extensions. A handler uses it to notice when its client
+/// leaves.
 #[derive(Clone, Debug)]
 pub struct ClientWatch {
     pub(super) activity: Arc<Activity>,
@@ -88,7 +91,8 @@ impl ClientWatch {
         self.places.admit(&self.activity)
     }
 
-    /// Notes that the request is one of the installation itself.
+    /// Notes that the installation itself, and not a guest, has used the connection, as a worker or a token without a
+    /// tenant does. On a node without tokens, that is any request to a route that is not public.
     pub(crate) fn note_own(&self) {
         self.activity.is_own.store(true, Ordering::Relaxed);
     }

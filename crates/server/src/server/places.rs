@@ -1,16 +1,17 @@
-//! Counts the listener's connection slots (*places*), and reserves some of them so that outside callers cannot take
-//! all.
+//! Counts the listener's connection slots (*places*), and reserves (*keeps*) some of them so that outside callers
+//! cannot take all.
 //!
-//! A *guest* is a request that anybody outside of the installation can send: one with a pass, a link or a token that is
-//! bound to a tenant, or one that needs no token. The API decides which requests are guests.
+//! A *guest* is a request that anybody outside of the installation can send: one with a chat page's token, a link for
+//! following a run, or a token that is bound to a tenant, or one that needs no token. The API decides which requests
+//! are guests.
 //!
 //! ```text
 //!   0 ─────────────── streams of guests ───────────────┤ other guests ┤ no guests ┤ api.max_connections
 //!                                                      └────────── kept ──────────┘
 //! ```
 //!
-//! A connection counts while it has a guest in progress, and only once, however many HTTP/2 carries. One without a
-//! request needs no count, since the listener cuts it when another client waits.
+//! A connection counts once while it has any guests in progress, however many of them HTTP/2 carries. A connection
+//! without a request is not counted, since the listener closes it when another client waits.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -20,7 +20,7 @@ pub(crate) struct Issuer {
     pub(crate) claims: ClaimNames,
     /// Each group with a role that it gives.
     pub(crate) roles: Vec<(String, Role)>,
-    /// What its bound callers may start.
+    /// The workflows and stored plans that the issuer's callers may start, if they are bound to a tenant.
     pub(crate) starts: Arc<[Arc<str>]>,
     /// The limits of the role `work`, as in a [`Principal`](super::principal::Principal).
     pub(crate) tools: Option<Arc<[ToolName]>>,

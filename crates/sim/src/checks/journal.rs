@@ -1,6 +1,8 @@
-//! The checker's own copy of every run's durable events. Checks read this copy because an API request could wake a run.
+//! The checker's own copy of every run's durable events, its *journal*. Checks read this copy because an API request
+//! could wake a run.
 //!
-//! Invariants: each journal folds to its summary, and each epoch has one writer.
+//! Invariants: folding a journal gives the status that is stored with it, and each ownership epoch of a shard has one
+//! writer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +16,7 @@ use crate::world::scheduler::{Process, absorb};
 use crate::world::{Global, Machine, Millis, ensure, fail, note, now};
 
 static RUNS: Global<BTreeMap<RunId, Journal>> = Global::new();
-/// The runs as they were before each rewind.
+/// The runs as they were before each rewind, in which the database loses writes through a restore or a failover.
 static FORMER: Global<Vec<Journal>> = Global::new();
 static WRITERS: Global<BTreeMap<Fence, Arc<Process>>> = Global::new();
 /// Compiled plans by their text, so that each is compiled once.

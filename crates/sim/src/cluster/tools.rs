@@ -1,4 +1,5 @@
-//! The simulated tools that run inside the nodes, and the simulated receiver of the nodes' webhook notifications.
+//! The simulated tools that run inside the nodes, and the simulated receiver of the nodes' webhook notifications. A
+//! `Courier` is what a node sends those notifications with.
 
 use std::sync::Arc;
 
@@ -34,8 +35,9 @@ pub(crate) fn was_notified(run: RunId) -> bool {
     RECEIVED.with(|received| received.iter().any(|(about, _)| *about == run))
 }
 
-/// A tool that calls a service for up to `input.longest` milliseconds. If `input.fails` is `attempt` or `round`, the
-/// first attempt or round fails without an effect.
+/// A tool that calls a service for up to `input.longest` milliseconds. If `input.fails` is `attempt`, the first attempt
+/// fails without an effect. If it is `round`, every call fails that way until the run is retried, which begins the
+/// run's second *round*.
 struct Caller(Service);
 
 impl Tool for Caller {

@@ -1,5 +1,6 @@
-//! The primitive actions of faults and scripts, such as killing a node or cutting a link. Each action logs itself in
-//! the history. If it may lose work, it also records an *excuse*, so that the checks accept the loss.
+//! The primitive actions of faults and scripted tests, such as killing a node or cutting a link. Each action logs
+//! itself in the simulation's history. If it may lose work, it also records an *excuse*, so that the checks accept the
+//! loss. A `Condition` is a fault that lasts, and `hold` keeps one in force for a given time.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,7 @@
 //! Injects a *rewind*, in which the database loses writes that it acknowledged. This happens either as a restore while
-//! the nodes are down, or as a failover while they keep running. The rewind is then *marked*, as certain or as
-//! possible, and an operator later *clears* the mark.
+//! the nodes are down, or as a failover while they keep running. The store then gets a *mark*, a record that says that
+//! writes were certainly or possibly lost. It keeps runs from blindly repeating their payments, and an operator later
+//! *clears* it.
 
 use std::sync::LazyLock;
 

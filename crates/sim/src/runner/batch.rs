@@ -1,4 +1,5 @@
-//! Runs a batch of seeds, and counts how many of them reach each rare situation.
+//! Runs a batch of the simulation's seeds, and counts how many of them reach each rare situation, such as a lost
+//! attempt. A seed *holds* if it violates no invariant.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -10,7 +11,8 @@ use super::seed::{self, Report};
 use crate::checks::Situation;
 use crate::world::libc;
 
-/// A batch with at least this many seeds, from all profiles, must reach every rare situation.
+/// A batch in which at least this many seeds hold must reach every rare situation but those of rewinds, unless its
+/// options restrict what the seeds do (`narrowing`).
 const THOROUGH: u64 = 200;
 
 #[derive(Default)]

@@ -1,5 +1,6 @@
 //! A small replacement for Rust's test harness, which `cargo test` runs. It supports the standard arguments that select
-//! and list tests.
+//! and list tests. Each test runs some seeds or a scripted scenario of the simulation, each in its own process. A seed
+//! *holds* if it violates no invariant.
 
 use std::process::Command;
 

@@ -1,4 +1,5 @@
-//! Runs one seed, in this process or in a new one.
+//! Runs the simulation for one random seed, in this process or in a new one. A seed *holds* if it violates no
+//! invariant.
 
 use std::fs::File;
 use std::io::{Read, Seek};

@@ -10,7 +10,8 @@ use crate::workloads::steps::{completed, submit};
 use crate::world::setup::{FOR_EVER, START, Setup};
 use crate::world::{OUTSIDE, ensure, sleep, sleep_until};
 
-/// Workers reach only n1, which reaches n2 only through n3. Their claims, entries and requests to models are relayed.
+/// Workers reach only node 1, which reaches node 2 only through node 3. For a run on node 2, the nodes must therefore
+/// relay the worker's claim of the task, its reports of the workflow's calls, and its requests to models.
 pub(super) async fn workers_get_tasks_across_a_cut_link() {
     begin(Setup {
         entry: Some(1),

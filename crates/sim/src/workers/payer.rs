@@ -1,5 +1,6 @@
 //! The worker's side of payments at the simulated [bank]: calls with `reconcile`, and the *look-ups* that find out
-//! whether such a call took effect.
+//! whether such a call took effect. A payment that outlasts its timeout keeps running, and its outcome is then sent as
+//! a *late* result.
 
 use std::pin::pin;
 
@@ -38,7 +39,8 @@ pub(super) async fn carry_out(worker: &Worker, task: &Value) {
         .await;
 }
 
-/// Runs the body of a local call that has started.
+/// Makes a payment as a *local call*, a step that runs in the workflow's own worker. `start` is the node's instruction
+/// to start that step.
 pub(super) async fn run_local(
     function: &mut Attempt,
     input: &Value,

@@ -24,7 +24,8 @@ pub(crate) struct Worker {
     pub(super) session: String,
     pub(super) version: u64,
     program: Program,
-    /// For each task: its run, and a `Notify` that wakes the task when the node has news for it.
+    /// For each task that this worker is working on (*holds*): its run, and a `Notify` that wakes the task when the
+    /// node reports that the workflow's recorded calls changed (*news*), or that the task must stop.
     held: Global<BTreeMap<String, (RunId, Arc<Notify>)>>,
     /// The runs whose tasks the latest poll listed. While that poll is open, the node considers those tasks held.
     named: Global<Vec<RunId>>,

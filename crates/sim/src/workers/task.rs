@@ -1,4 +1,6 @@
-//! Runs a tool's task in a simulated worker, and delivers the result to a node.
+//! Runs a tool's task in a simulated worker, and delivers the result to a node. The result is a *receipt*, the number
+//! of the call in the simulation's ledger of external calls. A call that outlasts its timeout reports that first, and
+//! then sends a *late* result.
 //!
 //! Invariant: an acknowledged result is stored.
 

@@ -1,5 +1,6 @@
 //! A workload that simulates a browser's chat page, which speaks the protocol of the AI SDK. However often the page
-//! resumes its stream, it must end up showing the recorded answer, even if it stopped that answer midway.
+//! resumes its stream, it must end up showing the recorded answer, even if it stopped that answer midway. A *pass* is
+//! the token that gives a page access to its chat, and a *turn* is the run that answers one message.
 
 use crane_core::event::AddedEvent;
 use crane_core::{Event, RunId};

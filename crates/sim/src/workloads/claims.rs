@@ -1,5 +1,6 @@
-//! A workload that checks that one run never mixes the code versions of its workflows during a rollout. The versions
-//! count money in different units, and propose different amounts for approval.
+//! A workload that checks that one run never mixes the code versions of its workflows during a rollout. The workflow
+//! `claim` computes an amount and calls the workflow `repay`, and the workflow `offer` proposes an amount for approval.
+//! The versions count money in different units, and propose different amounts.
 
 use std::collections::{BTreeMap, BTreeSet};
 

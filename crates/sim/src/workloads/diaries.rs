@@ -1,5 +1,6 @@
-//! A workload for large values that share chunks in the store. A thread's large state grows in each turn, and is also
-//! the argument of a call. All these values must stay intact while earlier turns are erased or removed by retention.
+//! A workload for large values that the store deduplicates into shared chunks. A thread's large state grows in each of
+//! its runs (*turns*), and is also the argument of a call. All these values must stay intact while earlier turns are
+//! erased or removed by retention.
 
 use crane_core::RunId;
 use crane_core::proxy::fingerprint;

@@ -1,6 +1,7 @@
 //! A workload that makes approved payments at a [bank] without idempotency keys, both as steps and as tools, and
 //! retries every failed run. A *claim* is one amount to be paid, and a *look-up* is the `reconcile` call that finds out
-//! whether it was.
+//! whether it was. An *order* is a request by which a person approves, rejects, answers or retries. A run's *round* is
+//! 1 until the run is retried.
 //!
 //! Invariants: every approved claim is paid and no other is, a person is asked only if the look-up cannot tell, and
 //! nothing is undone while the outcome of a call is in doubt.

@@ -1,5 +1,6 @@
 //! A workload that simulates a chat page which reloads its messages only when `/chat/updates` tells it to. The page
-//! must see every turn that the server starts.
+//! must see every run that the server starts in its chat. A *pass* is the token that gives the page access to that
+//! chat.
 
 use serde_json::json;
 

@@ -1,5 +1,6 @@
 //! A workload that makes payments while the database is *rewound* to a backup. Clients resubmit lost runs with the same
-//! idempotency keys. An operator answers questions, and *clears* the hold that a rewind puts on runs.
+//! idempotency keys. An operator answers questions, and *clears* the hold that a rewind puts on runs. An *order* is a
+//! request of such a client or operator, and a *claim* is one amount to be paid.
 //!
 //! Invariants: a completed call was paid and has its own receipt, no rewind fails a run or drops an undo, and a person
 //! is asked only about a call that has no look-up (`reconcile` call). The [bank] checks that nothing is paid twice.

@@ -1,5 +1,6 @@
-//! A workload that checks that a thread loses and repeats no message. The thread's state is the list of all messages
-//! that reached a completed turn.
+//! A workload that checks that a thread loses and repeats no message. Each message has a unique id, its *mark*, and the
+//! thread's state is the list of the marks that reached a completed *turn* (a run of the thread). `RECORD` holds what
+//! the clients have sent and seen, against which the turns are checked at the end.
 
 #[path = "../../../../tests/cluster/threads/rules.rs"]
 mod rules;

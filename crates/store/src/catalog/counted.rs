@@ -1,5 +1,6 @@
-//! Scans the catalog for run statistics (*figures*). The scan works in slices, so that writers can take the catalog's
-//! lock in between.
+//! Scans the catalog, the in-memory index of all runs, for run statistics (*figures*). The scan works in slices, so
+//! that writers can take the catalog's lock in between. A *slot* is the number of a run's row in the catalog, and an
+//! *order* is a list of slots sorted by creation time.
 
 use crane_core::usage::RunUsage;
 use crane_core::{RunId, RunStatus, Timestamp, limits};

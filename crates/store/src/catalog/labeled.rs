@@ -1,4 +1,5 @@
-//! Finds the runs that carry any of several labels. Erasure uses this to find the runs that it must remove.
+//! Finds the runs that carry any of several labels. Erasure uses this to find the runs that it must remove. Each label
+//! has an *order*, a sorted list of its runs, which are given as *slots*, the numbers of their rows in the catalog.
 
 use std::slice;
 

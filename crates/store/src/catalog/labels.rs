@@ -1,7 +1,7 @@
 //! The catalog's index of labels, which finds the runs with a label and the labels of a run.
 //!
-//! Each label (a key with a value) has a number and an [`Order`] of its runs; each labelled run has
-//! a set of such numbers. A label without runs is forgotten.
+//! Each label (a key with a value) has a number and an [`Order`], the list of its runs sorted by creation time. Each
+//! labeled run has a set of such numbers. A label without runs is forgotten.
 
 use std::hash::{BuildHasher, RandomState};
 

@@ -1,10 +1,9 @@
+//! Lists the runs that match a filter, a page at a time, from the in-memory catalog. A *slot* is the number of a run's
+//! row in the catalog, and each index is an *order*, a list of slots sorted by creation time.
+//!
 //! The most selective indexed criterion of the filter, a label or the kinds of waits, supplies the candidates. The
 //! other criteria are checked run by run. If none is left to check, the index's counts give the total, and only the
 //! runs on the page are read.
-//!
-//! The most selective indexed criterion of the filter, a label or the kinds of waits, supplies the candidates. The
-//! other criteria are checked run by run. If there is only one criterion, the index's counts give the total, and only
-//! the runs on the page are read.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

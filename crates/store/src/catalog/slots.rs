@@ -1,5 +1,5 @@
-//! The catalog's storage: one packed row for each run, addressed by a *slot* number. A row takes one cache line. Rows
-//! are allocated in pages of fixed size, so growing never moves one.
+//! The storage of the catalog, the in-memory index of all runs: one packed row for each run, addressed by a *slot*
+//! number. A row takes one cache line. Rows are allocated in pages of fixed size, so growing never moves one.
 
 use std::sync::Arc;
 
@@ -21,7 +21,8 @@ const PAGE: usize = 4096;
 /// Stands for "no time" in a row.
 const NEVER: Timestamp = Timestamp(i64::MIN);
 
-/// A run, packed.
+/// A run's summary in packed form. `place` is the run's location in the files of ended runs, and `round` is 1 plus the
+/// number of its retries. `is_certain` says that the run is known to have no unknown outcome and no undos left.
 #[derive(Clone, Debug)]
 pub(super) struct Row {
     pub(super) run: RunId,
@@ -102,7 +103,7 @@ impl Row {
         }
     }
 
-    /// What the list is ordered by, ascending.
+    /// The key by which lists of runs are sorted.
     pub(super) fn key(&self) -> (Timestamp, RunId) {
         (self.created_at, self.run)
     }

@@ -1,4 +1,6 @@
-//! Translates between [`ClusterFeature`] and the released methods of [`RunStore`] that each concern one feature.
+//! Translates between [`ClusterFeature`], a feature that may be used only once all nodes know it, and the older methods
+//! of [`RunStore`] that each concern one such feature. Those methods are *released*: they are public API and must keep
+//! working.
 //!
 //! The store of a third party implements only the released methods, and gets the others from the functions here. Our
 //! stores implement [`RunStore::supports`], and get the released queries from `released_queries!`.

@@ -1,4 +1,6 @@
-//! Conformance tests for appending events: order, conflicts, repeated writes, and fencing by epoch.
+//! Conformance tests for appending events: order, conflicts, repeated writes, and fencing by epoch. `Session::tell`
+//! stores a sample run's new events, and `Session::expect` asserts that the store holds exactly what was written of the
+//! run.
 
 use std::sync::{Arc, Mutex, PoisonError};
 

@@ -1,5 +1,6 @@
-//! Conformance tests for similar payloads, which a store may deduplicate by sharing *chunks*. However it keeps them,
-//! each must be read and removed like any other payload.
+//! Conformance tests for similar *payloads*, the large values that are stored apart from events. A store may
+//! deduplicate them by sharing *chunks*. However it keeps them, each must be read and removed like any other payload.
+//! The samples imitate the history of a chat, which grows with each turn.
 
 use crane_core::payload::Payload;
 use crane_core::{Json, RunStatus};
@@ -97,7 +98,8 @@ pub async fn a_payload_stays_when_a_similar_one_is_being_removed(open: &Open, re
         // Every second payload equals the one before.
         let chat = sample_chat(0..20 + number / 2);
         let write = async {
-            // Delay the append a little more each time, so that it meets each stage of the removal.
+            // Delay the append a little more each time, so that it meets each stage of the removal. A probe is a test
+            // write that stores nothing.
             for _ in 0..number {
                 session.store.probe().await.expect("a probe");
             }

@@ -1,5 +1,6 @@
 //! Conformance tests for erasure. An ended run is removed with all its data, and a tombstone (*mark*) blocks its id for
-//! as long as retention keeps runs.
+//! as long as retention keeps runs. That data includes its *receipts*, the idempotency keys and results of the row
+//! writes made for it. `Session::tell` stores a sample run's new events.
 
 use std::collections::{BTreeMap, BTreeSet};
 

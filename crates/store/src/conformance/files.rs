@@ -61,7 +61,8 @@ pub async fn file_content(store: &dyn RunStore, file: FileId) -> Option<Vec<u8>>
     Some(content)
 }
 
-/// Runs the sweep of unused files as if `hours` had passed since their upload. Returns how many it removed.
+/// Runs the garbage collection (*sweep*) of unused files as if `hours` had passed since their upload. A `Survey` is its
+/// reading of one table of files. Returns how many files it removed.
 pub async fn sweep_files(store: &dyn RunStore, hours: u64) -> usize {
     let surveys = (0..TABLES).map(|number| Survey::of(store, number));
     let mut removed = 0;
@@ -83,7 +84,8 @@ fn value_of(file: &FileRecord) -> String {
 }
 
 impl Session {
-    /// Writes the next batch of a run as a node does, with a receipt for each file that the batch names.
+    /// Writes the next batch of a run as a node does, together with a record (*receipt*) of each file that the batch
+    /// refers to.
     pub(super) async fn tell_naming(&self, sample: &mut SampleRun) {
         let append = sample.next_batch(self.epoch(sample.run));
         files::name_files(&*self.store, &append);

@@ -1,5 +1,6 @@
 //! Conformance tests for a run's life cycle in the store: passivation (its actor stops), its end, retries, restarts and
-//! retention.
+//! retention. `Session::tell` stores a sample run's new events, and `Session::expect` asserts that the store holds
+//! exactly what was written of the run.
 
 use crane_core::{RunStatus, Timestamp};
 use futures_util::StreamExt;
@@ -102,8 +103,8 @@ pub async fn writes_after_close_are_refused(open: &Open) {
     session.expect(&sample).await;
 }
 
-/// A probe is answered when a write would be, changes nothing that can be read, and fails once the
-/// store does not write any more.
+/// A *probe* is a test write that stores nothing. It is answered when a real write would be, changes nothing that can
+/// be read, and fails once the store does not write any more.
 pub async fn a_probe_goes_the_way_of_a_write_and_leaves_no_trace(open: &Open) {
     let session = Session::start(open).await;
     let mut sample = SampleRun::plain(1);

@@ -45,7 +45,7 @@ pub(super) struct SampleRun {
     records: Vec<Record>,
     /// The payloads, by the index of the record that refers to them.
     payloads: BTreeMap<usize, Payload>,
-    /// How many records were put into batches.
+    /// How many of the events (`records`) were already put into batches for the store.
     told: usize,
 }
 

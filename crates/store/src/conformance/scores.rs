@@ -1,5 +1,6 @@
-//! Conformance tests for the scores of runs. Scores are kept whether their run is live or in history, and are removed
-//! with it.
+//! Conformance tests for the scores of runs, which are named numeric ratings. Scores are kept both while their run is
+//! unfinished (*live*) and after it has moved to the store's history of ended runs, and are removed with the run.
+//! *Figures* are run statistics.
 
 use crane_core::score::{Score, Scores};
 use crane_core::{RunId, RunStatus, Timestamp, limits};
@@ -96,7 +97,8 @@ pub async fn concurrent_scores_are_all_kept(open: &Open) {
     assert_eq!(Vec::from_iter(session.scores(run).await.keys()), names);
 }
 
-/// A run has a bounded number of names and of changes. A repeat is no change.
+/// The number of a run's score names is limited, and so is the number of changes to its scores. Setting the same score
+/// again does not count as a change.
 pub async fn scores_have_limits(open: &Open) {
     let session = Session::start(open).await;
     let run = session.ended_run(1).await;

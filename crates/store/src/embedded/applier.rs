@@ -1,7 +1,9 @@
-//! Applies the committed commands of the replicated log to a replica's embedded store.
+//! Applies the committed commands of the replicated log to a replica's embedded store. The commands become visible at
+//! once, and reach the store's own journal later, through `Behind`.
 //!
 //! Whether a command is accepted (its *verdict*) depends only on the runs and rows that exist, which are the same on
-//! all members. It never depends on where a run is stored, on free space or on a clock. The caller checks fences.
+//! all members. It never depends on where a run is stored, on free space or on a clock. The caller checks the ownership
+//! epochs (*fences*).
 //!
 //! The *mark* identifies the last applied command. The *horizon* is retention's cutoff: runs that ended before it are
 //! removed, unless they are explicitly *spared*.

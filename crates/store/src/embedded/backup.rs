@@ -1,7 +1,10 @@
 //! Writes a backup of the embedded store into a directory of its own, and restores a store from one.
 //!
 //! `FORMAT` is written last, so a directory that has it was complete. `FILES` shows whether it still is after it was
-//! moved or copied; opening the backup as a store removes that list, and marks a possible rewind.
+//! moved or copied. Opening the backup as a store removes that list, and marks a possible rewind.
+//!
+//! A store that comes from a backup may lack acknowledged writes, which is called a *rewind*. A `Note` is a file that
+//! makes the next startup record (*mark*) the rewind in the store, as certain or as possible.
 
 use std::fs;
 use std::path::{Path, PathBuf};

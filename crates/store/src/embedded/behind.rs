@@ -33,7 +33,8 @@ pub(crate) const MARK: &str = "applied";
 /// The state of a replica's journal. Its locks must be taken in the order of the fields.
 #[derive(Debug)]
 pub(crate) struct Behind {
-    /// Held by the checkpointer during a turn, and by the applier while it retires runs that are not in history.
+    /// Held by the checkpointer during one pass of its loop (a *turn*), and by the applier while it removes expired
+    /// runs that are not in the files of ended runs yet.
     pub(crate) turn: Mutex<()>,
     written: Mutex<Written>,
     /// Held by the applier for a whole command.

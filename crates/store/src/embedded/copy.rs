@@ -5,8 +5,10 @@
 //!                    hard links                                       or a backup
 //! ```
 //!
-//! The checkpointer alone changes history and sled and removes files, so it can make a copy between two turns. Sealed
-//! segments, payloads and the files of the large table never change, and the copy has only links to them. Sled travels as an export.
+//! Only the checkpointer thread changes sled and the files of ended runs (*history*), or removes files, so it can make
+//! a copy between two passes of its loop. Finished history segments, payloads and the files of the table of threads
+//! (the *large table*) never change, and the copy has only links to them. Sled is copied as an *export*, one file with
+//! all its rows. The journal is copied from the *cursor* on, the position from which startup replays.
 
 mod stream;
 

@@ -1,8 +1,8 @@
 //! Erases runs in the embedded store, whether it stands alone or is a replica.
 //!
-//! One journal frame holds both the runs' tombstones (*marks*) and the record that removes the runs. Their data stays
-//! in history until retention or a [scrub](super::scrub) removes the bytes. Until then, startup skips it because of the
-//! marks.
+//! One atomic write to the journal (a *frame*) holds both the runs' tombstones (*marks*) and the record that removes
+//! the runs. Their data stays in *history*, the files of ended runs, until retention or a [scrub](super::scrub) removes
+//! the bytes. Until then, startup skips that data because of the marks.
 
 use crane_core::{RunId, Timestamp, limits};
 use tokio::sync::oneshot;

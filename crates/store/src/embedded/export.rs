@@ -4,9 +4,9 @@
 //!   magic 8 | cursor | (key block | row block)* | end u32::MAX | rows u64 | crc32c u32
 //! ```
 //!
-//! The journal is kept from the cursor of the last verified export on, so that the loss of sled
-//! costs time and nothing else. An export is written beside the previous one, synced, read back
-//! and compared, and only then put in its place.
+//! The *cursor* is the journal position up to which the export is complete. The journal is kept from the cursor of the
+//! last verified export on, so that the loss of sled costs time and nothing else. An export is written beside the
+//! previous one, synced, read back and compared, and only then put in its place.
 
 use std::fs::{self, File};
 use std::io::{BufWriter, Write as _};

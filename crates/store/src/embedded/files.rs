@@ -1,5 +1,6 @@
-//! Stores the content of uploaded files, in chunks. Each chunk is stored like a payload and in the payload directory,
-//! so that backups and copies include it.
+//! Stores the content of uploaded files, in chunks. Each chunk is stored like a payload (a large value of a run) and in
+//! the payload directory, so that backups and copies include it. A file's metadata is a row of a table. A file is
+//! *named* while a run or a thread refers to it, and to *release* its chunks is to delete them once the row is gone.
 //!
 //! ```text
 //!   payloads/files/5f/5f0c../0       a chunk; it has this name only when it is complete

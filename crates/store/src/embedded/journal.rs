@@ -13,7 +13,7 @@ use super::shared::Shared;
 use crate::Error;
 use crate::faults::Faults;
 
-/// What a probe writes: enough for the sync to have something to do.
+/// The bytes that a *probe*, a test of the disk, writes. They are just enough to give the sync something to do.
 const PROBE: [u8; 8] = [0; 8];
 
 /// The position at which the journal is being written.

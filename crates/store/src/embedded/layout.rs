@@ -1,4 +1,6 @@
-//! The directory of an embedded store: its parts, its lock and its format.
+//! The directory of an embedded store: its parts, its lock and its format. The *large table* holds the rows of threads.
+//! A *rewind* is a loss of acknowledged writes, for example through a restore, and a *scrub* rewrites the files so that
+//! no bytes of removed runs remain.
 //!
 //! ```text
 //!   LOCK         flock, with the holder's pid inside

@@ -1,5 +1,5 @@
-//! The live table: unfinished runs, and ended ones on their way to history, with those of their
-//! events that no snapshot in sled holds.
+//! The live table, which holds in memory the events that are not in a snapshot in sled yet. It has the unfinished runs,
+//! and the ended ones that have not yet moved to *history*, the files of ended runs.
 //!
 //! ```text
 //!   events of a run:   1 ......... base | base+1 ............ seq
@@ -47,7 +47,7 @@ pub(crate) struct Live {
     pub(crate) base: Seq,
     /// Its events after that.
     pub(crate) chunks: Vec<Arc<Chunk>>,
-    /// The journal has accepted events of it that are not durable yet, so it must stay here.
+    /// Whether the run is pinned in this table, because the journal has accepted events of it that are not durable yet.
     pub(crate) held: bool,
 }
 

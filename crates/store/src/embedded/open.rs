@@ -1,4 +1,7 @@
-//! Opens an embedded store: runs recovery, builds the state that the threads share, and starts the threads.
+//! Opens an embedded store: runs recovery, builds the state that the threads share, and starts the threads. A
+//! standalone store has a thread for its journal (write-ahead log), and threads that write large values, in separate
+//! queues (*lanes*) by size. A replica has neither, and writes its journal later, through `Behind`. The *horizon* is a
+//! replica's cutoff time for retention.
 
 use std::sync::Arc;
 use std::thread;

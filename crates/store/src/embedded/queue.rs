@@ -1,4 +1,4 @@
-//! The queue in front of the journal.
+//! The queue in front of the *journal*, the store's write-ahead log. A *frame* is one batch of writes in the journal.
 //!
 //! Writers push; the journal's thread takes everything at once, so that all writes that queued up during
 //! one fdatasync make up the next frame (natural group commit, no timer). The thread is only woken when
@@ -20,9 +20,10 @@ use crate::{Append, Error, RowWrite, Write};
 pub(crate) enum Task {
     /// What a caller submitted.
     Write(Write),
-    /// A write to the large table, and whether its rows were already fetched into the cache.
+    /// A write to the large table (the rows of threads, kept on disk), and whether the rows that it expects were
+    /// already fetched into the cache.
     Large(RowWrite, bool),
-    /// An append, with what the store lacks of its payloads.
+    /// An append, together with the data of its large values (payloads) that the store does not have yet.
     WithPayloads(Append, Box<Batch<'static>>),
     /// Retention has removed these runs.
     Retired(Vec<RunId>),

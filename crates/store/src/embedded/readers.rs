@@ -1,8 +1,9 @@
 //! The threads that read from disk on behalf of async callers and of the journal's thread, which should not block on a
 //! read.
 //!
-//! They load runs whose events are in sled or in history, compare a repeated append with what is
-//! stored, bring a run back from history when it is reopened, and read the large table.
+//! They load runs whose events are in sled or in *history*, the files of ended runs, and compare a repeated append with
+//! what is stored. When an ended run is retried, they bring it back from history into memory (the *live table*). They
+//! also read the *large table*, which holds the rows of threads.
 
 use std::collections::VecDeque;
 use std::ops::Range;

@@ -1,4 +1,5 @@
-//! Opens the sled database of snapshots, and rebuilds it if it is damaged.
+//! Opens the sled database of snapshots, and rebuilds it if it is damaged. Besides the snapshots, sled holds the
+//! *cursor*, the journal position from which startup replays.
 //!
 //! A directory that does not open, whose rows fail their checksums, or that is empty although there is a journal, is
 //! moved aside as `snapshots.broken-<n>`. It is rebuilt from the last verified *export*, a copy of all its rows. The

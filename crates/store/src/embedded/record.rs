@@ -1,5 +1,7 @@
-//! The binary format of the records inside the journal's frames. A snapshot in sled uses the same *image* format for a
-//! run's events.
+//! The binary format of the records in the journal (the write-ahead log), which writes them in batches called *frames*.
+//! An *image* is a series of a run's events with the run's summary, and a snapshot in sled uses the same format.
+//! *Retired* runs are removed ones, a *recipe* stores a payload as a list of shared chunks, and the *large table* holds
+//! the rows of threads.
 //!
 //! ```text
 //!   record:   kind u8 | length u32 | body

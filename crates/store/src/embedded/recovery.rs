@@ -1,5 +1,7 @@
-//! Recovery at startup: rebuilds the in-memory state of the embedded store from history, the snapshots in sled, and the
-//! end of the journal.
+//! Recovery at startup: rebuilds the in-memory state of the embedded store from *history* (the files of ended runs),
+//! the snapshots in sled, and the journal from the last checkpoint (the *cursor*) on. That state is the *catalog*, an
+//! index of all runs, and the *live table*, which has the runs that are not in history. An *export* is a copy of sled's
+//! rows in one file.
 //!
 //! ```text
 //!   history indexes ──> catalog
@@ -52,7 +54,7 @@ pub(crate) struct Recovered {
     pub(crate) snapshots: Snapshots,
     pub(crate) export: Option<export::Export>,
     pub(crate) cursor: Cursor,
-    /// See [`horizon`].
+    /// Retention's cutoff time, if the store is or was replicated; see [`horizon`].
     pub(crate) horizon: Option<horizon::Horizon>,
     /// The highest epoch that was ever opened.
     pub(crate) epoch: Epoch,
@@ -64,7 +66,7 @@ pub(crate) struct Recovered {
     pub(crate) ready: VecDeque<Segment>,
     /// Ended runs that are not in history yet.
     pub(crate) ended: Vec<RunId>,
-    /// Runs that need a journal segment.
+    /// The runs whose events are not all saved outside the journal, each with the oldest segment that it needs.
     pub(crate) dirtied: Vec<(u32, RunId)>,
     /// Runs with a snapshot that history has outdated.
     pub(crate) outdated: Vec<RunId>,

@@ -1,4 +1,5 @@
-//! Reads the journal's frames from its segment files, and distinguishes the journal's normal end from damage.
+//! Reads the journal's *frames* (checksummed batches of numbered records) from its segment files, and distinguishes the
+//! journal's normal end from damage. A record's number is its *lsn*.
 //!
 //! ```text
 //!   segment 7   frame frame frame ~~~~~      segment 8   frame fra~~~~ 00000
@@ -61,7 +62,8 @@ pub(crate) struct Found {
 }
 
 impl Found {
-    /// Records damage if the segments `ids` lack records that the snapshots with this cursor rely on.
+    /// Records damage if the segments `ids` lack records that the snapshots rely on. `cursor` comes from the last
+    /// checkpoint, and says where the journal must begin and how far it must reach.
     pub(crate) fn expect(&mut self, cursor: Cursor, ids: &[u32]) {
         let reached = self.next_lsn.unwrap_or(cursor.lsn);
         let starts_late = ids.first().is_some_and(|id| *id > cursor.segment);
@@ -79,11 +81,11 @@ impl Found {
     }
 }
 
-/// Reads the segments `ids`, ascending, and hands each valid frame to `visit` with its segment and
-/// offset. `start` is the number that the first frame must have, if known.
+/// Reads the segments `ids`, ascending, and hands each valid frame to `visit` with its segment and offset. `start` is
+/// the number that the first frame must have, if known.
 ///
-/// Behind a first segment without a frame there may be a gigabyte of ready ones, so of those only
-/// the heads are read.
+/// The first segment without a frame may be followed by a gigabyte of segments that were prepared but not used, so only
+/// their first bytes are read.
 pub(crate) fn scan(
     dir: &Path,
     ids: &[u32],

@@ -1,4 +1,6 @@
-//! Scrubbing: rewrites the directory of a stopped store, so that no file has bytes of what the store has removed.
+//! Scrubbing: rewrites the directory of a stopped store, so that no file has bytes of what the store has removed. The
+//! *parts* of a store are its subdirectories. *History* is the set of files with ended runs, an *export* is a copy of
+//! sled's rows in one file, and the *large table* holds the rows of threads.
 //!
 //! ```text
 //!   1  checkpoint, close    sled and history have everything; payloads and chunks without an owner go

@@ -1,4 +1,6 @@
-//! What the threads of an embedded store share.
+//! The state that the threads of an embedded store share. The *catalog* indexes all runs, and the *live table* holds
+//! their recent events in memory. *History* is the set of files with ended runs, and the *large table* holds the rows
+//! of threads. `work` is the backlog of the checkpointer, the thread that moves data out of the journal.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -28,7 +30,7 @@ use crate::{Error, Row, RowQuery};
 /// The rows of all tables, and the journal position up to which they are complete.
 #[derive(Debug)]
 pub(crate) struct Rows {
-    /// Rows and receipts.
+    /// The rows, and the idempotency keys and results (*receipts*) of their writes.
     pub(crate) data: RowData,
     /// Every record below this number is durable and applied.
     pub(crate) lsn: u64,
@@ -43,7 +45,7 @@ pub(crate) struct Shared {
     pub(crate) faults: Faults,
     pub(crate) epoch: Epoch,
     pub(crate) queue: Queue,
-    /// The journal of a replica, which has no thread for it.
+    /// Set only in a replica, which has no journal thread and writes its journal after the commands are applied.
     pub(crate) behind: Option<Behind>,
     pub(crate) work: Work,
     pub(crate) readers: Readers,
@@ -107,7 +109,7 @@ impl Shared {
         if is_wanted { self.flush() } else { Ok(()) }
     }
 
-    /// Makes the changes to the large table visible that the records up to `lsn` have added.
+    /// Makes changes to the large table visible. They come from the journal records up to `lsn`.
     pub(crate) fn apply_large<'a>(
         &self,
         rows: impl Iterator<Item = (&'a str, Option<&'a str>)>,

@@ -58,7 +58,8 @@ impl Drop for EmbeddedStore {
 }
 
 impl EmbeddedStore {
-    /// Reads the large table: at once if memory has all that is needed, and else on a reading thread.
+    /// Reads the *large table*, which holds the rows of threads on disk. It reads at once if memory has all that is
+    /// needed, and otherwise on a reader thread. `Reach` tells `read` whether it may use the disk.
     pub(super) fn read_large<T: Send + 'static>(
         &self,
         read: impl Fn(&LargeTable, Reach) -> Result<T, Error> + Send + 'static,

@@ -1,10 +1,12 @@
-//! Verifying a store: reads everything, changes nothing, and reports what is wrong as data.
+//! Verifying a store: reads everything, changes nothing, and reports what is wrong as data. The store must not be open.
 //!
-//! Checked: the checksums of journal, snapshots, export, history and large table; that every run's events are
-//! numbered without gaps and are all there; that epochs never fall; that a round has one terminal
-//! event; that a run is in one place as one run; that every payload which an event names is there, with
-//! its hash and a reference of that run, or still in the journal; that every file has its chunks. The
-//! store must not be open.
+//! It checks the checksums of the journal, of the snapshots and their export, of the files of ended runs (*history*),
+//! and of the table of threads (the *large table*). Every run's events must all be there and be numbered without gaps,
+//! and epochs must never fall. A run must not end twice without a retry in between, and its events in different places
+//! must fit together as one run.
+//!
+//! Every payload that an event refers to (*names*) must exist, with the right hash and a reference of that run, or
+//! still be in the journal. Every uploaded file must have its chunks.
 
 pub(super) mod copy;
 mod files;
@@ -76,8 +78,8 @@ pub fn verify(dir: &Path) -> Result<Report, Error> {
     Ok(verify_contents(dir)?.0)
 }
 
-/// Like [`verify`], but also returns the rewinds that are marked in the store. A rewind that the next startup will mark
-/// is included with the time `now`.
+/// Like [`verify`], but also returns the *rewinds* (possible or certain losses of acknowledged writes) that are
+/// recorded in the store. A rewind that the next startup will record is included with the time `now`.
 ///
 /// # Errors
 /// As [`verify`].

@@ -1,4 +1,5 @@
-//! The checkpointer's backlog, to which the other threads add work. The checkpointer is woken only when enough work has
+//! The backlog of the *checkpointer*, the thread that moves data from the journal to snapshots and to the files of
+//! ended runs (*history*). The other threads add work to it. The checkpointer is woken only when enough work has
 //! accumulated, a journal segment is full, somebody asks, or retention is due. Small leftovers stay in memory, which is
 //! safe because the journal has them.
 
@@ -15,7 +16,7 @@ use crate::Error;
 
 /// How many ended runs wake the checkpointer.
 const ENDED_RUNS: usize = 64;
-/// Passivated runs that make up one batch of snapshots.
+/// How many runs whose actors have stopped (*passive* runs) make up one batch of snapshots.
 pub(crate) const PASSIVE_RUNS: usize = 512;
 /// How many bytes of new payloads wake the checkpointer. A few runs can fill the disk with payloads.
 const PAYLOAD_BYTES: usize = 8 << 20;
@@ -27,7 +28,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 pub(crate) struct Backlog {
     /// Runs that have ended, and whose events are all durable.
     pub(crate) ended: Vec<RunId>,
-    /// Runs that began to need a journal segment, with its id.
+    /// Runs that now have events which no snapshot holds, each with the id of the journal segment that it needs for
+    /// them.
     pub(crate) dirtied: Vec<(u32, RunId)>,
     /// Runs without an actor.
     pub(crate) passive: Vec<RunId>,
@@ -45,13 +47,13 @@ pub(crate) struct Backlog {
     pub(crate) outdated: Vec<RunId>,
     /// Who waits for a copy of the store.
     pub(crate) copies: Vec<oneshot::Sender<Result<StoreCopy, Error>>>,
-    /// A replica has sealed a frame for the journal.
+    /// Whether a replica has completed (*sealed*) a batch of records that is waiting to be written to its journal.
     pub(crate) sealed: bool,
-    /// Retention should look at history: the horizon has moved, or time has passed.
+    /// Whether retention should look at history, because a replica's cutoff time has moved or time has passed.
     pub(crate) retire: bool,
     /// The next journal segment should be prepared.
     pub(crate) prepare: bool,
-    /// The large table has enough changes for a file, or files to merge.
+    /// Whether the large table, which holds the rows of threads, has enough changes for a file, or files to merge.
     pub(crate) large: bool,
     /// The store was just opened.
     pub(crate) opened: bool,

@@ -1,5 +1,7 @@
-//! The thread that writes the journal, with group commit. For each batch of queued writes, it checks them, writes one
-//! frame, syncs, makes them visible, and acknowledges them, in that order.
+//! The thread that writes the journal, with group commit. For each batch of queued writes, it checks them, writes them
+//! as one *frame*, syncs, makes them visible, and acknowledges them, in that order. Writes become visible in memory: in
+//! the *live table* of recent events, the *catalog* of all runs, and the rows. *History* is the set of files with ended
+//! runs.
 //!
 //! ```text
 //!   queue ──> check each ──> frame ──> write + fdatasync ──> live table, catalog, rows ──> acks
@@ -61,7 +63,8 @@ pub(crate) struct Writer {
     probes: Vec<Waiter>,
     /// Answered after the frame is durable.
     answers: Vec<(Waiter, Result<(), Error>)>,
-    /// Reused between batches: runs that ended, and that began to need the segment.
+    /// Buffers that are reused between batches: the runs that ended, and (`dirtied`) the runs that now have events
+    /// which no snapshot holds, each with the journal segment that it needs for them.
     ended: Vec<RunId>,
     dirtied: Vec<(u32, RunId)>,
     /// Segment for which the checkpointer was asked to prepare a successor.

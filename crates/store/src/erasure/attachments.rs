@@ -1,7 +1,8 @@
-//! *Attachments*: small values, such as a late result, that any node can add to a run, even after it has ended. They
-//! are removed with the run.
+//! *Attachments*: small values, such as a result that arrives after its timeout, that any node can add to a run, even
+//! after it has ended. They are removed with the run.
 //!
-//! An attachment is stored as a receipt in the table of erasure's tombstones (*marks*), so its write can require that
+//! An attachment is stored as a *receipt*, the saved result of a row write under its idempotency key, which lives as
+//! long as its run. The receipt belongs to the table of erasure's tombstones (*marks*), so its write can require that
 //! the run was not erased. PostgreSQL keeps its marks elsewhere. There, retention removes an attachment whose write
 //! raced with the erasure.
 

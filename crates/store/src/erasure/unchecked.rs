@@ -1,8 +1,9 @@
 //! Decides which runs are *unchecked*: they ended with an unknown outcome or with undos left, and no person has checked
 //! them yet. Retention keeps such runs for a while longer.
 //!
-//! Only a run that is [in doubt](crate::Summary::is_certain) can be unchecked. Its events and its receipts show whether
-//! it is.
+//! Only a run that is [in doubt](crate::Summary::is_certain) can be unchecked. Its events and its *receipts* show
+//! whether it is. Receipts are small keyed values that are stored with a run, and here they hold people's checks and
+//! results that arrived late.
 
 use std::collections::BTreeMap;
 
@@ -11,9 +12,9 @@ use crane_core::{Run, RunId, Seq};
 use super::attachments;
 use crate::{Encoded, codec};
 
-/// The key prefix of the receipts that record the checks of a run. A slash and a number follow. It includes the round
-/// and the creation time, since a later round, or a later run with the same idempotency key, can have other unknown
-/// outcomes.
+/// The key prefix of the receipts that record the checks of a run. A slash and a number follow. The prefix includes the
+/// run's *round*, which each retry raises, and its creation time. A retry, or a later run with the same idempotency
+/// key, can have other unknown outcomes.
 pub fn checks_key(run: &Run) -> String {
     format!("{}/{}/{}", run.id, run.created_at.0, run.round)
 }

@@ -1,7 +1,9 @@
 //! Removes uploaded files immediately when their runs or their tenant are erased.
 //!
-//! A file is first *condemned*: it is marked as unused since 1970. From then on the rules of a [sweep](super::Survey)
-//! apply. The file stays if a run refers to it, and the next sweep finishes whatever a crash interrupted.
+//! Normally a periodic [sweep](super::Survey) gives a file that no run, thread or stored plan refers to (*names*) a
+//! *mark*, a row that says since when it is unused, and removes the file a day later. Erasure first *condemns* a file:
+//! it marks it as unused since 1970. From then on the rules of the sweep apply. The file stays if a run names it, and
+//! the next sweep finishes whatever a crash interrupted.
 
 use std::collections::{BTreeMap, BTreeSet};
 

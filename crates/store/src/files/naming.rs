@@ -1,4 +1,6 @@
-//! Records which runs refer to (*name*) which uploaded files, so that the sweep keeps those files.
+//! Records which runs refer to (*name*) which uploaded files, so that the garbage collection of files (the *sweep*)
+//! keeps those. Each reference is stored as a *receipt*, a small keyed record in a table that is deleted together with
+//! its run.
 //!
 //! References are found by searching the bytes of an append, instead of examining its events one by one. That covers
 //! every place where a run can hold JSON text, such as inputs, outputs, plans and questions, and a new kind of event
@@ -49,8 +51,8 @@ pub async fn is_named_by(store: &dyn RunStore, file: FileId, run: RunId) -> Resu
     Ok(receipt.is_some())
 }
 
-/// The write that records that a run names a file. It deletes the file's `unused` mark, which a sweep's removal
-/// expects, so only one of the two can win.
+/// The write that records that a run names a file. It also deletes the row that marks the file as unused. A sweep
+/// removes a file only if that row is unchanged, so only one of the two writes can win.
 pub(super) fn naming(file: FileId, run: RunId) -> RowWrite {
     RowWrite {
         receipt: Some(Receipt {

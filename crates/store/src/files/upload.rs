@@ -21,11 +21,12 @@ pub struct NewFile {
     pub media_type: String,
     /// The tenant that owns it.
     pub tenant: Option<String>,
-    /// The run for which it is made, and which names it from the start.
+    /// The run for which the file is made. Finishing the upload records that this run refers to the file.
     pub run: Option<RunId>,
 }
 
-/// An upload in progress. A sweep removes one that is neither finished nor abandoned.
+/// An upload in progress. If it is dropped without `finish` or `abandon`, the periodic garbage collection of files (the
+/// *sweep*) removes what was stored.
 #[derive(Debug)]
 pub struct Upload {
     store: Arc<dyn RunStore>,
@@ -78,8 +79,8 @@ impl Upload {
     /// Adds bytes to the content.
     ///
     /// # Errors
-    /// When the store fails; [`Error::RowChanged`] if a sweep has taken the upload for abandoned. It cannot continue
-    /// after any error.
+    /// When the store fails; [`Error::RowChanged`] if a sweep has removed the upload because it was inactive for too
+    /// long. The upload cannot continue after any error.
     pub async fn write(&mut self, mut bytes: &[u8], now: Timestamp) -> Result<(), Error> {
         if now.since(self.record.stored_at) >= limits::UPLOAD_RENEWAL {
             self.update(None, now).await?;

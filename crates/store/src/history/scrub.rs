@@ -1,6 +1,7 @@
-//! Removes records from the segments of a closed history.
+//! Rewrites the segment files of *history*, which hold ended runs, without the records of removed runs. The history
+//! must be closed. A record's *head* is everything but its events, and its *place* is its segment and offset.
 //!
-//! A segment keeps its id, also if no record is left, because a gap in the ids means a loss. Nothing on disk refers to
+//! A segment keeps its id even if no record is left, because a gap in the ids means a loss. Nothing on disk refers to
 //! the place of a record, so each segment can be replaced on its own.
 
 use std::fs::{self, File};

@@ -1,4 +1,6 @@
-//! Opens one segment file of history, checks it, and truncates or repairs it after a crash.
+//! Opens one segment file of *history*, the store of ended runs, checks it, and truncates or repairs it after a crash.
+//! A segment is a series of checksummed *frames*. A *mark* is a frame that records how much was synced, and a *sealed*
+//! segment is complete and ends with an index.
 //!
 //! ```text
 //!   run | run | mark | run | ... | index | trailer        sealed

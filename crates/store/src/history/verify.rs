@@ -1,4 +1,6 @@
-//! Checking a history from beginning to end, read only.
+//! Checks all segment files of *history*, which hold ended runs, without changing them. Each run's record is one
+//! checksummed *frame*, with a *head* (everything but the events) and the events. A *witness* is a later frame which
+//! proves that a bad one was once synced, and so is damage rather than a torn write.
 
 use std::fs;
 use std::num::NonZeroU32;

@@ -35,9 +35,9 @@ use source::Source;
 /// What a connection is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// Appends and writes of tools.
+    /// Appends of events, and writes of rows.
     Write,
-    /// Renewals.
+    /// Renewals of this node's lease.
     Renew,
     /// Reading, taking over shards, retention.
     Read,
@@ -100,8 +100,8 @@ impl Connector {
         })
     }
 
-    /// Opens a connection for an open store, and checks that the server still has all of the store's commits, or is
-    /// marked as rewound.
+    /// Opens a connection for an open store. It checks that the server still has all commits that it acknowledged to
+    /// this store, or that their loss is recorded there as a *rewind*.
     pub(crate) async fn connect_checked(&self, purpose: Purpose) -> Result<Conn, Problem> {
         let conn = self.connect(purpose).await?;
         self.warn_if_unsafe(&conn);

@@ -1,6 +1,6 @@
 //! The *historian*, the PostgreSQL store's background maintenance task. It *describes* ended runs, which means writing
-//! the JSON history that the SQL views read. It also merges the journal rows of long runs, and deletes old runs
-//! (retention).
+//! the JSON history that the SQL views read, and *sweeps* shards for ended runs that still lack that history. It also
+//! merges the journal rows of long runs, and deletes (*retires*) old runs, which is called retention.
 //!
 //! Apart from retention, none of Crane's guarantees depends on this work. So it waits while the database is
 //! unreachable, and work that a crash left undone is found when the shard is next acquired.

@@ -1,5 +1,6 @@
-//! Assigns each write to one of the store's writers, each of which has its own database connection. A write is *open*
-//! from its submission until its acknowledgment.
+//! Assigns each write to one of the store's writers (*lanes*), each of which has its own database connection. A write
+//! is *open* from its submission until its acknowledgment. A writer's *load* is the number of its open writes, where a
+//! large write counts as several.
 //!
 //! A statement costs the database as much as dozens of rows, so all writes go to the first writer until that one is
 //! fully loaded. While commits are slow, as with a distant database, a write goes to the writer that will be free

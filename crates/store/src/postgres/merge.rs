@@ -1,8 +1,9 @@
-//! Merging the rows of long runs, so that loading a run reads few rows however small its batches
-//! were. Merged rows are the snapshots of this store: a snapshot is events (docs/adr/001).
+//! Merges the journal rows of long runs, so that loading a run reads few rows however small its appends were. A row
+//! holds the events numbered from `after + 1` to `seq`. This store needs no other snapshots, since a snapshot consists
+//! of events (docs/adr/001).
 //!
-//! The newest row is never touched: it is where the next append looks for the run's last event, and
-//! what stops a statement that was sent twice.
+//! The newest row is never merged. The next append looks there for the run's last event, and that row keeps a statement
+//! that was sent twice from being applied twice.
 
 use crane_core::{RunId, Seq, limits};
 

@@ -1,6 +1,6 @@
 //! Writes and reads *payloads*, the large values that are stored apart from their events. A payload is split into
-//! checksummed *blocks*, and a *reference* records that a run uses it. A block may be stored as a *recipe*, a list of
-//! parts that it can share with similar values.
+//! checksummed *blocks*, and a *reference* records that a run uses it. For deduplication, a block may be stored as a
+//! *recipe*: a list of *parts*, each of which is either literal bytes or a *chunk* that similar values share.
 //!
 //! The statement that inserts events also inserts their payloads and references. Only what is too large for one
 //! statement is uploaded before (`writer/uploads.rs`); no reader sees it until the events name it.
@@ -92,7 +92,8 @@ impl<'a> PayloadColumns<'a> {
         }
     }
 
-    /// Finds what the blocks share with recent values. Each statement of an upload is planned by itself.
+    /// Finds the blocks that share enough bytes with recently `seen` values to be stored as recipes. If an upload takes
+    /// several statements, each is planned separately.
     pub(crate) fn plan(&self, seen: &Seen) -> Vec<Cut<'a>> {
         let (mut cuts, mut places) = (Vec::new(), 0..0);
         let stretches =
@@ -108,7 +109,7 @@ impl<'a> PayloadColumns<'a> {
             };
             let parts = match text.len() < limits::STATEMENT_BYTES {
                 true => plan(),
-                // A renewal must not wait for this thread.
+                // Planning this much takes long, and the renewal of the node's lease must not wait for this thread.
                 false => tokio::task::block_in_place(plan),
             };
             let places = places.clone();

@@ -1,4 +1,4 @@
-//! The queue in front of a writer.
+//! The queue of writes in front of a *writer*, which is a task that sends writes to PostgreSQL on its own connection.
 //!
 //! The writer takes everything at once, so that all writes that queued up during one commit make up the
 //! next (natural group commit, no timer). The queue is bounded by its callers: a run has at most two

@@ -17,7 +17,8 @@ use crate::Error;
 use crate::metrics::{self, Trouble};
 use crane_system::boot_time;
 
-/// The connection for renewals, and the commit number of the last renewal that was sent.
+/// The connection for renewals, and the sequence number of the last renewal that was sent. The database stores that
+/// number, so that a lost commit can be detected.
 #[derive(Default)]
 pub(crate) struct RenewalConn(Mutex<Option<Conn>>, std::sync::Mutex<Commit>);
 
@@ -84,8 +85,8 @@ async fn ask(
         other => other.insert(connect(shared).await?),
     };
     let (sent, ttl) = (boot_time(), shared.lease.ttl());
-    // Renewals are numbered too, so that even an idle node notices lost commits. The loss may include the writes of a
-    // node that died with the server.
+    // Renewals are numbered as writes are, so that even an idle node notices when the database has lost commits. The
+    // loss may include the writes of a node that died with the server.
     let commit = lock(&shared.renewal.1).advance();
     let me = super::types::big(generation.0);
     let params: Params<'_> = &[&me, &shards::millis(ttl), &commit.series, &commit.number];

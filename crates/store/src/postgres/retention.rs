@@ -1,7 +1,9 @@
-//! Deletes runs that ended longer ago than the retention age. It keeps [unchecked](crate::erasure::unchecked) runs for
-//! longer: those that ended with an unknown outcome or with undos left, and that nobody has checked.
+//! Deletes (*retires*) runs that ended longer ago than the retention age. It keeps (*spares*)
+//! [unchecked](crate::erasure::unchecked) runs for longer: those that ended with an unknown outcome or with undos left,
+//! and that nobody has checked.
 //!
-//! A run is *in doubt* here if its row does not rule that out, so that its events and receipts must be read to decide.
+//! A run is *in doubt* here if its row does not rule out that it is unchecked. The decision then needs its events and
+//! its *receipts*, which are small values stored with the run, such as a person's check.
 
 use crane_core::{RunId, Seq, Timestamp, limits};
 
@@ -15,8 +17,8 @@ use crate::erasure::unchecked::{Verdicts, is_unchecked};
 /// Deletes a batch of the runs that ended before $1, and returns how many. It skips locked runs, such as one that is
 /// being reopened. A run in doubt must have ended before $3, or be listed in $4 and $5.
 ///
-/// `OFFSET 0` makes the planner look up the row that protects each run from deletion, instead of joining the whole
-/// large table.
+/// A `spare/` row in `large_rows` protects a run from deletion. `OFFSET 0` makes the planner look up that row for each
+/// run, instead of joining the whole table.
 const RETIRE: &str = "WITH old AS (
         SELECT run_id FROM runs WHERE status >= 10 AND completed_at < $1
             AND (certain_seq = seq OR completed_at < $3
@@ -97,7 +99,7 @@ async fn is_spared(conn: &Conn, run: Uuid) -> Result<bool, Problem> {
     for row in conn.query(RECEIPTS, &[&run]).await? {
         receipts.push((row.try_get(0)?, row.try_get(1)?));
     }
-    // A huge run takes seconds, and a renewal must not wait for this thread.
+    // Checking a huge run takes seconds, and the renewal of the node's lease must not wait for this thread.
     Ok(tokio::task::block_in_place(|| {
         is_unchecked(run.0, &events, &receipts)
     }))

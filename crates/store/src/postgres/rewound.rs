@@ -2,8 +2,9 @@
 //! rewind is recorded as a *mark*, so that runs do not blindly repeat at-most-once calls.
 //!
 //! An open store checks each new connection before it uses it. If one of the store's [commits](super::commits) is gone,
-//! the rewind is certain. If the row in `marker` only shows that it was loaded from a dump, the rewind is possible. The
-//! trigger `follow_rewind` ends all leases in the transaction that writes the mark.
+//! the rewind is certain. The table `marker` has one row whose columns repeat its own `xmin` and table OID, and they
+//! stop matching when a dump is loaded. If that is the only sign, the rewind is possible. The trigger `follow_rewind`
+//! ends all leases in the transaction that writes the mark.
 
 use std::sync::Mutex;
 
@@ -24,8 +25,8 @@ use crate::rewinds::{KEY, encode, parse};
 use crate::tables::REWINDS;
 use crate::{Error, RowWrite, Table};
 
-/// Selects three signs: whether any of the given commits ($1, $2) is lost, whether a certain rewind was marked after an
-/// incarnation ($3) joined, and whether the marker row was loaded from a dump.
+/// Selects three signs of a rewind: whether any of the given commits ($1, $2) is lost, whether a certain rewind was
+/// marked after the node took its lease (the *incarnation* $3), and whether the marker row was loaded from a dump.
 const SIGNS: &str =
     "SELECT EXISTS (SELECT FROM unnest($1, $2) mine (series, number) WHERE NOT EXISTS (
             SELECT FROM commits c WHERE c.series = mine.series AND c.number >= mine.number)),

@@ -1,4 +1,6 @@
-//! Turns writes to key-value tables into PostgreSQL statements, and decodes their outcomes.
+//! Turns writes to key-value tables into PostgreSQL statements, and decodes their outcomes. A write may carry a *fence*
+//! (a shard and its ownership epoch) and a *receipt* (an idempotency key and the result to save under it). The *large
+//! table*, which holds the rows of threads, has a database function of its own.
 //!
 //! Checks that must be exact across nodes (shard ownership, expected values, idempotency keys and the limits of a
 //! table) are made by the database function `row_writes` or `large_writes`. Checks that need only the write itself are
@@ -17,7 +19,7 @@ use crate::{Error, RowWrite};
 /// The shard number stored for a table that all nodes share.
 const SHARED: i16 = -1;
 
-/// The index of a write in its group, and its result.
+/// The index of a write among those that are committed together, and its result.
 pub(crate) type Outcome = (usize, Result<(), Error>);
 
 /// The row writes of one group commit, divided into statements.

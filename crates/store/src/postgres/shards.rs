@@ -1,5 +1,6 @@
 //! Shard ownership in PostgreSQL: taking a lease (*joining*), taking over shards, and handing them to another node. An
-//! *incarnation* is one lease of a node, and a shard's *epoch* rises whenever its owner changes.
+//! *incarnation* is one lease of a node, and is identified by its *generation* number. A shard's *epoch* rises whenever
+//! its owner changes.
 //!
 //! A takeover has a fixed order. First, the old incarnation is declared dead, under the lock of its row and only if its
 //! lease has expired, so that it cannot renew any more. Then the epochs of its shards are raised, which waits for

@@ -24,13 +24,13 @@ use crate::metrics::{self, Metrics, Trouble};
 use crate::{Error, Retention};
 use crane_system::boot_time;
 
-/// What the writers, the historian and the handle of a store share.
+/// The state that the store's handle, its writer tasks and its maintenance task (the *historian*) share.
 pub(crate) struct Shared {
     pub(crate) connector: Connector,
     pub(crate) lease: Lease,
     pub(crate) renewal: RenewalConn,
     pub(crate) pool: Pool,
-    /// The historian's one connection for describing ended runs. It looks up runs only by id.
+    /// The historian's one connection for writing the JSON histories of ended runs. It looks up runs only by id.
     pub(crate) describing: Pool,
     pub(crate) jobs: Jobs,
     pub(crate) chunks: Chunks,
@@ -44,16 +44,17 @@ pub(crate) struct Shared {
     pub(crate) lifecycle: Lifecycle,
     pub(crate) outage: Outage,
     pub(crate) failover: FailoverWatch,
-    /// Whether all nodes were found to have the large table.
+    /// Whether all nodes were found to support the *large table*, which holds the rows of threads.
     pub(crate) is_upgraded: AtomicBool,
-    /// When all nodes were last found to support additions, in seconds since boot.
+    /// When all nodes were last found to support the events that were added after the released ones (*additions*), in
+    /// seconds since boot.
     pub(crate) additions_kept_at: AtomicU64,
     /// When all nodes were last found to have this node's level of features, in seconds since boot.
     pub(crate) level_reached_at: AtomicU64,
 }
 
 impl Shared {
-    /// The generation of this node's lease, as the database writes it.
+    /// The number that identifies this node's current lease, as the database stores it; `None` without a lease.
     pub(crate) fn incarnation(&self) -> Option<i64> {
         let owner = self.lease.owner()?;
         Some(super::types::big(owner.generation.0))

@@ -41,19 +41,20 @@ macro_rules! append {
 
 /// Appends one batch of journal rows, with at most one row per run. The statement has these parts:
 ///
-/// * `fence` locks the rows of the shards that this incarnation still owns in the epochs named. A
-///   takeover changes these rows, so that it waits for this statement, or this one for it; in the
-///   second case the epoch does not match any more and nothing is inserted.
+/// * `fence` locks the rows of the shards that this incarnation still owns in the epochs named. A takeover changes
+///   these rows, so one of the two waits for the other. If this statement is the one that waits, the epoch no longer
+///   matches and nothing is inserted.
 /// * `due` has the rows to insert. It locks runs that are being reopened, since retention may be removing them.
-/// * `x` finds each run's last event. It comes from the statement's snapshot, which is enough:
-///   only the owner of a shard appends to its runs, and it has seen the answers to all it sent, or
-///   sends the same again, which the primary key of the journal stops.
-/// * The rows of `runs` change when a run is created, ends, changes its status or its code version, or
-///   waits for somebody else; and with every batch while it is in doubt, so that [`MARK_CERTAIN`] sees that.
+/// * `x` finds each run's last event in the statement's snapshot. That is enough, because only the owner of a shard
+///   appends to its runs. The owner has either seen the responses to all its earlier appends, or is repeating one,
+///   which the primary key of the journal stops.
+/// * A row of `runs` changes when its run is created, ends, or changes its status, its code version, its wake time or
+///   the waits that somebody can end. While the run may have an unknown outcome or undos left, the row changes with
+///   every batch, so that [`MARK_CERTAIN`] notices each append.
 ///
-/// `p` only names the parameters. They are read by the place `i` of a row, since most rows need few of them. Sets are
-/// asked in ways that cannot become a join: the planner does not know how many rows there are, and would choose loops
-/// in loops.
+/// `p` only names the array parameters. They are indexed by a row's position `i`, since most rows need few of them. Set
+/// membership is tested in ways that cannot become a join: the planner does not know how many rows there are, and would
+/// choose nested loops.
 pub(crate) const APPEND: AppendSql = append!(
     "fence AS MATERIALIZED (
         SELECT s.shard, s.epoch FROM shards s
@@ -102,7 +103,7 @@ pub(crate) const RANGE: &str = "SELECT after, seq, events FROM journal \
 /// A write that changes no table but needs a durable commit, to test the server.
 pub(crate) const PROBE: &str = "SELECT pg_logical_emit_message(true, 'crane', '')::text";
 
-/// Writes of rows; see the migration.
+/// Applies writes to key-value tables. The function `row_writes` is in `migrations/001_schema.sql`.
 pub(crate) const ROW_WRITES: &str = "SELECT outcome, size, (SELECT note_commit($18, $19)) FROM row_writes(\
      $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17)";
 

@@ -1,4 +1,6 @@
-//! Opens and closes `PostgresStore`, starts its background tasks on its own threads, and queues writes for its writers.
+//! Opens and closes `PostgresStore`, starts its background tasks on its own Tokio runtime (the *engine*), and queues
+//! writes. Each *writer* task has a queue and a database connection, and `Lanes` chooses the writer for a write. The
+//! *historian* is the maintenance task, which also deletes old runs.
 
 mod traits;
 

@@ -1,17 +1,16 @@
-//! Verifying a store: reads everything, changes nothing, and reports what is wrong as data.
+//! Verifies a PostgreSQL store: reads everything, changes nothing, and reports what is wrong as data.
 //!
-//! Checked:
-//! * of a run: that its events are there, numbered without gaps, decode, and come in an order that a
-//!   run can have had, with one terminal event a round; that its status agrees with them; that the
-//!   epochs in which it was written never fall and never pass that of its shard;
-//! * of a payload that an event names: that it is there, with its hash and a reference of that run;
-//! * of a file: that it has all of its chunks;
-//! * of an epoch of a shard: that one start of one node has written in it, the one that owns it;
-//! * that nothing is there twice (a run, the remembered write of a tool), and no events are without a
-//!   run.
+//! It checks that:
+//! * a run's events exist, are numbered without gaps, decode, and come in a possible order, with one terminal event in
+//!   each *round* (a retry of an ended run starts a new round); the run's status agrees with them; and the epochs in
+//!   which they were written never fall and never exceed the shard's epoch;
+//! * each payload that an event names exists, matches its hash, and has a reference from that run;
+//! * each file has all of its chunks;
+//! * in each epoch of a shard, only one start of one node has written, namely the owner;
+//! * no run and no saved result of a tool's write exists twice, and no events lack a run.
 //!
-//! It may run while nodes work: everything is read as of one instant, and row by row. What is kept
-//! meanwhile grows with the number of times that shards changed hands, and with the number of payloads.
+//! It may run while nodes work, since it reads one snapshot, row by row. Its memory grows with the number of times that
+//! shards changed owners, and with the number of payloads.
 
 use std::collections::{BTreeMap, HashSet};
 

@@ -63,7 +63,8 @@ impl Writer {
         }
     }
 
-    /// Works until the queue is closed and empty. It is the writer with this `number` among the `lanes`.
+    /// Sends writes until the queue is closed and empty. It tells `lanes`, which spreads writes over the writers, when
+    /// the writer with this `number` is busy.
     pub(crate) async fn run(mut self, lanes: Arc<Lanes>, number: usize) {
         let mut jobs = Vec::new();
         while !jobs.is_empty() || !self.uploads.is_empty() || self.queue.take(&mut jobs).await {
@@ -112,7 +113,7 @@ impl Writer {
         }
     }
 
-    /// Updates the metrics, and queues follow-up work for the historian.
+    /// Updates the metrics, and queues follow-up work for the maintenance task (the *historian*).
     fn report(&self, group: &Group) {
         let (mut bytes, mut payload_bytes) = (0, 0);
         for (job, outcome) in group.outcomes.iter().enumerate() {

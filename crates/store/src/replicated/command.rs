@@ -1,5 +1,6 @@
 //! Encodes and decodes *commands*, the entries of the replicated log. They are stored, so their formats may only be
-//! extended.
+//! extended. In the layout below, a *fence* is a shard and its ownership epoch, the *large table* holds the rows of
+//! threads, and a *chunk* is a piece of a file.
 //!
 //! ```text
 //!   command:  kind u8 | member u64 | session u64 | number u64 | body
@@ -48,9 +49,9 @@ pub(super) enum Entry {
 /// What the body of a command is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// Writes, or the end of those that the fragments before it have begun.
+    /// A batch of writes. If fragments precede it, this is the last piece of their batch.
     Writes = 1,
-    /// A piece of writes.
+    /// A piece of a batch of writes that is too large for one command.
     Fragment = 2,
     /// A [`Change`].
     Change = 3,
@@ -76,7 +77,7 @@ pub(crate) enum Change {
     Join { node: String, ttl_ms: u64 },
     /// Takes those of the shards that have no other living owner.
     Acquire { by: u64, shards: Vec<u16> },
-    /// Gives shards to an heir, or to nobody.
+    /// Gives shards to another lease holder (the `heir`), or to nobody.
     Hand {
         by: u64,
         shards: Vec<(u16, u64)>,
@@ -98,7 +99,8 @@ pub(crate) enum Change {
     Reset { epoch: u64 },
     /// Erases those of the runs that have ended, at this time in microseconds since the Unix epoch.
     Erase { runs: Vec<RunId>, at: i64 },
-    /// Lets the members store values in chunks, and locks older versions out.
+    /// Lets the members deduplicate values, by storing them as pieces that similar values share, and locks older
+    /// versions out.
     BeginChunks,
 }
 

@@ -1,4 +1,6 @@
-//! The input queue of the driver thread, which takes all queued inputs at once.
+//! The input queue of the *driver*, the thread that owns this node's Raft replica. The driver takes all queued inputs
+//! at once. A `Job` is something to write to the log, a `Hello` is another node's greeting, and a `Note` is a request
+//! to the leader or its response.
 //!
 //! Writes, reads and requests are bounded by their callers, since each caller waits for its outcome. Raft messages are
 //! bounded by their total bytes.
@@ -17,7 +19,7 @@ use crate::Error;
 use crate::embedded::copy::StoreCopy;
 use crate::embedded::lock;
 
-/// Gets the term in which a read was confirmed, or a later one.
+/// A caller that waits to read. It receives the Raft term in which its read was confirmed, or a later one.
 pub(super) type Reader = oneshot::Sender<Result<u64, Error>>;
 
 pub(super) enum Input {
@@ -26,9 +28,10 @@ pub(super) enum Input {
     Read(Reader),
     /// A request for the leader. The sender is dropped if no response arrives in time.
     Ask(Request, oneshot::Sender<Response>),
-    /// Retention should move the horizon now, if it may. The response is the horizon that is applied so far.
+    /// Asks to advance the retention cutoff (the *horizon*) now, if that is allowed. The response is the cutoff that is
+    /// applied so far.
     MoveHorizon(oneshot::Sender<Timestamp>),
-    /// A message of Raft from this member.
+    /// A Raft message, with the id of the member that sent it.
     Raft(u64, Bytes),
     Note(Arc<Hello>, Note),
     /// A connection was opened, in either direction.

@@ -39,7 +39,8 @@ struct Mark {
     sessions: BTreeMap<u64, Progress>,
 }
 
-/// The last command of a member.
+/// The session and sequence number of a member's last applied command. Only the next command in sequence is applied, so
+/// a proposal that enters the log twice counts once.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Progress {
     session: u64,
@@ -49,7 +50,7 @@ struct Progress {
     staged: Option<(String, u64)>,
 }
 
-/// The replicated state, and this node's session of proposed commands that wait to be applied.
+/// The replicated state, and the commands that this node has proposed and that wait to be applied (its *session*).
 pub(super) struct Machine {
     pub(super) local: Arc<EmbeddedStore>,
     pub(super) session: Session,

@@ -44,7 +44,7 @@ pub(crate) struct Ownership {
 }
 
 impl Ownership {
-    /// Makes a change that `member` has proposed, and that is an entry of `term`.
+    /// Applies a change that `member` proposed, and whose log entry has the Raft term `term`.
     pub(crate) fn apply(&mut self, change: &Change, member: u64, term: u64) -> Outcome {
         let mut outcome = Outcome::default();
         match *change {

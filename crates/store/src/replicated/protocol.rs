@@ -1,5 +1,6 @@
-//! The wire protocol between the members of a replicated store. A *hello* is a greeting, a *note* is a request to the
-//! leader or its response, and a *copy* transfers a member's files.
+//! The wire protocol between the members of a replicated store. A *hello* is a greeting, and a *note* is a request to
+//! the leader or its response. A *copy* transfers a member's files in *rounds*, of which the later ones send only the
+//! files that changed.
 //!
 //! ```text
 //!   frame:   length u32 | kind u8 | body
@@ -52,11 +53,11 @@ pub(super) struct Hello {
     pub(super) now: Option<i64>,
     /// The store's time then, if it knows that.
     pub(super) store_now: Option<i64>,
-    /// Whether its version applies the chunks of files.
+    /// Whether its version can apply the log entries that hold the contents of files.
     pub(super) keeps_files: bool,
     /// Whether its version applies the erasure of runs.
     pub(super) erases_runs: bool,
-    /// Whether its version has the large table.
+    /// Whether its version supports the *large table*, which holds the rows of threads.
     pub(super) keeps_large_tables: bool,
     /// Whether its version understands the events that were added after the released ones (*additions*).
     pub(super) keeps_additions: bool,
@@ -76,7 +77,7 @@ pub(super) enum Note {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Request {
-    /// Reports all leases, after renewing that of a generation if it still lasts.
+    /// Reports all leases, after renewing the lease with the number (*generation*) `renew` unless it has expired.
     Leases { renew: Option<u64> },
     /// Makes the sender a member.
     Admit,
@@ -100,7 +101,7 @@ pub(super) enum Response {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Report {
     pub(super) term: u64,
-    /// Each generation that the leader knows, and the milliseconds that its lease has left.
+    /// The generation of each lease that the leader knows, and the milliseconds that the lease has left.
     pub(super) leases: Vec<(u64, u64)>,
     /// Each member, the entries that it lacks, and whether it is reachable.
     pub(super) members: Vec<(u64, u64, bool)>,

@@ -20,14 +20,16 @@ use crate::metrics::Metrics;
 use crate::waiter::Waiter;
 use crate::{Error, RunStore as _, Write, rows};
 
-/// The most fragments of a large command that are proposed at once.
+/// A batch of writes that is too large for one command is split into *fragments*, each a command of its own. At most
+/// this many are proposed at once.
 const FRAGMENT_WINDOW: usize = 8;
-/// Most writes of a command, so that it fits into a frame of the journal behind a full one.
+/// The most writes in one command. The local journal puts a whole command into one batch of records (a *frame*), so the
+/// command must fit even if that frame is nearly full.
 const COMMAND_WRITES: usize = 4_096;
 /// After so long without progress the commands are proposed again. The time doubles with each repetition.
 const FIRST_RETRY: Duration = Duration::from_millis(500);
 
-/// Gets the outcome of a change.
+/// Receives the outcome of a `Change`, which is any command other than a write, such as taking a lease or shards.
 pub(super) type Responder = oneshot::Sender<Result<Outcome, Error>>;
 
 /// Something to be written to the log.
@@ -40,7 +42,7 @@ pub(super) enum Job {
 /// The callers that wait for one command.
 #[derive(Default)]
 pub(super) struct Callers {
-    /// The waiter of each write, and whether that write has a fence.
+    /// The waiter of each write, and whether that write depends on the ownership of a shard (is *fenced*).
     pub(super) writes: Vec<(Waiter, bool)>,
     pub(super) change: Option<Responder>,
 }
@@ -67,7 +69,8 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// Begins the first session of a start of `member`. `start` must be higher than in every earlier one.
+    /// Begins the first session after `member` has started. `start` counts the member's starts, and must be higher than
+    /// at every earlier one.
     pub(super) fn begin(&mut self, member: u64, start: u32) {
         self.last = Origin {
             member,

@@ -1,5 +1,8 @@
-//! The state that the threads of a replicated store share: the driver thread, the connections' runtime, and the callers
-//! of the store.
+//! The state that the threads of a replicated store share: the *driver* thread, which owns the Raft replica, the Tokio
+//! runtime of the connections, and the callers of the store.
+//!
+//! Several fields cache which features all members support, since that matters during a rolling upgrade. A node
+//! announces its features in its greeting (*hello*).
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, AtomicUsize, Ordering};
@@ -34,16 +37,18 @@ pub(super) struct Shared {
     pub(super) joining: tokio::sync::Mutex<()>,
     pub(super) hello: Mutex<Hello>,
     pub(super) status: Mutex<Replication>,
-    /// The members that are known to keep files.
+    /// The members whose versions are known to support stored files.
     pub(super) with_files: Mutex<BTreeSet<NodeName>>,
-    /// Whether all members were found to support the large table, and no node without it was met since.
+    /// Whether all members were found to support the table of threads (the *large table*), and no node without it was
+    /// met since.
     pub(super) is_upgraded: AtomicBool,
     /// Whether all members were found to support the events added after the released ones, and no node without them was
     /// met since.
     pub(super) keeps_additions: AtomicBool,
     /// A level of features that all members were found to have. Meeting a node with a lower one lowers it.
     pub(super) feature_level: AtomicU16,
-    /// When enabling chunked values was last tried, in seconds since boot; 0 before the first attempt.
+    /// When this node last tried to enable the deduplication of values for the cluster (to open the *gate*), in seconds
+    /// since boot; 0 before the first attempt.
     pub(super) gate_tried_at: AtomicU64,
     /// The number of voters that a cluster's founder waits for before it serves.
     pub(super) founders: AtomicUsize,
@@ -98,7 +103,8 @@ impl Shared {
         }
     }
 
-    /// The time of this node's own machine. Only this clock counts as its vote on the store's time.
+    /// The time of this node's own machine. The store's time is derived from the clocks of all voters, and this is the
+    /// clock that this node contributes.
     pub(super) fn machine_now(&self) -> Timestamp {
         let clock = self.store_clock.as_ref();
         clock.map_or_else(|| (self.options.local.now)(), |clock| clock.machine())

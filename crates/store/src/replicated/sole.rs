@@ -1,5 +1,6 @@
 //! Opens the store of a stopped member that is the only one in its cluster, and therefore has all of the cluster's
-//! writes. Moving a store into PostgreSQL needs this.
+//! writes. Moving a store into PostgreSQL needs this. If a file in the directory (a `Note`) says that the store lost
+//! acknowledged writes, that loss is first recorded (*marked*) in the store.
 
 use std::sync::Arc;
 

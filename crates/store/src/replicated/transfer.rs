@@ -20,12 +20,14 @@ use crate::embedded::lock;
 const SHORT_ROUND: Duration = Duration::from_secs(5);
 /// How long the receiver may take for a chunk, or for the end of a round.
 const RECEIVING: Duration = Duration::from_secs(600);
-/// How long the sender may be silent. While it links its files, it sends empty chunks.
+/// How long the sender may be silent. While it prepares a round by hard-linking its files, it sends empty chunks as
+/// keepalives.
 const SILENCE: Duration = Duration::from_secs(15);
 /// Bytes between two lines about the progress.
 const NOTICE_BYTES: u64 = 1 << 30;
 
-/// Sends rounds of this node's files for as long as `node` asks for them. It has asked for the first.
+/// Sends this node's files, round after round, for as long as `node` asks for more. The caller has already received the
+/// request for the first round.
 pub(super) async fn send(shared: &Shared, mut connection: Greeted, node: &Hello) -> io::Result<()> {
     tracing::info!(node = node.node, "sending a copy of the store");
     let (mut sender, mut _before) = (Sender::default(), None);
@@ -34,7 +36,7 @@ pub(super) async fn send(shared: &Shared, mut connection: Greeted, node: &Hello)
             let copy = async { shared.local()?.copy().await }
                 .await
                 .map_err(io::Error::other)?;
-            // An older node would install the copy without the large table.
+            // An older node would install the copy without the table that holds threads.
             if let Some(reason) = shared.too_old(node) {
                 return Err(io::Error::other(reason));
             }

@@ -32,9 +32,9 @@ pub struct RowData {
     pub(super) tables: BTreeMap<Table, TableData>,
     /// The receipts each run has left behind.
     by_run: HashMap<RunId, HashSet<ReceiptId>>,
-    /// The index of the receipts that are scores.
+    /// The index of the receipts that hold the scores of runs.
     scores: ScoreIndex,
-    /// The sizes of the receipts that are digests.
+    /// The sizes of the receipts that hold *digests*, the cached summaries of long ended runs.
     digests: Sizes,
     /// The sequence number of the next receipt.
     pub(super) order: u64,
@@ -51,7 +51,7 @@ pub(super) struct TableData {
     /// Bytes of keys and rows.
     pub(super) bytes: usize,
     pub(super) receipts: BTreeMap<Arc<str>, Remembered>,
-    /// Receipts of writes that no run made, by order.
+    /// The keys of the receipts that belong to no run, by their sequence numbers.
     loose: BTreeMap<u64, Arc<str>>,
 }
 
@@ -90,7 +90,8 @@ impl RowData {
         }
         let stored = |key: &str| table.and_then(|table| table.rows.get(key));
         if write.table.is_large() {
-            // Only the in-memory store keeps the large table here.
+            // The *large table* holds the rows of threads, and has no limit on its total size. Only the in-memory store
+            // keeps it here.
             check_size(write)?;
         }
         let is_new = check_expected(write, |key, value| Ok(stored(key) == value))??;

@@ -34,7 +34,7 @@ pub async fn mark(
     change(store, &|marks: &mut Rewinds| marks.mark(at, extent, cause)).await
 }
 
-/// Clears all marks, and returns them. If none is shown, it writes nothing.
+/// Clears all marks, and returns them. If all are cleared already, it writes nothing.
 ///
 /// # Errors
 /// The errors of [`rows::update`].

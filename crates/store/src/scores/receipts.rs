@@ -4,8 +4,8 @@
 //! A receipt is deleted with its run, even on a member of an older version, and no table limit applies to it. A receipt
 //! never changes, so each change of a run's scores is a new receipt with the next number.
 //!
-//! The receipts live in the table of the tombstones of erased runs, for the reason given at
-//! [`ERASED`](crate::tables::ERASED).
+//! The receipts live in `MARKS`, the table of the tombstones of erased runs, so that a write can require its run not to
+//! be erased. See [`ERASED`](crate::tables::ERASED).
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -89,7 +89,7 @@ pub(crate) struct Latest {
     number: u32,
 }
 
-/// The values of all scores, so that filters and figures parse no receipt.
+/// The values of all scores, so that filters and statistics need not parse any receipt.
 #[derive(Debug, Default)]
 pub(crate) struct ScoreIndex(HashMap<RunId, Vec<Latest>>);
 

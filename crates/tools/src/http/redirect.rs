@@ -22,7 +22,7 @@ const OF_THE_BODY: [HeaderName; 5] = [
     CONTENT_TYPE,
 ];
 
-/// The next request, if the response is a redirect.
+/// The next request, if the response is a redirect. `carried` has the call's secrets, and the hosts that may get them.
 pub(super) fn follow(
     request: &Request,
     response: &Response,

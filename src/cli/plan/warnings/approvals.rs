@@ -1,5 +1,6 @@
-//! Warns about approvals that no step depends on, and about plans that an agent may call as tools and that make
-//! at-most-once calls without an approval.
+//! Warns about approvals that no step depends on, and about plans that an agent may call as tools (*addable* plans) and
+//! that make at-most-once calls without an approval. `Review` walks over a plan's steps, and its field `once` lists the
+//! tools that are not idempotent.
 
 use std::collections::HashSet;
 
@@ -24,7 +25,7 @@ impl<'p> Review<'p> {
         }
     }
 
-    /// Reviews the plans that a dynamic step has as tools.
+    /// Reviews the plans that a step, such as an agent, lists among its `tools`.
     pub(super) fn addable_plans(&mut self, step: &'p Step, path: &str) {
         let plan = self.plan;
         let Some(tools) = step.written_input["tools"].as_array() else {
@@ -55,8 +56,9 @@ impl<'p> Review<'p> {
         }
     }
 
-    /// A tool that these steps call at any depth and that is at most once, by its declaration or by `delivery`, unless
-    /// one of them asks for an approval. Agents among them have their own rules.
+    /// Finds a tool that the steps of `list` call at any depth, and that is at most once by its declaration or by
+    /// `delivery`. Returns `None` if any of those steps asks for an approval. Agents among the steps are skipped, since
+    /// they have their own rules.
     fn unapproved_tool(&self, list: &'p Body) -> Option<&'p ToolName> {
         let plan = self.plan;
         let (mut open, mut seen, mut found) = (vec![(list, false)], HashSet::new(), None);
@@ -96,7 +98,8 @@ impl<'p> Review<'p> {
         }
     }
 
-    /// A step that works while `approval` waits. Other waits do not count, nor steps that send its link.
+    /// Finds a step that can run while `approval` waits. Other waits do not count, nor do steps whose input uses
+    /// `signals`, since those send the approval's link.
     fn beside(&self, list: &'p Body, approval: &Step) -> Option<&'p Step> {
         let mut is_before = vec![false; list.steps.len()];
         let mut open = approval.depends_on.clone();

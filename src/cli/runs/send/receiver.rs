@@ -23,7 +23,8 @@ fn question(run: &Run, to: &str) -> Option<String> {
     Some(one_line(text, QUESTION_CHARS))
 }
 
-/// Refuses a message to a held run, with the commands that the run takes.
+/// The error for a message to a run that is *held*, which means that its replay did not match its recorded calls and a
+/// person must decide. It lists the commands that let the run continue.
 fn held_refusal(run: &Run, problem: &str, option: &str) -> Failure {
     let commands = waiting::how_to_end_holds(run, option).join("\n");
     Failure::failed(format!("{problem}\n{commands}"))
@@ -77,8 +78,9 @@ impl Sending {
         self.run.find(client).await
     }
 
-    /// The receiver for a token that sees only the approvals of its groups. It cannot tell whether a question has
-    /// replaced an earlier one, so a yes has to name its step.
+    /// Finds the receiver when the token cannot read the run, and sees only the approvals of its groups. Such a token
+    /// cannot tell whether a question has replaced an earlier one, so an approval must name its step or the time of its
+    /// question.
     async fn own_approval(&self, client: &Client, id: RunId) -> Result<Receiver, Failure> {
         let waits = client
             .approvals(id)

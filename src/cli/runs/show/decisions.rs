@@ -11,7 +11,8 @@ use crate::output::{one_line, seconds};
 /// Most decisions that are shown, unless all steps are.
 const SHOWN: usize = 10;
 
-/// Collects a line for each decision while a run is folded. The run itself forgets those of earlier attempts and rounds.
+/// Collects a line for each decision while a run's events are folded. The folded run does not keep the decisions of
+/// earlier attempts, or those from before a retry.
 #[derive(Debug, Default)]
 pub(in super::super) struct Decisions(Vec<String>);
 

@@ -1,5 +1,9 @@
 //! Chooses which steps the table of `crane runs show` lists, and in which order. Large loops, agents and workflows are
 //! abridged.
+//!
+//! The plan's *own* steps are its top-level steps. Agents and workflows are *dynamic* steps, which add steps while they
+//! run, and only a workflow *keeps a record* of calls. A workflow's function runs in a separate step (`code_of`), and a
+//! *wrapper* is the step that stands for the workflow of the whole run.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +19,7 @@ const INNER_STEPS: usize = 20;
 /// A table shows all calls of a workflow that has at most this many.
 const CALLS: usize = 50;
 
-/// The plan's own steps, each followed by some of those inside of it, or by `all`.
+/// The plan's own steps, each followed by some of the steps inside it, or by all of them with `all`.
 pub(super) fn steps(run: &Run, all: bool) -> Vec<StepIndex> {
     let own = run.plan.as_ref().map_or(0, |plan| plan.root.steps.len());
     let is_listed =
@@ -75,7 +79,8 @@ fn is_notable(run: &Run, step: StepIndex) -> bool {
     })
 }
 
-/// Whether an agent or a workflow among the plan's `own` steps, or a workflow that it has called, has made this call.
+/// Whether `step` is a call made by a top-level agent or workflow, or by a workflow that is nested in one. `own` is the
+/// number of top-level steps.
 fn is_own_call(run: &Run, step: StepIndex, own: usize) -> bool {
     let is_own = |around: Option<StepIndex>| around.is_some_and(|around| around.position() < own);
     match run.recorded_call(step) {

@@ -1,5 +1,7 @@
-//! Decides which waiting claim gets the next grant (a permit for one call). A *claim* stands for one tenant's calls of
-//! one resource on one node, and an *account* holds the usage and the fair queue of one cap.
+//! Decides which waiting claim gets the next grant (a permit for one call) under the caps (cluster-wide limits). A
+//! *claim* stands for one tenant's calls of one resource on one node, and its *want* is its request for grants. An
+//! *account* holds the usage and the fair queue of one cap, and its *lack* is the reason why it cannot admit a call
+//! now.
 //!
 //! A claim waits in the queue of one account at a time, so a claim that is blocked by its own cap does not delay the
 //! others.
@@ -93,7 +95,8 @@ impl Owner {
             account.queue.set_scarce(&(), scarce);
             self.due.extend(until.map(|until| (until, at.clone())));
         }
-        // Tell the waiting claims only when the owner has finished counting. Other reasons alternate too often.
+        // During a *census*, the owner does not know how many concurrency slots (*places*) are in use. Tell the waiting
+        // claims their new reason only when the census ends, since other reasons alternate too often.
         let is_census = |lack: Option<Lack>| matches!(lack, Some((Shortage::Owner, _)));
         if is_census(old) && !is_census(lack) {
             let waiting: Vec<ClaimKey> = account.queue.entries(&()).map(|(.., key)| *key).collect();

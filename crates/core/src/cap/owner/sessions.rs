@@ -99,7 +99,8 @@ impl Owner {
         self.recount(key, now, |claim| {
             let spare = state.spare.min(claim.sent);
             let used = (claim.sent - spare).saturating_sub(state.unused);
-            // Grants that were written off as used may yet become calls.
+            // If the node has more spare grants than the owner still counts, the owner has written those off as used.
+            // They may yet become calls, so count them as running.
             claim.running = state.running.saturating_add(state.spare - spare);
             claim.sent = spare;
             (used, state.extra_tokens)
@@ -116,7 +117,7 @@ impl Owner {
         }
     }
 
-    /// Replaces what a claim wants. It keeps its place in the queue if that is the same.
+    /// Replaces a claim's request for grants. If the request is unchanged, the claim keeps its position in the queue.
     fn set_want(&mut self, key: ClaimKey, want: Option<Want>, now: Timestamp) {
         let Some(claim) = self.claims.get(&key) else {
             return;

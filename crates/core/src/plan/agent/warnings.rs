@@ -1,4 +1,8 @@
 //! Warnings about the `llm` and `agent` steps of a valid plan.
+//!
+//! An *entry* is one item of an agent's `tools` as written, and a `Grant` is one tool or plan that an entry lets the
+//! agent call. `Grantable` resolves entries to grants. *Fixed* arguments are set by an entry, and the model cannot
+//! change them.
 
 use serde_json::{Value, json};
 
@@ -58,7 +62,8 @@ impl Plan {
 }
 
 impl Grantable<'_> {
-    /// Whether an entry has an `approve_timeout` although none of its tools ever asks. `all` are those of all entries.
+    /// Whether an entry has an `approve_timeout` although none of its tools ever asks for approval. `all` has the
+    /// grants of all entries.
     fn has_idle_timeout(&self, entry: &Value, all: &[Grant]) -> bool {
         let never_asks = |own: &Grant| {
             let merged = all.iter().find(|grant| grant.name == own.name);

@@ -1,6 +1,7 @@
 //! Starts a tool call that an agent's model asked for: builds its arguments, checks them against the tool's schema, and
 //! asks for approval if needed. *Fixed* arguments are set by the agent's definition, and neither the model nor a person
-//! can change them. A *grant* is the agent's permission to use one tool, with such terms.
+//! can change them. A *grant* is the agent's permission to use one tool, with its fixed arguments and its approval
+//! rule. The *terms* of an approval say who may approve, what they are shown, and how long the call waits.
 
 use serde_json::Value;
 

@@ -1,4 +1,6 @@
-//! Builds the request of a model step, and shortens the conversation so that it fits into the model's context window.
+//! Builds the request of a model step, and shortens the conversation so that it fits into the model's context window. A
+//! *turn* here is one model call of an agent, with the tool calls that it asks for. The `task` is the parsed input of
+//! the `llm` or `agent` step, and its `opening` is the messages before the first answer.
 //!
 //! ```text
 //!   the conversation ── too long ──> old results become stubs ── still too long ──> this step asks for a summary

@@ -1,8 +1,10 @@
 //! Implements `Drive` for agents. Through this trait the run machine asks a dynamic step, one that adds steps while it
 //! runs, what to add next and with which input.
 //!
-//! An agent adds one step for each model call, named by the turn (`solve.2`), and one for each tool call that the model
-//! asks for, named by the turn and its position (`solve.2.1`).
+//! A *turn* here is one model call, with the tool calls that the model asks for. An agent adds one step for the model
+//! call, named by the turn (`solve.2`), and one for each tool call, named by the turn and its position (`solve.2.1`).
+//! With the option `steer`, it also adds *inbox* steps, which fetch the new messages of its thread. A `body` is the
+//! compiled definition of an added step, and a *grant* is the agent's permission to use one tool.
 
 use serde_json::{Value, json};
 

@@ -3,6 +3,9 @@
 //!
 //! Under a budget whose `on_exhausted` is `finish`, an agent also keeps room for a *last answer*: one more request,
 //! without tool calls, that it makes when the budget runs out.
+//!
+//! A *turn* here is one model call of an agent, with the tool calls that it asks for. A budget's *owner* is the step or
+//! the run that has it, and a *round* is the run's first execution or a later one, as after a retry.
 
 use std::sync::Arc;
 

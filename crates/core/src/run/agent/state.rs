@@ -38,7 +38,7 @@ pub(super) struct ModelState {
     is_open: bool,
     /// The input tokens that the provider reported for the last request.
     pub(super) input_tokens: Option<u64>,
-    /// The failed attempts of this round.
+    /// The step's failed attempts since it last started over, as after a retry of the run.
     pub(super) failures: Vec<FailedCall>,
     /// The answers that the model was asked to repair.
     pub(super) rejected: Vec<Json>,

@@ -1,10 +1,13 @@
-//! Connects an agent to the thread in whose turn a workflow's function calls it. With `steer`, the agent takes new
-//! messages from the thread's inbox before each further request to its model. It can also continue the conversation
-//! that is kept in the thread's state.
+//! Connects an agent to the thread of the run in which a workflow's function calls it. With `steer`, the agent takes
+//! the messages that wait in the thread (its *inbox*) before each further request to its model. It can also continue
+//! the conversation that is kept in the thread's state.
 //!
 //! ```text
 //!   solve.1 ──> solve.1.1, solve.1.2 ──> solve.1.inbox ──> solve.2
 //! ```
+//!
+//! A *turn of the thread* is one of its runs. A *turn of the agent* is one model call, with the tool calls that it asks
+//! for.
 //!
 //! The conversation is stored once in each turn of the thread, when the workflow completes. Until then it is computed
 //! from the state that the turn started with, and from the steps of its agents.
@@ -72,7 +75,7 @@ impl Run {
         bodies().is_some_and(|bodies| bodies.inbox.is_some())
     }
 
-    /// The messages that an agent has taken at the end of this turn.
+    /// The thread's messages that an agent took at the end of this turn of the agent.
     pub(super) fn steering(&self, agent: StepIndex, turn: u32) -> Vec<Message> {
         let inbox = self.facts.graph.added_at(agent, turn, STEERING);
         let output = inbox.and_then(|inbox| self.payload(self.output(inbox)?));
@@ -95,8 +98,8 @@ impl Run {
         agents
     }
 
-    /// The thread's conversation as of the event `before`. `strikes` shortens the messages of interrupted turns, as
-    /// `cut_off.rs` describes.
+    /// The thread's conversation as of the event `before`. The higher `strikes` is, the more is left out of the
+    /// messages of the thread's interrupted turns, as `cut_off.rs` describes.
     fn thread_conversation(&self, before: Seq, strikes: u32) -> Result<Vec<Message>, ToolError> {
         let given = self.turn_facts().and_then(TurnFacts::initial_state);
         let given = given.and_then(|state| self.payload(state));

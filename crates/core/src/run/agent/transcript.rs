@@ -1,4 +1,8 @@
-//! The conversation of a step, put together from its input and the outputs of the steps that it has added.
+//! Rebuilds the conversation of an `llm` or `agent` step from its input and the outputs of the steps that it has added.
+//!
+//! A *turn* here is one model call of an agent, with the tool calls that it asks for. Each of these calls is a *part*
+//! of the run's step graph, with the turn as its `number`, and with `call` 0 for the model call. `opening` is the
+//! messages in the step's input, and `steering` the messages that the agent took from its thread.
 //!
 //! Architecture Invariant: in a request, every call has exactly one result, however its step has ended.
 

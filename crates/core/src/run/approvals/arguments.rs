@@ -19,7 +19,8 @@ pub(in crate::run) fn by_name(input: &Json) -> Map<String, Value> {
     }
 }
 
-/// The arguments of a call as its terms record them. If they are too large for a question, long ones are cut.
+/// The arguments of a call as they are recorded with its approval question. If they are too large for a question, long
+/// ones are cut.
 pub(super) fn recorded_arguments(input: &Json) -> Map<String, Value> {
     let mut arguments = by_name(input);
     if input.size() > QUESTION_BYTES {

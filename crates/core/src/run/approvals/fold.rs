@@ -1,4 +1,6 @@
-//! The fold of the events that change the approval of a call.
+//! Applies the events about a call's approval to the run's state. A call asks on *terms* (who may approve, and what
+//! they are shown), and is *held* until a person decides. Their yes is its *consent*, which *lapses* when the call must
+//! ask again.
 
 use std::sync::Arc;
 
@@ -14,7 +16,8 @@ impl Run {
         self.facts.approvals.ask(step, terms.clone());
     }
 
-    /// The fold of `step_released`. It must run before the step moves, while the step is still held.
+    /// The fold of `step_released`, which records the consent. It must run before the step's status changes, while the
+    /// step is still held.
     pub(in crate::run) fn note_consent(&mut self, step: StepIndex) {
         let Some(decision) = self.facts.signals.sent_to(step) else {
             return;

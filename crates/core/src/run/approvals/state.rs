@@ -17,7 +17,8 @@ use crate::tool::ApprovalTerms;
 pub(in crate::run) struct Approvals {
     /// The calls that have recorded their terms or received consent.
     calls: BTreeMap<StepIndex, Approval>,
-    /// The calls of agents and functions that were released from a hold, each with its input if a person edited it.
+    /// The calls of agents and functions that had to wait before their start and were then allowed to start, each with
+    /// its input if a person edited it.
     released: BTreeMap<StepIndex, Option<Json>>,
 }
 
@@ -92,7 +93,7 @@ impl Approval {
             (Unrecorded | Caller | Tool, Asked(terms)) => self.ask(terms),
             (Unrecorded | Caller, Approved(consent)) => self.grant(Granted::Caller, Some(consent)),
             (Tool, Approved(consent)) => self.grant(Granted::All, Some(consent)),
-            // The approval of a short form holds in all rounds.
+            // The approval of a short form stays valid in all retries of the run.
             (Unrecorded, Lapsed) => {}
             (Caller | Tool, Lapsed) => self.grant(Granted::Nothing, None),
         }

@@ -1,5 +1,6 @@
 //! Checks again whether a call needs approval, after the worker's input validation has changed an argument that the
-//! approval's `when` condition reads.
+//! approval's `when` condition reads. The *terms* of an approval say who may approve and what they are shown, and a
+//! `Grant` has an agent's rules for one of its tools.
 //!
 //! ```text
 //!   step_started ──> the validated input ─┬─ needs no approval, or has it ──> the attempt goes on, without an event
@@ -47,8 +48,8 @@ impl Run {
             let paths_of = |grant: &Grant| Some(grant.rule().map(|rule| rule.reads()));
             match self.read_grant(step, paths_of) {
                 Some(paths) => reads.extend(paths.unwrap_or_default()),
-                // The agent's terms may be in a payload that is not loaded. They could read anything, so the empty path
-                // stands for the whole input.
+                // The agent's grant may be in a payload that is not loaded. Its rule could read anything, so the empty
+                // path stands for the whole input.
                 None => reads.push(Vec::new()),
             }
         }

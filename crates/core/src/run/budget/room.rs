@@ -1,5 +1,6 @@
 //! Restarts calls that are *held* (kept from starting) because their budgets had no room. Calls in progress reserve
-//! their estimated cost, so room can appear when one of them ends and costs less.
+//! their estimated cost, so room can appear when one of them ends and costs less. A budget's *owner* is the step or the
+//! run that has it, and a *place* is one of the run's slots for parallel calls.
 //!
 //! A child run's calls that wait for the parent's confirmation (see `machine/announce.rs`) are restarted here too.
 

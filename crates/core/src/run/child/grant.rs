@@ -1,5 +1,8 @@
 //! Computes the budget that a parent gives a child run, its *grant*. The grant is a fixed share of what the parent has
 //! left. The parent reserves it until the child ends, and then gets back what the child did not spend.
+//!
+//! A budget's *owner* is the step that has it, or `None` for the run. A *slice* is a range of a loop's items that one
+//! child executes.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +21,7 @@ fn without_time(mut amounts: Amounts) -> Amounts {
 }
 
 impl Run {
-    /// The budget for the child of a step. `spent` is what that child spent in earlier rounds.
+    /// The budget for the child of a step. `spent` is what that child had spent before it was retried.
     pub(super) fn grant(
         &self,
         step: StepIndex,

@@ -1,6 +1,10 @@
 //! The child's side of the protocol between runs. An *order* is the parent's idempotent message that tells the child to
 //! run, pause, stop, cancel, retry or undo. The child applies it if it is new, and responds with a *report* of its
 //! state or result.
+//!
+//! An order can reopen an ended child, which begins a new *round*. A *retry* repeats what failed. A *restart* follows
+//! undos in the parent, and can bring another input. To *release* a completed at-most-once call is to allow it to be
+//! made again.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,10 @@
 //! Builds and schedules a parent's *orders*: the idempotent messages that create a child run, tell it what to do, and
 //! ask for its state. An order goes out when the wanted state changes, when the child seems to have ended, and on a
 //! timer.
+//!
+//! A *line* is the queue of a concurrency key, and a *slice* is a range of a loop's items that one child executes. A
+//! child is *restarted* when its step begins again after undos, and its call is *renewed* when the parent's function
+//! makes that call again.
 
 use crate::concurrency::Claim;
 use crate::event::{CallKind, Command};

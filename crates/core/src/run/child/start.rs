@@ -1,5 +1,9 @@
-//! The parent's decisions about a step that has a child run: requesting the child, and ending the step when the child's
-//! *report*, its response to the parent's order, says that it has ended.
+//! The parent's decisions about a step that has a child run: requesting the child, and ending the step when the child
+//! has ended. The parent sends the child *orders*, which say what it should be doing, and the child responds with a
+//! *report* of its state.
+//!
+//! The child's *grant* is its share of the parent's budget. A child is *stale* if a step before it was undone, so that
+//! its input may have changed. A *round* is the run's first execution or a later one, as after a retry.
 
 use crate::budget::Budget;
 use crate::event::{
@@ -75,7 +79,8 @@ impl Run {
             .mark(RunId::from_key(&self.id.to_string(), &key))
     }
 
-    /// The divergence of a replay whose child has diverged.
+    /// The event with which a replay fails because its child could not follow the recorded run. `miss` says where and
+    /// why.
     fn diverged_in_child(&self, step: StepIndex, miss: &Miss) -> Event {
         let step = format!("{}/{}", self.name_of(step), miss.step);
         let miss = Miss {

@@ -1,5 +1,9 @@
 //! Finds the at-most-once calls that had their effect, or *may have had* it because they failed with an error that does
 //! not rule one out. With `reconcile`, such a call would be in doubt instead.
+//!
+//! A *local* (inline) call runs in the process of its workflow's function, and `code` is the step that runs that
+//! function. The `Guard` that is recorded with a function's call says whether it may be repeated. A *kept* step has its
+//! result from the run that this one was forked from.
 
 use std::collections::BTreeSet;
 

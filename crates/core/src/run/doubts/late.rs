@@ -1,8 +1,8 @@
 //! Results of at-most-once calls that have come after the end of their attempts.
 //!
-//! Such a result is no event, since its round may have ended. The store keeps it beside the run, and readers add it to
-//! their copy, for the person who decides about the unknown outcome. If the call is still in doubt, a late output
-//! also [settles it](super::answer).
+//! Such a result is no event, since the run may have ended by then. The store keeps it beside the run. Code that reads
+//! the run (a *reader*) adds it to its read-only copy, for the person who decides about the unknown outcome. If the
+//! call is still in doubt, a late output also [settles it](super::answer).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

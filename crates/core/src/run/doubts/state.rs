@@ -42,7 +42,8 @@ pub struct Doubt {
 pub(super) struct ReconciledCall {
     /// Who settles it; `None` if it has no `reconcile`.
     pub(super) how: Option<Reconcile>,
-    /// The retry policy of a local call, whose step definition (its form) cannot carry one.
+    /// The retry policy of a local call, which runs in the process of its workflow's function. The step definition of
+    /// such a call cannot carry one.
     pub(super) retry: Option<RetryPolicy>,
     /// The number that its next look-up gets.
     pub(super) next_look_up: LookUpNumber,
@@ -50,7 +51,8 @@ pub(super) struct ReconciledCall {
     pub(super) returned_attempt: Option<Attempt>,
     /// The end of its latest doubt.
     pub(super) settlement: Option<Settlement>,
-    /// Whether the run lacked its parent's confirmation when the call was last held.
+    /// In a child run: whether the parent had not yet confirmed that it knows of calls with `reconcile`, when this call
+    /// was last kept from starting.
     was_unconfirmed: bool,
 }
 

@@ -1,5 +1,6 @@
 //! The transition table of a call in doubt (one whose effect is unknown): which event may follow in which stage of the
-//! step. The check of a journal refuses all others.
+//! step. The check of a journal refuses all others. A *look-up* is one execution of the call's `reconcile` function,
+//! and the doubt is *settled* when the call's outcome is decided.
 
 use crate::ids::StepIndex;
 use crate::run::{Run, StepStatus};

@@ -31,7 +31,7 @@ pub enum Uncertainty {
 pub enum Precondition {
     /// The run has no uncertain call, and has neither ended nor been opened again since its children were checked.
     Certain {
-        /// The round of the run at that check.
+        /// The run's round at that check. The round grows each time the ended run is reopened, as by a retry.
         round: Round,
         /// Whether that round had ended.
         has_ended: bool,
@@ -59,8 +59,9 @@ impl Precondition {
 }
 
 impl Run {
-    /// A call or an undo of this run whose effect is uncertain, if it has any. A mark as checked does not count, since it
-    /// does not say what the call has done. Only a reader's copy has the late results.
+    /// A call or an undo of this run whose effect is uncertain, if it has any. It stays uncertain after a person has
+    /// marked the run as checked, since that does not say what the call did. Results that came after the end of their
+    /// attempts count only in a read-only copy of the run to which they were added.
     #[doc(hidden)]
     pub fn uncertain_call(&self) -> Option<(StepIndex, Uncertainty)> {
         let is_of_undo = |call: &StepIndex| {

@@ -1,8 +1,10 @@
-//! Calls that have ended with an unknown outcome, and the record that a person has checked them. Unlike a call in doubt,
-//! such a call is over: it has no `reconcile`, or was cut off before it was settled.
+//! Calls that have ended with an unknown outcome, and the record that a person has checked them, which *marks* the run
+//! as checked. Unlike a call in doubt, such a call is over: it has no `reconcile`, or was cut off before it was
+//! settled.
 //!
-//! A check is not an event, since nothing follows the end of a round. The store keeps it beside the run, and readers
-//! add it to their copy. No decision of the run depends on it.
+//! A check is not an event, since no event follows the end of a run until it is reopened for another *round*, as by a
+//! retry. The store keeps the check beside the run, and code that reads the run (a *reader*) adds it to its read-only
+//! copy. No decision of the run depends on it.
 
 use std::ops::Range;
 use std::sync::Arc;

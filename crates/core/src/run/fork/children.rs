@@ -1,6 +1,9 @@
 //! Forks child runs along with their parent. If a fork cannot reuse (*keep*) the whole result of a child run, its new
 //! child becomes a fork of the children that the source run had for the same step and loop items. The child can then
 //! still reuse single steps.
+//!
+//! A fork *remembers* the source's steps by copying each into an event of its own. These copies are its *memory*, in
+//! which it finds a step by a hash, the *key*. A *slice* is a range of a loop's items that one child run executes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -84,8 +87,9 @@ impl Run {
                 let memory = self.facts.memory.as_mut()?;
                 let step = memory.steps.get(&event)?.clone();
                 memory.mark_used(&step, event, indexes);
-                // Without a list of items, a node of an earlier version can use the source too. With `from` the list
-                // stays: if an index is wrong, the name is too, and the item must run again.
+                // If all items are taken, leave their list out, so that a node of an earlier version can use the source
+                // too. The list stays if the fork forgets steps in that child (`from`): if an item's index is wrong,
+                // the name in `from` is wrong too, and the item must run again.
                 let is_whole = |indexes: &BTreeSet<u32>| {
                     let count = step.items.as_ref().map(|items| items.digests.len());
                     step.from.is_empty() && count == Some(indexes.len())

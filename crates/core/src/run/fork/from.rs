@@ -1,6 +1,10 @@
 //! Resolves a fork's option `from`, which names steps of the source run that must run again. The fork *forgets* their
 //! results, and those of all steps that follow from them. A step has the same name whether or not it runs in a child
 //! run.
+//!
+//! The *words* of an address are its pieces between dots, and its *place* is the address without its numbers. A *turn*
+//! is one iteration of an `until` loop or an agent, and a *slice* is a range of a loop's items that one child run
+//! executes.
 
 use std::collections::BTreeSet;
 
@@ -96,7 +100,8 @@ impl Run {
         let (index, inside) = words.split_at(words.find('.').unwrap_or(words.len()));
         let offset = index.parse::<u32>().ok()?.checked_sub(first)?;
         let (count, _) = self.items_in(self.facts.graph.part_of(step))?;
-        // A child of a single item that this run has kept may have had another index.
+        // If this run is itself a fork and reused the child of a single item, that item may have had another index in
+        // the child.
         let kept = self.kept(step).and_then(|kept| kept.items.as_ref());
         let first = kept.map_or(first, |items| items.first);
         (offset < count && inside.strip_prefix('.').as_ref().is_none_or(is_planned))

@@ -17,7 +17,7 @@ use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
 use crate::run::Run;
 
-/// An item of the source: its hash, its `index`, and the event of its slice.
+/// An item of the source: its hash, its `index`, and the event with which the fork copied (*remembered*) its slice.
 type SourceItem = (u64, u32, Seq);
 
 /// The items that the child runs of one loop had in the source.
@@ -94,7 +94,8 @@ impl Run {
         if let Some(items) = self.kept(step).and_then(|kept| kept.items.clone()) {
             return Some(items);
         }
-        // Also for a slice that an earlier version has kept. A single item may then have another index in its child.
+        // Compute the items from the loop's list. This also covers a slice that an earlier version of Crane reused
+        // (*kept*) from a source. A single item may then have another index in its child.
         let (around, slices, first) = self.slice_of(step)?;
         let digests = self.item_digests(around, first..first.saturating_add(slices.size))?;
         Some(Arc::new(RememberedItems { first, digests }))

@@ -1,6 +1,9 @@
 //! Decides whether a fork *keeps* a step, that is, takes the step's result from the source run instead of running it.
 //! The fork looks the step up by its key in its *memory*, the copy of the source's finished steps. If the match is not
 //! certain, the step runs or fails as in any other run.
+//!
+//! Each copied step is identified by the event that holds it, and is *unused* until the fork has taken it. A step is
+//! *fresh* if the fork has begun it, or a step inside it, anew.
 
 use std::collections::BTreeSet;
 
@@ -30,14 +33,14 @@ impl Run {
         let is_new = self.step(step)?.status == StepStatus::Pending
             && !self.is_fresh(step)
             && !self.is_kept(step);
-        // The calls of a workflow are copied with its record instead.
+        // The calls of a workflow's function are not looked up here. They are copied before the function runs.
         if !is_new || !self.is_keepable(step) || self.recorded_input(step).is_some() {
             return None;
         }
         if let Some(around) = self.added_by(step) {
             return self.find_added(around, step);
         }
-        // A replay finds all other steps by their calls.
+        // A replay does not use keys for the other steps. It matches them by what they call, in `replay/serve.rs`.
         let definition = self.definition(step).filter(|_| {
             !self.is_replay() && self.is_wanted(step).is_ok_and(|is_wanted| is_wanted)
         })?;

@@ -1,6 +1,9 @@
 //! Computes the *key* by which a fork recognizes a step of its source run, and so can reuse its result. The key is a
 //! hash of the step's *place* (its address without numbers) and its *terms* (what the result depends on, such as the
 //! tool and the input). Keys are stored, so what goes into them must not change.
+//!
+//! A *turn* here is one iteration of an `until` loop or an agent. A *slice* is a range of a loop's items that one child
+//! run executes.
 
 use serde_json::{Value, json};
 

@@ -1,11 +1,13 @@
 //! Protects a fork from repeating the effects of an inner workflow whose result it does not reuse as a whole. Such
 //! calls of the source run are *left*.
 //!
-//! The recorded calls of an inner workflow are found by the id of the call that started it. If the fork calls it with
-//! another input, it would start with an empty record and have its effects again. So the fork remembers the left calls,
-//! and the workflow's guard against repeated effects holds such a call for a person.
+//! A workflow's *record* is the log of its function's calls and recorded values. The record of an inner workflow is
+//! found by the id of the call that started it. If the fork calls it with another input, it would start with an empty
+//! record and have its effects again. So the fork remembers the left calls, and the workflow's check against repeated
+//! effects (its *guard*) makes such a call wait for a person.
 //!
-//! Each left call is stored as a value with the kind of its call, under a key that no workflow takes a record from.
+//! Each left call is stored like a recorded value, but with the kind of its call. Its lookup key is one that no
+//! workflow takes a record from.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -7,6 +7,9 @@
 //!   first batch           form_added ..., then call_remembered, run_remembered and any changes_remembered for each call
 //!   the workflow begins   record_inherited, then call_added and step_kept for each call, then the function
 //! ```
+//!
+//! A *local call* runs in the function's own process, and can make further calls. To *forget* a call is to leave it out
+//! of the copy, so that it runs again.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound;
@@ -109,8 +112,8 @@ impl Run {
         self.call_state(step).is_some() && (has_completed || self.is_failure_handled(step))
     }
 
-    /// In the source: the record of a workflow in the order of its ends, with the calls that are `kept` and the values up
-    /// to `cut`.
+    /// In the source: the record of a workflow, ordered by when its calls ended. It has the calls in `kept`, and the
+    /// values that were recorded up to the event `cut`.
     pub(super) fn inherited_record(
         &self,
         workflow: StepIndex,

@@ -1,5 +1,6 @@
 //! How a [replay](crate::run::replays) takes the results of its calls from the run that it replays, its *source*. A
-//! call that is answered from the source is *kept*. A call that the source did not make is a *miss*.
+//! call that is answered from the source is *kept*. A call that the source did not make is a *miss*. An *entered* step
+//! is declared with `replay="enter"`, and the source was *cut short* where it left a call without an outcome.
 //!
 //! ```text
 //!   a call is ready ── has the source made it? ── yes ──> step_kept
@@ -24,7 +25,8 @@ use crate::run::Run;
 pub use record::ChildRecord;
 
 impl Run {
-    /// What a replay adds to the fold of `step_kept`. A call that comes with a record is used only when it is reached.
+    /// What a replay adds to the fold of `step_kept`: it marks the source's call as used. A workflow's calls are copied
+    /// before its function runs, so such a call stays *unreached*, and unused, until the function makes it.
     pub(super) fn note_replayed(&mut self, step: StepIndex, done: &Remembered, event: Seq) {
         let is_inherited = self.call_state(step).is_some_and(|call| call.is_kept);
         let Some(replay) = &mut self.facts.replay else {

@@ -1,6 +1,10 @@
 //! Collects what a new fork copies from the run that it is forked from, its *source*: the results of finished steps,
 //! and the recorded calls of workflows. Steps that the option `from` names are *forgotten*, so that they run again, and
 //! so are steps that were undone.
+//!
+//! The fork *remembers* what it copies, and *keeps* a step by reusing its result. A workflow's *record* is the log of
+//! its function's calls. A *line* is the queue of a concurrency key, and a *slice* is a range of a loop's items that
+//! one child run executes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

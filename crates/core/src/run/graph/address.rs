@@ -1,4 +1,6 @@
-//! The addresses of steps. They follow from the parts around a step, and are never stored.
+//! Converts between the index of a step and its address, such as `page.3.fetch`. Addresses are never stored. They
+//! follow from the *parts* around a step, each of which is a list of steps that was added to the run together: a group,
+//! a loop's item, or one iteration (*turn*) of an `until` loop or an agent.
 
 use super::dynamic::NAME_WORDS;
 use super::{CODE, Graph};

@@ -5,6 +5,9 @@
 //!   a step ends ──> its part has nothing left ──> the step around it has one part less ──> it follows up
 //!        └─ failed ──> the part is stopped: nothing new begins in it, what waits is given up, calls end
 //! ```
+//!
+//! A *turn* here is one iteration of an `until` loop or an agent. A step is *released* when it may start, and the
+//! `agenda` lists steps by what happens to them next.
 
 use super::dynamic::drive;
 use crate::event::{AddedCall, Numbers};
@@ -88,7 +91,7 @@ impl Run {
             ..Group::default()
         };
         self.facts.groups.insert(step, group);
-        // It has parts already if it begins again after undos.
+        // A step that begins again after undos already has parts from its earlier execution.
         match self.is_dynamic(step) {
             true if self.record(step).is_some() => {}
             true => self.facts.graph.detach(step),

@@ -1,6 +1,8 @@
 //! Matches signals and answers with the steps that wait for them. They are sent to a name, or through an answer link to
 //! a *place*: the name of a wait, optionally narrowed to a part of the run such as one loop item. Steps that have not
 //! been added to the run yet are looked up in the plan.
+//!
+//! A signal that arrives before its wait is buffered (*kept*). A *turn* here is one iteration of an `until` loop.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,7 +24,7 @@ impl Run {
         let mut body = &plan.root;
         loop {
             let step = match body.kind {
-                // It has the name of its loop.
+                // A step that a loop repeats as a whole has the loop's name, so it takes no word of the address.
                 BodyKind::Single => body.steps.first()?,
                 _ => {
                     let index = body.index.get(words.next()?)?;
@@ -32,7 +34,7 @@ impl Run {
             if words.peek().is_none() {
                 return Some(step);
             }
-            // What a driver adds is not planned.
+            // The steps that an agent or a workflow adds at run time are not in the plan.
             if step.driver().is_some() {
                 return None;
             }

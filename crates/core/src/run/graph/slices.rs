@@ -1,5 +1,6 @@
 //! The parent's bookkeeping for a loop whose items are divided into *slices*, each of which runs in a child run: how
-//! many items each slice has, how many failed, and whether the loop tolerates that.
+//! many items each slice has, how many failed, and whether the loop tolerates that. In the parent, each slice is one
+//! *part* of the loop: a list with the single step that starts the child.
 
 use crate::event::ChildEnd;
 use crate::ids::{PartIndex, StepIndex};

@@ -7,6 +7,11 @@
 //!   until    StepStarted ─> StepsAdded ─> done? ─ no ─> (StepRepeats) ─> StepsAdded ...
 //!   wait     StepWaiting ─> SignalReceived ──────────────────────────────> StepCompleted, StepFailed
 //! ```
+//!
+//! A *part* is a group, or one item or iteration of a loop. It is *stopped* when it or something around it has failed
+//! or was given up. A *hold* is a call's wait before it starts, as for an approval. An *orphan* is a call in a workflow
+//! function's own process that was still running when the function's attempt ended. A fork *keeps* a step by taking its
+//! result from its `memory` of the source run.
 
 use serde_json::{Map, Value};
 

@@ -1,5 +1,8 @@
 //! Decides whether and when a call is repeated, by its own `retry` and `delivery` (at least once or at most once), or
 //! by those of a loop around it.
+//!
+//! A *round* is the run's first execution or a later one, as after a retry. A *grant* has an agent's settings for one
+//! of its tools, and a *lease* records that a worker has taken an attempt.
 
 use std::time::Duration;
 
@@ -33,11 +36,11 @@ impl Run {
                 return false;
             }
             match state.status {
-                // A retry has forgotten which delivery its tool had.
+                // A retry of the run has reset the step, so the delivery that its tool had is no longer known.
                 _ if state.started_at.is_none() => is_once() || self.lacks_delivery(step),
                 _ if state.is_unanswered => is_once(),
                 _ if state.attempt == Attempt(1) && self.was_returned(step) => false,
-                // It waited for an approval, or for its tool.
+                // The call was cancelled while it waited for an approval, or for its tool.
                 StepStatus::Cancelled if state.lease.is_none() => false,
                 _ => state.input.is_some() && is_once(),
             }
@@ -48,7 +51,8 @@ impl Run {
     /// repeated.
     pub fn planned_delivery(&self, step: StepIndex) -> Option<Delivery> {
         if self.begins_turn(step) || !self.executor(step).repeats_by_itself() {
-            // What a dynamic step sets is meant for its calls.
+            // The `delivery` of an agent or a workflow is meant for the calls that it makes, and not for its own model
+            // step or function.
             return Some(Delivery::AtLeastOnce);
         }
         if let Some(delivery) = self.step(step)?.delivery {

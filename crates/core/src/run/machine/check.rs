@@ -1,5 +1,9 @@
 //! Checks whether a journal record is valid in the run's current state. An invalid record is refused before the fold
 //! changes anything.
+//!
+//! A *record* is an event with its sequence number, and with the step and attempt that it is about. Its event is
+//! `Plain`, `Added` (a newer type that is stored inside an older one), or a `Note` that the node puts among the
+//! recorded calls of a workflow.
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use super::messages::first_finding;
@@ -60,7 +64,7 @@ struct Standing {
     unstarted: bool,
     /// It has had an attempt.
     tried: bool,
-    /// It starts over in another round, and may be assumed to be done.
+    /// The step starts over in a retry of the run, and may be assumed to be done.
     reopened: bool,
     /// It calls a tool.
     is_call: bool,

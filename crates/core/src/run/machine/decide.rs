@@ -3,6 +3,10 @@
 //! A decision covers the command alone. What follows from the run's new state (a step that may start, a run that has
 //! come to its end) is decided in [`super::start`], after each command. What the rest of a turn makes superfluous (a
 //! question that is answered, a timer that is not the next any more) is taken out of it by [`super::turn`].
+//!
+//! An *entry* is a message in which a workflow's function reports its new calls and results. An *order* is a parent
+//! run's message to its child, and a *line* is the queue of a concurrency key. A *look-up* runs the `reconcile`
+//! function of a call in doubt. In the commands about threads, a *turn* is one run of the thread.
 
 use std::sync::Arc;
 

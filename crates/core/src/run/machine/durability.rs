@@ -48,7 +48,7 @@ impl Run {
             | Event::StepSkipped
             | Event::StepsAdded { .. }
             | Event::StepRepeats { .. } => Lazy,
-            // The default of the node would be set again.
+            // If this event is lost while the run is pending, the node's default budget is set again.
             Event::BudgetSet { .. } => lazy_if(self.phase == Phase::Pending, Lazy),
             Event::RunPlanned { .. }
             | Event::StepAttemptLost { .. }

@@ -1,5 +1,6 @@
-//! How a run comes to its end: steps that still run or wait are cancelled, and exactly one terminal
-//! event closes the round.
+//! How a run comes to its end: steps that still run or wait are cancelled, and exactly one terminal event closes the
+//! *round*, which is the run's first execution or a later one, as after a retry. `root` has the counters of the run's
+//! top-level steps: `open` ones have not come to an end of their own, and `active` ones have begun and not ended.
 
 use std::sync::Arc;
 

@@ -1,4 +1,6 @@
-//! The fold: how each event changes a run, the same live and on replay.
+//! The fold: how each event changes a run, the same live and on replay. A *record* is an event with its sequence number
+//! and time. A *form* is the small plan that defines a call of a workflow's function. A compiled plan or form is
+//! *attached* to the run just before the event that brings its text is applied.
 //!
 //! ```text
 //!   apply(record) = unpack  then  check (may refuse, changes nothing)  then  absorb (cannot fail)

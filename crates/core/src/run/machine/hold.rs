@@ -1,4 +1,5 @@
-//! *Holds*: calls that wait before they start, for a person's approval or for room in a budget.
+//! *Holds*: calls that wait before they start, for a person's approval or for room in a budget. A workflow's function
+//! (`code`) is also held for a person if it has *diverged*, that is, its replay did not match its recorded calls.
 //!
 //! ```text
 //!   step_waiting ──> signal_received ─┬─ yes ──> step_released ──> step_started
@@ -110,7 +111,8 @@ impl Run {
 
     /// The fold of a call that may start now.
     pub(super) fn end_hold(&mut self, step: StepIndex, input: Option<&Json>) {
-        // A local call is also released when its next attempt is due.
+        // A call that runs in its function's own process is also released when its next attempt is due. So check that
+        // somebody really answered.
         let is_answered =
             || self.call_state(step).is_some() && self.facts.signals.sent_to(step).is_some();
         if self.facts.graph.call(step).is_some() || is_answered() {

@@ -1,4 +1,6 @@
-//! The points at which the kernel calls features, in the order of a turn.
+//! The points at which the kernel calls features, in the order of a turn. The *kernel* is the part of the run machine
+//! that every run uses (`machine`, `state`, `graph` and `values`). A *feature* is one of the modules beside it that
+//! adds a capability, such as `budget` or `fork`.
 //!
 //! Each heading names a file of the kernel, and lists the functions with which a feature decides something there, or
 //! changes the run. `tests/it/architecture/hooks.rs` compares this list with the source. Questions that only read a run

@@ -1,5 +1,6 @@
-//! Handles a step whose deadline has passed: a wait ends, a loop begins its next turn, a call in doubt is looked up, or
-//! a group or a call outside the node times out.
+//! Handles a step whose deadline has passed: a wait ends, a loop begins its next iteration (*turn*), a call in doubt is
+//! looked up, or a group or a call outside the node times out. A *hold* is a call's wait before it starts, as for an
+//! approval, and a *part* is a group, or one item or turn of a loop.
 
 use super::advance::failed;
 use super::messages::{Effect, Outcome};

@@ -3,6 +3,9 @@
 //! A key lets a limited number of runs execute at once. Each has one of its *places* (permits), and the others wait in
 //! its *line* (queue). A `Claim` is a run's need for one place. The runtime decides which run gets a place, and the run
 //! keeps it until its round ends. A *slot* is different: it counts against the node's limit on active runs.
+//!
+//! A *round* is the run's first execution or a later one, as after a retry. A run in a thread must also wait for its
+//! *turn* there.
 
 use crate::concurrency::Claim;
 use crate::event::Event;

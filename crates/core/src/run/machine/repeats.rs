@@ -1,4 +1,6 @@
-//! Which calls a retry, an undo or a fork would make again, although they may have had their effect.
+//! Which calls a retry, an undo or a fork would make again, although they may have had their effect. In a retry, failed
+//! and cancelled steps *start over*. A step is *stale* if it was undone, or encloses or follows an undone step, so that
+//! it may run again.
 //!
 //! Unlike an [unknown outcome](Run::is_outcome_unknown), a [possible effect](Run::may_have_had_effect) stops a retry only
 //! if the user asks for that. Otherwise the call is made again, with a warning. An at-most-once undo is treated in that
@@ -24,7 +26,7 @@ pub enum Repetition {
 }
 
 impl Run {
-    /// The undo of a step, if it is still owed although its last call may have had its effect.
+    /// The undo of a step, if that undo still has to succeed although its last call may have had its effect.
     fn uncertain_undo(&self, step: StepIndex) -> Option<StepIndex> {
         let done = self.facts.undos.done.get(&step)?;
         let undo = self.facts.graph.undo_of(step)?;
@@ -96,7 +98,8 @@ impl Run {
         children.collect()
     }
 
-    /// In a fork: the inner workflows that this function has called in the source, and has neither kept nor called again.
+    /// In a fork: the inner workflows that this workflow's function called in the source run, and that the fork has
+    /// neither reused nor called again.
     pub(in crate::run) fn calls_left_behind(
         &self,
         workflow: StepIndex,

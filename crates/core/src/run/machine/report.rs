@@ -1,5 +1,9 @@
 //! Decides what follows when an attempt ends, with a reported outcome or without one: the step completes, is retried,
 //! or fails.
+//!
+//! To *settle* a model call is to record its real cost, and its *grounds* are the reasoning and the sources of its
+//! answer. A step's *part* is the group, loop item or iteration that contains it. Nothing new begins in a *stopped*
+//! part.
 
 use std::sync::Arc;
 
@@ -86,7 +90,7 @@ impl Run {
                     true => cancelled(step, attempt),
                 })
             }
-            // Only steps without a model get here with the outcome of one.
+            // The outcome of a model call was handled above, so it gets here only for a step that calls no model.
             Outcome::Aborted
             | Outcome::Answered(_)
             | Outcome::Unanswered(_)

@@ -1,5 +1,9 @@
 //! Whether a run is busy or idle (at *rest*), and when an idle run must be woken. An idle run gives up its actor, and
 //! its slot among the node's active runs.
+//!
+//! The `agenda` lists steps by what happens to them next: `ready` calls can start, and `unsettled` steps can advance
+//! without a command. A *part* is a list of steps that was added together, and part 0 is the run's top level. A *look*
+//! is a poll for a thread's new messages.
 
 use crate::ids::{PartIndex, StepIndex};
 use crate::run::{Phase, Run};

@@ -4,6 +4,10 @@
 //! Failed and cancelled steps *start over*. An undone step runs again and may give another output, so every step around
 //! it or after it is *stale*: it keeps its earlier output only if its input is still the same. To *release* a completed
 //! at-most-once call is to allow it to be made again.
+//!
+//! A *part* is a list of steps that was added together: the run's top level (part 0), a group, or one item or iteration
+//! (*turn*) of a loop. A *restart* is the reopening of a child run after undos in its parent, which can bring another
+//! input.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

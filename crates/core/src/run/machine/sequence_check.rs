@@ -1,6 +1,6 @@
 //! Checks that a run's events come in a valid order, for checks of a store or of a stream: there is no gap, the
 //! acceptance comes first, each round has one terminal event, and nothing lies between the end of a round and the
-//! opening of the next.
+//! opening of the next. A *round* is the run's first execution, or a further one after it was reopened, as by a retry.
 //!
 //! It looks only at sequence numbers and event types. So a checker needs neither plan nor payloads, and keeps a few
 //! bytes for each run, however long that run is.

@@ -1,5 +1,9 @@
 //! Ends the run's next timer before its time, so that a test need not wait for days. The timeouts of calls and of the
 //! run itself are limits, not timers, and are never skipped.
+//!
+//! Besides sleeps, waits and backoffs, two more things count as timers: the deadline of a call that waits for a
+//! thread's messages (`gathering`), and the pause before a call in doubt is looked up with its `reconcile` function
+//! (`looks`). A *turn* here is one iteration of an `until` loop.
 
 use super::messages::Rejected;
 use crate::event::Event;
@@ -57,7 +61,7 @@ impl Run {
 
     /// Whether the step is a wait, a call that waits for its approval, or a loop between two of its turns.
     pub(in crate::run) fn waits_for_time(&self, step: StepIndex) -> bool {
-        // Skipping it would let an operator give the default in place of its approvers.
+        // Skipping such a wait would let an operator choose its default answer in place of its approvers.
         if self
             .wait(step)
             .is_some_and(|wait| wait.approvers.is_some() && wait.default.is_some())

@@ -1,4 +1,9 @@
-//! Whether a call or a child run fits into the budgets around it. What happens if it does not is up to the feature `budget`.
+//! Checks whether a call or a child run fits into the budgets around it. `run/budget.rs` decides what happens if it
+//! does not.
+//!
+//! A budget's *owner* is the step that has it, or `None` for the run. A model call reserves its estimated cost, and
+//! *settles* when it ends and the real cost is known. `kept` is what agents set aside so that they can give a last
+//! answer when the budget runs out.
 
 use crate::budget::{Amounts, Budget, BudgetKind, OnExhausted};
 use crate::event::{Event, Fact, Settlement};
@@ -113,7 +118,7 @@ impl Run {
         self.budget(owner).unwrap_or_default().on_exhausted()
     }
 
-    /// The record that a step has met a limit.
+    /// The event that says that a step has reached the limit of a budget.
     pub(in crate::run) fn exhaustion(
         &self,
         step: StepIndex,

@@ -8,8 +8,12 @@
 //!                      └──> input ─────> StepStarted + StartStep
 //! ```
 //!
-//! Every step is looked at once per release: the queue and the timers are kept by the fold, and no
-//! path here walks over all steps of a plan unless the run is ending.
+//! Every step is looked at once per release: the queue and the timers are kept by the fold, and no path here walks over
+//! all steps of a plan unless the run is ending.
+//!
+//! A *held* call waits before it starts, as for an approval. A *kept* step takes an earlier result instead of running:
+//! in a fork from its `memory` of the source run, and after undos from its own earlier execution. To *settle* a run is
+//! to advance it until nothing more follows without a command.
 
 use super::advance::failed;
 use super::messages::{Effect, StartStep, Turn};
@@ -102,7 +106,7 @@ impl Run {
         if self.mode().serves_from_source() && self.intercept(cx, step, &input) {
             return Ok(());
         }
-        // Only undos and restarts make steps stale.
+        // Only undos, and restarts by a parent run, make completed steps begin again.
         if self.facts.undos.is_used() {
             if let Some(kept) = self.kept_for_input(step, &input) {
                 cx.note(kept);

@@ -1,4 +1,4 @@
-//! A turn: a batch of commands becomes one batch of records and the effects that follow from it.
+//! A turn: a batch of commands becomes one batch of *records* (numbered events) and the effects that follow from it.
 //!
 //! ```text
 //!   for each command: decide ──> absorb ──> settle (a run with nothing left to do ends)
@@ -6,8 +6,12 @@
 //!   then:             leave out what is superfluous by now; timer, close
 //! ```
 //!
-//! Steps start once per turn, after the last command: a run that is started and cancelled in the same
-//! turn starts nothing.
+//! To *commit* a decision is to fold (*absorb*) its events into the run in memory. To *settle* is to advance the run
+//! until nothing more follows without a command. The store's *marks* say that it may have lost events, as after a
+//! restore, and a turn records new ones first.
+//!
+//! Steps start once per turn, after the last command: a run that is started and cancelled in the same turn starts
+//! nothing.
 //!
 //! A turn has a bound: what follows of its commands may be decided in further turns ([`Turn::is_full`]).
 
@@ -97,8 +101,7 @@ impl Run {
         crate::run::tests::journals::add(&cx.turn);
     }
 
-    /// Ends what has taken too long, and lets those continue whose time has come, of all steps for which no
-    /// call runs here.
+    /// Handles every deadline that has passed, of a budget or of a step that has no call running on this node.
     fn end_overdue(&mut self, cx: &mut Context<'_>) {
         while let Some(due) = self.next_deadline()
             && due <= cx.now

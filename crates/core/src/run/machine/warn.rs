@@ -1,4 +1,8 @@
 //! Creates and folds the warnings of a run. A warning never fails a run: if the run has no room for it, it is left out.
+//!
+//! A `Fact` is an event that is decided but not numbered yet. `code` is the step that runs a workflow's function, and
+//! an *entry* is a numbered message from that function to the run. A workflow is *quiet* about the kinds of warning
+//! that it has switched off.
 
 use crate::concurrency::constant::ConstantKey;
 use crate::event::{Event, Fact, Record};

@@ -1,5 +1,8 @@
 //! The indexes in which a replay looks up the calls of the run that it repeats (its *source*): by address, by tool, and
 //! by a hash of the input.
+//!
+//! The replay has copied each call into an event of its own, whose number (`Seq`) identifies the call. A call is *used*
+//! once a step of the replay has taken its outcome.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,7 +32,8 @@ impl SourceIndex {
         self.by_address.insert(address.clone(), event);
         let by_tool = (call.tool.clone(), call.position, event);
         self.by_tool.insert(by_tool.clone());
-        // A local call with models inside is never served from the source. It is listed only to explain a miss.
+        // A step in a function's own process that called models is never answered from the source. It is listed only to
+        // explain why a call found no result.
         if !call.has_models {
             self.unused_by_tool.insert(by_tool);
             let entries = call.digests.iter().map(|key| (*key, call.position, event));

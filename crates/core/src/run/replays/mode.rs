@@ -1,4 +1,5 @@
-//! What the machine does differently in a replay.
+//! What the run machine does differently in a replay, which repeats another run (its *source*) with the recorded
+//! results. A replay *diverges* when it can no longer follow the source.
 //!
 //! Architecture Invariant: the kernel asks the mode of a run for the property that it needs, so the table below lists
 //! how it treats a replay.

@@ -1,6 +1,10 @@
 //! The state of a replay, and its fold. A replay is a fork that repeats another run, its *source*, with the recorded
 //! results. A *miss* is the point at which it could not follow the source. A step is *cut short* if the source left it
 //! without an outcome.
+//!
+//! `ReplayTerms` has the replay's options and what it must know of the source beside the results. An *end order* is the
+//! order in which a function of the source saw its calls end. A *rehearsal* replays an open run with new code, to
+//! predict what a deployment would do to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

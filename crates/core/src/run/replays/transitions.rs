@@ -1,4 +1,5 @@
-//! When the events of a replay may occur. [`super::state`] folds them.
+//! When the events of a replay may occur. [`super::state`] folds them. A replay repeats another run, its *source*, with
+//! the recorded results.
 
 use crate::run::{Phase, Run};
 
@@ -7,7 +8,7 @@ use crate::run::{Phase, Run};
 pub(in crate::run) enum ReplayEvent {
     /// `run_replayed`: a fork becomes a replay.
     Begun,
-    /// `run_rehearsed`: the replay rehearses a function of its source.
+    /// `run_rehearsed`: the replay tries new code on a function that is still open in its source.
     Rehearsed,
     /// `replay_diverged`: the replay cannot follow its source.
     Diverged,

@@ -7,7 +7,8 @@
 //!   retry {"repeat": ["pay"]}  run_reopened, step_released ─────> new input ──> step_started
 //! ```
 //!
-//! A release holds for one round. That of a step with a child run reaches the child with its order.
+//! A release is valid only for that one retry. If the released step has a child run, the parent's message to the child
+//! passes the release on.
 
 use crate::codec::causes::repeat_not_allowed;
 use crate::ids::StepIndex;
@@ -27,7 +28,7 @@ impl Run {
                 .is_some_and(|state| state.started_at.is_none())
     }
 
-    /// The error of a call that is not kept, if it must not be made again.
+    /// The error for a stale call that cannot keep its earlier output, if it must not be made again.
     pub(in crate::run) fn refused_repeat(&self, step: StepIndex) -> Option<ToolError> {
         if !self.needs_release(step) {
             return None;

@@ -32,7 +32,7 @@ impl Run {
         })
     }
 
-    /// The releases of the steps that a retry repeats, and the ends of those that it assumes to be done.
+    /// The events that release the steps in `repeat`, and that complete the steps in `assume`.
     ///
     /// # Errors
     /// When the options name other steps than those that start over, or lack one of unknown outcome.
@@ -100,7 +100,8 @@ impl Run {
             .find(|step| self.facts.undos.undone.contains(step))
     }
 
-    /// Checks a retry against the late results, which only a reader's copy has.
+    /// Checks a retry against the results that came after the end of their attempts. Only a read-only copy of the run
+    /// has those.
     ///
     /// # Errors
     /// When the options lack a call that has reported a success after it was settled as having had no effect.

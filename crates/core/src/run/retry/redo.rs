@@ -13,10 +13,12 @@ use crate::plan::{Plan, Step};
 use crate::run::{Run, StepStatus};
 
 impl Run {
-    /// Resets the stale steps in the fold of a retry. Groups keep their parts, which wait until the group begins again.
+    /// Resets the stale steps in the fold of a retry. Groups and loops keep their *parts*, the lists of steps that they
+    /// have added, which wait until the group or loop begins again. `restart` is set if a parent restarts this child
+    /// run.
     pub(super) fn reset_stale(&mut self, plan: &Plan, ended: Round, restart: Option<&Restart>) {
         let stale = self.stale_steps(restart);
-        // From the inside out, since a part is counted from its steps.
+        // Go from the inside out, since the progress of a part is counted from its steps.
         for (step, is_undone) in stale
             .iter()
             .rev()
@@ -61,7 +63,8 @@ impl Run {
         }
     }
 
-    /// The completion of a stale step that would begin with this event, as it did before.
+    /// The event that completes a stale step with its earlier output, in place of its `start` event. `None` if it has
+    /// no such output, or if its input or question has changed.
     pub(in crate::run) fn kept_instead(&self, step: StepIndex, start: &Event) -> Option<Fact> {
         match start {
             Event::StepStarted { input } => self.kept_for_input(step, input),
@@ -74,7 +77,7 @@ impl Run {
         }
     }
 
-    /// The fold of such a completion.
+    /// The fold of a completion from `kept_instead`, which restores the step's earlier input, question and delivery.
     pub(in crate::run) fn restore_kept(&mut self, step: StepIndex) {
         if let Some(earlier) = self.facts.undos.earlier.get(&step)
             && earlier.attempt == self.last_attempt(step)

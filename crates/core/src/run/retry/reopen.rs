@@ -6,6 +6,9 @@
 //!   reopen_part   what was not done starts over, at every depth; nothing begins yet
 //!   admit         a part begins: the run itself at once, an item when its loop has a place for it
 //! ```
+//!
+//! Each retry begins a new *round*. A *turn* here is one iteration of an `until` loop or an agent, and `code` is the
+//! step that runs a workflow's function.
 
 use std::collections::VecDeque;
 
@@ -91,7 +94,8 @@ impl Run {
         let open = VecDeque::from(self.open_parts(step));
         let code = self.code_of(step);
         if let Some(code) = code {
-            // Also a function that has returned runs again: only it can ask for the calls that start over.
+            // A function runs again even if it has returned, since only the function can ask for the calls that start
+            // over.
             self.change(code, |state| state.status = StepStatus::Cancelled);
         }
         let held = match self.executor(step).keeps_a_record() {

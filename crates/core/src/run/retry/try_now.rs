@@ -1,4 +1,8 @@
 //! An operator ends the pause before the next attempt of a call. The attempt then starts like any other that is due.
+//!
+//! The same request reruns a workflow's function (`code`) that is *held* for a person after its replay did not match,
+//! or *suspended* while it waits for its calls. For a call in doubt it starts a *look-up*, an execution of the call's
+//! `reconcile` function.
 
 use crate::event::Event;
 use crate::ids::{Address, StepIndex};

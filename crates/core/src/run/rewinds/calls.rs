@@ -3,6 +3,10 @@
 //!
 //! Each such call starts an attempt that calls nothing and is in doubt at once. The real call follows only if that
 //! doubt is settled as having had no effect, or a person orders a repeat.
+//!
+//! A *look-up* runs the call's `reconcile` function. The rewind's `Extent` says what may be lost: `Certain` that events
+//! were lost, `Possible` that they may have been, and `Resent` that the run is new but a lost run may have had its
+//! idempotency key.
 
 use super::Extent;
 use super::reach::{catch_up, has_caught_up, rewind_at};
@@ -13,7 +17,8 @@ use crate::run::machine::context::Context;
 use crate::run::{Run, RunKind};
 use crate::tool::{ErrorKind, ToolError};
 
-/// Crane's own tools are in no catalog. A bulk action is not among these, since it may order calls to be repeated.
+/// Crane's own tools that may be repeated. They are listed here because they are in no catalog. The tool of a bulk
+/// action is not among them, since it may order calls to be repeated.
 const REPEATABLE_TOOLS: [&str; 3] = [
     crate::notify::TOOL,
     RunKind::EVALUATION_TOOL,
@@ -84,7 +89,8 @@ pub(in crate::run) fn doubt_lost_attempt(
 ) {
     let mut note = |event: Event| cx.note(event.of(step, attempt));
 
-    // The attempt has not got its terms in the usual way, from a start or from a worker.
+    // The attempt neither starts normally nor goes to a worker, so its `delivery` and `reconcile` must be recorded
+    // here.
     let delivery = Delivery::AtMostOnce;
     if run.delivery(step) != delivery {
         note(Event::DeliverySet { delivery });

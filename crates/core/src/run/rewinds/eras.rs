@@ -20,8 +20,8 @@ pub(super) struct Era {
     mark: Option<Timestamp>,
     /// The last attempt of each step at its end.
     attempts: Vec<Attempt>,
-    /// The functions that were with a worker at its end and have sent no entry since, each with the position of that
-    /// `run_rewound`.
+    /// The workflow functions that were with a worker at the era's end and have sent the run no *entry* (a message with
+    /// their calls and results) since, each with the position of that `run_rewound`.
     silent_functions: BTreeMap<StepIndex, Seq>,
 }
 

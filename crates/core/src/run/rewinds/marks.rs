@@ -1,6 +1,9 @@
 //! Brings a run up to date with the *marks* of its store. A mark records a rewind: the store has or may have lost
 //! acknowledged events, as after the restore of a backup. An operator later *clears* it. A run records a new mark or a
 //! clearing before it decides anything else, and ends the running attempts that the mark affects.
+//!
+//! The *lost time* is the period whose events may be missing. A mark's `Extent` says which calls may have been made in
+//! it, and are therefore in doubt.
 
 use std::sync::Arc;
 

@@ -20,8 +20,9 @@ use crate::time::Timestamp;
 
 impl Run {
     /// The rewind that is inherited by the runs that this step creates. The creating run does not learn what their
-    /// checks find. So once the rewind is cleared, and after sleeps as long as the lost time, the runs of a loop's
-    /// later turns only look their calls up once.
+    /// checks find. So once an operator has cleared the rewind, and after sleeps as long as the lost time, the runs of
+    /// a loop's later iterations get the mildest extent, `Resent`. Their calls then only run their `reconcile` function
+    /// once.
     pub fn rewind_for(&self, step: StepIndex) -> Option<Rewound> {
         let mut rewound = rewind_at(self, step)?;
         if rewound.since == rewound.marked_at && rewound.is_cleared && self.is_later_turn(step) {
@@ -30,7 +31,9 @@ impl Run {
         Some(rewound)
     }
 
-    /// Whether a step like this one has ended before a sleep. A loop may also consist of runs that start each other.
+    /// Whether the step counts as a later iteration (*turn*) of a loop, because a step with the same target ended
+    /// before a sleep. A loop may also consist of runs that start each other, so it is enough that the run has no lost
+    /// time left. For a step with a child run, the run must instead have caught up for its target.
     pub(in crate::run) fn is_later_turn(&self, step: StepIndex) -> bool {
         if self.definition(step).is_some_and(Step::is_child) {
             return has_caught_up(self, step);

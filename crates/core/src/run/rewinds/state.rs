@@ -1,6 +1,9 @@
 //! What a run remembers of rewinds. In a *rewind* the store lost, or may have lost, the events of some period (the
 //! *lost time*), as after the restore of a backup. The store records that with a *mark*. This state tracks which calls
 //! were already checked for effects in the lost time. A call's *target* is its tool or workflow.
+//!
+//! If events are lost for certain, the run is *held*: its deadlines and undos wait until an operator *clears* the
+//! rewind. Sleeps are tracked because they limit how far the run can have come in the lost time.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +20,8 @@ pub(in crate::run) struct RunRewind {
     /// All of its marks, merged into one.
     pub(super) rewound: Rewound,
     pub(super) stage: Stage,
-    /// The time of its first mark. Only a sleep that began before this was surely taken.
+    /// The time of the run's first mark. Only a sleep that began before this is known to have been on the run's path
+    /// before the rewind.
     pub(super) first_marked_at: Timestamp,
     /// The targets of the calls that were not made in the lost time, and of the child runs that have checked their own.
     pub(super) caught_up: Targets,

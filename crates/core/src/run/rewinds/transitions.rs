@@ -1,6 +1,9 @@
 //! The stages of a run after a *rewind*, in which its store has or may have lost acknowledged events. `run_rewound`
 //! records the store's *mark* of a rewind, and `rewind_cleared` that an operator let the run go on. This file folds
 //! both events, which may follow at any time.
+//!
+//! The *lost time* is the period whose events may be missing. A mark's *extent* is `Certain` if events were lost,
+//! `Possible` if they may have been, and `Resent` if the run is new but a lost run may have had its idempotency key.
 
 use super::eras::Era;
 use super::reach::is_sleeping;

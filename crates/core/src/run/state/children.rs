@@ -1,5 +1,8 @@
 //! What a run knows of its child runs, and of its parent. A parent controls a child through *orders*, idempotent
 //! messages that say what the child should be doing, and gives it a *grant*, a share of its budget.
+//!
+//! A child is *restarted* when its step begins again after undos. A *round* is a run's first execution or a later one,
+//! as after a retry.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,7 +36,7 @@ pub(in crate::run) struct Child {
     pub(in crate::run) sources: Arc<[ChildSource]>,
     pub(in crate::run) input: Json,
     pub(in crate::run) restarts: Restarts,
-    /// The event that has opened it last. Responses to earlier orders do not count.
+    /// The parent's event that last requested the child, or asked it to undo. Responses to earlier orders do not count.
     pub(in crate::run) opened: Seq,
     /// Whether a step before it was undone, so that its input may be another one now.
     pub(in crate::run) is_stale: bool,

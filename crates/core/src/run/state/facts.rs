@@ -1,5 +1,8 @@
-//! What is folded from the events of a run, beside its public fields. A replay gives the same facts as the live run, and
-//! the tests compare the two after every turn.
+//! The state that is folded from the events of a run (its *facts*), beside its public fields. Folding the stored events
+//! gives the same facts as the live run has, and the tests compare the two after every turn.
+//!
+//! A *part* is a list of steps that was added together, such as a group or one item of a loop. The `ledger` has what
+//! was spent under each budget. `Sparse` state is allocated only when a run first changes it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -67,9 +70,9 @@ pub(in crate::run) struct RunFacts {
 /// Who has asked for a run.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct Origin {
-    /// The last order that a child run has from its parent.
+    /// For a child run: the last *order* from its parent, the message that says what the child should be doing.
     pub(in crate::run) parent: Option<Box<LastOrder>>,
-    /// The round in which it has come.
+    /// The run's round when that order came. The round grows each time the ended run is reopened, as by a retry.
     pub(in crate::run) ordered_in: Option<crate::ids::Round>,
     /// The person or client that has submitted the run, if it has a name.
     pub(in crate::run) submitter: Option<Arc<str>>,
@@ -87,9 +90,9 @@ pub(in crate::run) struct Agenda {
     /// Calls that wait for their next attempt, by the time when it is due.
     pub(in crate::run) timers: BTreeSet<(Timestamp, StepIndex)>,
     /// Steps for which something happens at a time without a call: an attempt outside the node or a group has taken too
-    /// long, a wait is over, the next turn begins.
+    /// long, a wait is over, or a loop's next iteration begins.
     pub(in crate::run) deadlines: BTreeSet<(Timestamp, StepIndex)>,
-    /// Steps that can advance without an input.
+    /// Steps that can advance without a command.
     pub(in crate::run) unsettled: BTreeSet<StepIndex>,
     /// Steps with a wait that somebody can end.
     pub(in crate::run) asking: BTreeMap<StepIndex, WaitKind>,

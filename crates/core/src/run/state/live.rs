@@ -1,5 +1,9 @@
 //! The part of a run's state that only its actor has in memory. It is not in the events, so a run that is loaded again
 //! begins without it.
+//!
+//! A *form* is the small plan that defines a call of a workflow's function, and an *order* is a parent run's message to
+//! its child. `bodies` tells whether a worker is still running an attempt that has ended. A *rehearsal* replays an open
+//! run with new code, to predict what a deployment would do to it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -23,7 +27,8 @@ use crate::workflow::Rehearsing;
 /// What the live actor of a run knows beside the facts.
 #[derive(Clone, Debug, Default)]
 pub(in crate::run) struct Live {
-    /// Whether the run was given a slot before it had a plan. A run that is loaded again gets a slot again.
+    /// Whether the run was given one of the node's slots for active runs before it had a plan. A run that is loaded
+    /// again gets a slot again.
     pub(in crate::run) slot: bool,
     /// Whether the events of an abort are being recorded.
     pub(in crate::run) is_aborting: bool,

@@ -1,5 +1,6 @@
 //! Progress counters for the parts of a run, and for the steps that contain parts. A *part* is a list of steps that is
-//! added as a whole: the run's own steps, a group, or one item or turn of a loop.
+//! added as a whole: the run's own steps, a group, or one item or turn of a loop. A *turn* here is one iteration of an
+//! `until` loop or an agent, and a *round* is the run's first execution or a later one, as after a retry.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -57,7 +58,7 @@ pub(in crate::run) struct Group {
     pub(in crate::run) turns_before: u32,
     /// The items of a `for_each`.
     pub(in crate::run) items: Option<Items>,
-    /// Parts that a retry has opened again and that wait for a place, in their order.
+    /// Parts that a retry has opened again and that wait for a slot under `max_parallel`, in their order.
     pub(in crate::run) held: VecDeque<PartIndex>,
     /// The input of an agent, once it was read.
     pub(in crate::run) task: Memo<Arc<ModelTask>>,

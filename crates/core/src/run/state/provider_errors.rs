@@ -18,14 +18,16 @@ use crate::json::Json;
 use crate::proxy::StoredAnswer;
 use crate::time::Timestamp;
 
-/// The errors that one caller has got: a function, or a local call in it.
+/// The errors that one caller has got. A caller is a workflow's function, or a step that runs in the function's process
+/// (a *local call*).
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct ProviderErrors {
     /// The failed calls that a replay would send anew.
     pub(in crate::run) open: BTreeSet<(Occasion, StepIndex)>,
     /// The failed calls whose errors a replay gets again.
     pub(in crate::run) followed: BTreeMap<StepIndex, Followed>,
-    /// All failed calls under [`RequestTerms::masked`](crate::event::RequestTerms::masked).
+    /// All failed calls, by the hash of their request without its dates and times
+    /// ([`RequestTerms::masked`](crate::event::RequestTerms::masked)).
     pub(in crate::run) by_hash: BTreeSet<(u128, StepIndex)>,
     /// When an outage first hit each request that is neither answered nor followed, by the
     /// [identity](super::proxy::RecordedRequest::identity) of that request.
@@ -49,9 +51,9 @@ pub(in crate::run) struct SentRequest {
     pub(in crate::run) limit: Option<u64>,
     /// Whether it failed after its provider had begun to answer.
     pub(in crate::run) has_begun: bool,
-    /// The tries that the record answered with the error, before the request was sent anew.
+    /// How many tries of the request got the recorded error, before the request was sent anew.
     pub(in crate::run) replayed_tries: u32,
-    /// The provider's response with the error, if it is short enough for a note.
+    /// The provider's response with the error, if it is short enough to be recorded.
     pub(in crate::run) response: Option<StoredAnswer>,
 }
 

@@ -5,6 +5,9 @@
 //! up) at most one recorded call. A *match* records that a request with an edited prompt took a recorded answer. A
 //! request's *head* is the part with its instructions and tools, and a *link* is the hash of one message and all before
 //! it. `docs/internals/proxied-calls.md` has the rules.
+//!
+//! The recorded calls are the workflow's *record*, and a request's `terms` have the hashes by which it is matched. A
+//! *local call* is a step that runs in the function's own process.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -22,9 +25,9 @@ pub(in crate::run) type Caller = Option<Arc<str>>;
 /// The proxied calls of a workflow. They are among the calls of its record, but the function knows none of them by an id.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct Proxy {
-    /// The current run of the function, with the event that has opened the proxy for it.
+    /// The current execution of the function, with the event that opened the proxy for it.
     pub(in crate::run) session: Option<(Seq, Arc<ProxySession>)>,
-    /// The keys of earlier runs in the same attempt.
+    /// The hashes of the keys in the proxy URLs of earlier executions in the same attempt.
     pub(in crate::run) ended_keys: HashSet<u128>,
     /// Whether the proxy is closed (*fenced*): this attempt of the function gets no new call, and ends as soon as it
     /// can.
@@ -82,8 +85,8 @@ pub(in crate::run) struct RecordedRequest {
     pub(in crate::run) matches: Vec<Arc<RequestMatch>>,
 }
 
-/// One execution of a caller: the event that opened the proxy for a run of the function, and the attempt of a local
-/// call in it. On each occasion, a recorded call answers one request.
+/// One execution of a caller: the event that opened the proxy for an execution of the function, and the attempt of a
+/// local call in it. On each occasion, a recorded call answers one request.
 pub(in crate::run) type Occasion = (Seq, Attempt);
 
 /// What the live actor knows of the requests of its run's functions.
@@ -99,11 +102,12 @@ pub(in crate::run) struct Requests {
     pub(in crate::run) tool_calls: BTreeMap<StepIndex, Vec<ToolCall>>,
     /// The calls that run or have failed.
     pub(in crate::run) sent: BTreeMap<StepIndex, SentRequest>,
-    /// The entries of the models that a fallback has replaced, until the actor takes them.
+    /// The names in the node's model settings of the models that a fallback has replaced, until the actor takes them.
     pub(in crate::run) replaced_models: BTreeSet<Arc<str>>,
 }
 
-/// Which recorded calls a run of a function has used. That is not stored, or each replay would make the journal grow.
+/// Which recorded calls one execution of a function has used. That is not stored, or each replay would make the journal
+/// grow.
 #[derive(Clone, Debug, Default)]
 pub(in crate::run) struct Claims {
     /// The event that has opened the proxy.

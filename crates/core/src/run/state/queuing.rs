@@ -1,5 +1,6 @@
 //! What a run waits for before it starts, in this order: the end of its delay, a permit (*place*) of each concurrency
-//! key that it *claims*, and its turn in a thread.
+//! key that it *claims*, and its turn in a thread. It queues again in each new *round*, that is, when it is reopened
+//! after its end, as by a retry.
 
 use crate::run::{Phase, Run};
 use crate::time::Timestamp;

@@ -1,5 +1,5 @@
 //! Queries on a workflow's *record*: the calls that its function made and the values that it recorded, from which the
-//! function is replayed. The function and each call are steps of the run:
+//! function is replayed. The function (`code` in identifiers) and each call are steps of the run:
 //!
 //! ```text
 //!   order               the workflow; its timeout and budget cover everything
@@ -8,8 +8,9 @@
 //!   order.pack.1.tag.1  a call that was made in the local call order.pack.1
 //! ```
 //!
-//! All of them are parts directly inside of the workflow. A *local* call runs in the function's own process. The
-//! *guard* holds a function for a person if its replay might repeat an effect or skip an approval.
+//! In the run's graph, the function and all calls lie directly inside the workflow, each in its own *part* (a list of
+//! steps that was added together). A *local* call runs in the function's own process. The *guard* is the check that
+//! stops (*holds*) a function for a person if its replay might repeat an effect or skip an approval.
 //!
 //! This file has what the machine, its features and the views read from the record, and the little that a fork writes
 //! to it. The fold is in `run/workflow/fold.rs`.
@@ -45,7 +46,8 @@ impl Run {
         self.record(workflow)?.code
     }
 
-    /// Whether the workflow of this function has any call or value in its record. A rehearsal has that of its source.
+    /// Whether the workflow of this function has any call or value in its record. This is always true in a rehearsal,
+    /// which tries new code on the record of another run.
     pub fn has_record(&self, code: StepIndex) -> bool {
         self.rehearsed().is_some()
             || self

@@ -1,4 +1,6 @@
-//! A step of a run: where it stands, and how each event about it changes that.
+//! The state of one step of a run, and how each event about the step changes it. A *round* is one try of the whole run:
+//! the number starts at 1, and increases each time the ended run is retried. A *turn* here is one iteration of a step
+//! that repeats, such as a loop or a poll.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
@@ -90,10 +92,11 @@ pub struct StepState {
     pub held_up: Option<WaitKind>,
     /// The value of [`StepState::is_in_tool_queue()`].
     pub is_in_tool_queue: bool,
-    /// How its calls have gone so far. These fields can be read as if they were the step's own.
+    /// What the step's earlier attempts mean for its next one. `Deref` lets these fields be read as if they were the
+    /// step's own.
     pub history: CallHistory,
-    /// When the step ends or continues without a call: an attempt outside the node or a group has taken
-    /// too long, a wait is over, the next turn begins.
+    /// The deadline at which the step ends or continues without a call: an attempt outside the node or a group of steps
+    /// times out, a wait is over, or the next turn begins.
     pub until: Option<Timestamp>,
     /// The question that it asks, or the name of the signal that it waits for.
     pub question: Option<Arc<str>>,

@@ -41,12 +41,12 @@ impl<T: Unused> DerefMut for Sparse<T> {
     }
 }
 
-/// What a replay does not restore. It never makes two runs differ, so the types around it can derive their equality,
-/// and a new field is compared unless it is declared like this.
+/// A field that is not restored when a run is rebuilt from its events. It compares equal to any other value, so the
+/// types around it can derive their equality, and a new field is compared unless it is declared like this.
 #[derive(Clone, Debug, Default)]
 pub(in crate::run) struct Unfolded<T>(T);
 
-/// A value that follows from the facts, kept once it was computed.
+/// A cached value that is computed from the run's folded state on first use.
 pub(in crate::run) type Memo<T> = Unfolded<OnceLock<T>>;
 
 impl<T> PartialEq for Unfolded<T> {

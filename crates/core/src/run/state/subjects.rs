@@ -1,6 +1,8 @@
 //! Tracks the *subjects* of a workflow's approvals and questions: the results of earlier calls that the function had
 //! used when it asked. If new code replaces such a result, the old answer must not count for the new one, and the
 //! question is asked again.
+//!
+//! A *note* is a fact that the node adds to the workflow's record of calls, such as that a result was not used.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,11 +16,11 @@ use crate::workflow::Version;
 pub(in crate::run) struct Subjects {
     /// The waits for a person, and the calls of workflows that may have such a wait.
     pub(in crate::run) questions: BTreeMap<StepIndex, Asked>,
-    /// The ids of those that are known to have asked.
+    /// The ids of the calls in which a person is known to have been asked.
     pub(in crate::run) asking: BTreeSet<Arc<str>>,
-    /// What is noted of calls, by their ids.
+    /// What the notes say about each call, by its id.
     pub(in crate::run) usage: BTreeMap<Arc<str>, Usage>,
-    /// The calls that get the result of an earlier one, as a person has decided.
+    /// Maps a new call to the earlier call whose result it gets instead, because a person answered `keep`.
     pub(in crate::run) kept: BTreeMap<StepIndex, StepIndex>,
 }
 
@@ -37,14 +39,16 @@ pub(in crate::run) struct Asked {
 /// The notes about one call.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct Usage {
-    /// The id of the first recorded question that it was made ahead of.
+    /// If a replay made this call before it reached a recorded question, and the call may replace one of that
+    /// question's subjects: the id of the first such question.
     pub(in crate::run) ahead_of: Option<Arc<str>>,
-    /// The events from which on questions were asked with the call's result (`true`), or without it (`false`).
+    /// The events at which the call's result became a subject of new questions (`true`), or ceased to be one (`false`).
     pub(in crate::run) changes: Vec<(Seq, bool)>,
 }
 
 impl Subjects {
-    /// Whether a question that was asked at this event was not about the result of an earlier call.
+    /// Whether the notes say that the function had not used the result of `call` when it asked a question at the event
+    /// `at`.
     pub(in crate::run) fn was_unused(&self, call: &str, at: Seq) -> bool {
         let changes = self.usage.get(call).into_iter();
         let mut changes = changes.flat_map(|usage| &usage.changes);

@@ -1,5 +1,8 @@
 //! The state of a run's undos (compensations): which steps have an effect that still *stands* and can be undone, and
 //! which were undone.
+//!
+//! A *round* is one try of the whole run: the number increases each time the ended run is reopened. A *turn* here is
+//! one iteration of a step that repeats.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,7 +29,7 @@ pub(in crate::run) struct Undos {
     pub(in crate::run) undone: BTreeSet<StepIndex>,
     /// The earlier state of completed steps that a retry reopened, so that their outputs can be kept.
     pub(in crate::run) earlier: BTreeMap<StepIndex, StepState>,
-    /// The steps that the last retry has named, so that they may repeat `at_most_once` calls that have completed.
+    /// The steps that the last retry named explicitly, which allows them to repeat completed `at_most_once` calls.
     pub(in crate::run) released: BTreeSet<StepIndex>,
     /// The last round in which steps have run, if later ones have only repeated undos.
     pub(in crate::run) work_round: Option<Round>,
@@ -41,9 +44,10 @@ pub(in crate::run) struct Done {
     /// The event that has ended the step.
     pub(in crate::run) seq: Seq,
     pub(in crate::run) output: Option<Json>,
-    /// The round and the turn in its idempotency key.
+    /// The round and the turn from which the step's idempotency key was made.
     pub(in crate::run) key: (Round, Option<u32>),
-    /// The round in the idempotency key of its undo, if that may have had its effect.
+    /// The round in the idempotency key of the step's undo, if a failed try of that undo may have taken effect. The
+    /// next try uses the same key.
     pub(in crate::run) undo_round: Option<Round>,
     /// Whether its undo was called, and has failed.
     pub(in crate::run) is_tried: bool,
@@ -98,12 +102,12 @@ impl Unused for Undos {
 }
 
 impl Undos {
-    /// The run has ended.
+    /// Drops the undos in progress, because the run has ended.
     pub(in crate::run) fn stop(&mut self) {
         self.undoing = None;
     }
 
-    /// The parent has taken the run back as a whole.
+    /// Forgets the effects that are left to undo, because the parent has undone this run as a whole.
     pub(in crate::run) fn forget_effects(&mut self) {
         self.done.clear();
     }

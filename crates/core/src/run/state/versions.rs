@@ -1,6 +1,10 @@
 //! Tracks which code versions have run a workflow's function, to choose the worker for its next attempt. A function is
 //! *held* for a person when a version does not match its record. The versions of callers are tracked here too, since
 //! `workflow/callers.rs` keeps an inner workflow on its caller's version if both belong to the same program.
+//!
+//! The *caller* is the function that called this workflow. An attempt is *kept back* if its version may not run the
+//! workflow until the caller has made the call again on that version. `wish` says which workers should get the next
+//! attempt.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,19 +22,19 @@ pub(in crate::run) struct Versions {
     pub(in crate::run) own: (Seq, Option<Arc<str>>),
     /// What `own` becomes again if the latest attempt is held.
     before: (Seq, Option<Arc<str>>),
-    /// Whether the running attempt is the latest one, which may be recorded several times.
+    /// Whether `take` was already called for the running attempt. One attempt may be recorded as taken several times.
     is_taken: bool,
     /// The event since which all attempts have had the latest version.
     pub(in crate::run) since: Seq,
-    /// Its calls in which workflows may run.
+    /// The function's calls that may run inner workflows.
     pub(in crate::run) calls: BTreeMap<StepIndex, MadeCall>,
-    /// Whether one of those has begun to wait for it since a worker has taken the latest attempt.
+    /// Whether one of `calls` began to wait for this function to make it again, since a worker took the latest attempt.
     pub(in crate::run) is_awaited: bool,
-    /// The nearest call around it that another function of this run has made.
+    /// The nearest call by another function of this run that is this workflow or contains it.
     pub(in crate::run) called_in: Option<StepIndex>,
-    /// The version that has made its latest call, and that of its caller at the time.
+    /// The version that made this function's latest call, and the version of the function's caller at that time.
     pub(in crate::run) worked: Option<(Version, Version)>,
-    /// The version that was last kept from running it, and its caller at the time.
+    /// The version whose attempt was last kept back, and the function's caller at that time.
     pub(in crate::run) kept_back: Option<(Version, Caller)>,
 }
 
@@ -38,9 +42,9 @@ pub(in crate::run) struct Versions {
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct MadeCall {
     pub(in crate::run) by: Caller,
-    /// The version that has sent it last, perhaps only for its result.
+    /// The version that sent the call last, perhaps only to get its result.
     pub(in crate::run) sent_by: Version,
-    /// The version that has to make it again before they go on.
+    /// The version that has to make the call again before the workflows in it can continue.
     pub(in crate::run) awaited: Option<Version>,
 }
 
@@ -66,7 +70,8 @@ impl Versions {
         self.is_taken = false;
     }
 
-    /// The function stays pinned to the version that has held it, since a person's answer is about that code.
+    /// Records that the latest attempt was held. The function stays pinned to that attempt's version, since a person's
+    /// answer is about that code.
     pub(in crate::run) fn hold(&mut self) {
         self.own.clone_from(&self.before);
         if !self.wish.was_held_by(self.latest.as_ref()) {
@@ -74,7 +79,7 @@ impl Versions {
         }
     }
 
-    /// The latest attempt does not count, since its version has not made the call of the workflow.
+    /// Discounts the latest attempt, because the caller has not yet called this workflow on that attempt's version.
     pub(in crate::run) fn keep_back(&mut self, version: Version, caller: Caller) {
         self.own.clone_from(&self.before);
         self.wish.shared.clone_from(&caller.version);
@@ -91,7 +96,8 @@ impl Versions {
         self.wish.held_by.clear();
     }
 
-    /// The function is to run again. After a hold, its own version comes first, unless that has held it too.
+    /// Sets the pinned version for a function that is to run again. After a hold, that is the version in `own`, unless
+    /// the function was held under that version too. Otherwise no version is pinned.
     pub(in crate::run) fn release(&mut self, is_held: bool) {
         let own = self.own.1.clone();
         self.wish.pinned = own.filter(|own| is_held && !self.wish.was_held_by(Some(own)));

@@ -1,5 +1,8 @@
 //! The reasons for which a step can wait (`WaitReason`), and how users see them. A *hold* is a wait before a call
 //! starts, for a person or a budget.
+//!
+//! A *reader* is code that prepares a read-only copy of a run for users, and adds live details that no event records. A
+//! *turn* here is one iteration of a loop.
 
 mod released;
 
@@ -54,7 +57,7 @@ pub(crate) enum WaitReason {
 pub enum Hold {
     /// A person must approve it.
     Approval,
-    /// A person must raise this limit of this step, or for `None` of the run.
+    /// A person must raise this kind of limit in the budget of the given step or, for `None`, of the run.
     Raise(Option<StepIndex>, BudgetKind),
     /// Its budget has no room until other calls end, or get their answer from a person.
     Room,

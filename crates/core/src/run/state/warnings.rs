@@ -1,4 +1,4 @@
-//! The warnings of a run.
+//! The bounded list of a run's warnings, in which repeats of one warning are merged and counted.
 
 use std::collections::BTreeMap;
 
@@ -7,14 +7,15 @@ use crate::ids::{Attempt, Seq, StepIndex};
 use crate::limits::WARNINGS;
 use crate::warning::Warning;
 
-/// The warnings of a run, over all of its rounds.
+/// The warnings of a run, including those from before it was retried.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct Warnings {
-    /// Each with the event that has added it, oldest first.
+    /// The warnings, each with the event that added it, oldest first.
     pub(in crate::run) list: Vec<(Seq, Warning)>,
-    /// The attempt and the number of the last entry of each function that has brought any.
+    /// For each workflow function, the attempt and the number of its last message (*entry*) that brought warnings, so
+    /// that a resent message is not counted twice.
     pub(in crate::run) entries: BTreeMap<StepIndex, (Attempt, u64)>,
-    /// Bytes of their events. They have a limit of their own.
+    /// The total size of the warnings' events, in bytes, which has a limit of its own.
     pub(in crate::run) bytes: usize,
 }
 

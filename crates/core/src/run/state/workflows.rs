@@ -4,6 +4,9 @@
 //!
 //! A *local* call runs in the function's own process. The *guard* holds a function for a person if its replay might
 //! repeat an effect or skip an approval.
+//!
+//! A *note* is a fact that the node itself adds to the record. A *round* is one try of the whole run, so each retry
+//! begins a new one.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -60,7 +63,8 @@ pub(in crate::run) struct Workflow {
     pub(in crate::run) values: Vec<DrawnValue>,
     /// The notes that a fork takes over, in the form in which it copies them.
     pub(in crate::run) notes: Vec<DrawnValue>,
-    /// Each call and value by its latest change, so that an answer looks only at what it shows.
+    /// The calls and values, ordered by the event of their latest change, so that the answer to an entry reads only
+    /// what changed.
     pub(in crate::run) changes: BTreeSet<(Seq, Slot)>,
     /// The highest number used after each address prefix.
     pub(in crate::run) numbers: HashMap<Box<str>, u32>,
@@ -68,7 +72,7 @@ pub(in crate::run) struct Workflow {
     pub(in crate::run) parents: HashSet<Arc<str>>,
     /// How many calls can end or become ready without the function.
     pub(in crate::run) open: u32,
-    /// The function has made a call with the knowledge of its record up to this event.
+    /// The latest event that the function had read when it made a call.
     pub(in crate::run) acted_on: Seq,
     /// The local calls that run in the current attempt of the function.
     pub(in crate::run) running: BTreeSet<StepIndex>,

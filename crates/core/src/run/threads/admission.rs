@@ -1,6 +1,9 @@
 //! The decisions about a run that is a message in a thread's queue: *admitting* it as the thread's next turn, *joining*
 //! it to the running turn that wants to take its message, and setting the thread's state. The `Handover` is what an
 //! admitted run gets: the state, and the messages of interrupted turns.
+//!
+//! A *turn* here is the run that the thread currently executes. A *round* is one try of a run, so each retry begins a
+//! new one. `code` is the step that runs a workflow's function.
 
 use std::sync::Arc;
 
@@ -53,11 +56,11 @@ impl Run {
         if round != self.round || self.queued_for_thread().is_none() {
             return;
         }
-        // The admission may overtake the release by the turn that the run had joined.
+        // If the run had joined a turn, this admission may arrive before that turn's command to release the run.
         if self.joined().is_some() {
             cx.note(Event::RunReleased);
         }
-        // A retry keeps what its first round got, and a run that replaces the state reads nothing.
+        // A retried run keeps the handover of its first admission, and a run that only replaces the state needs none.
         if self.was_admitted() || self.replaces_state() {
             cx.decision.hand_over(Handover::default());
         } else {

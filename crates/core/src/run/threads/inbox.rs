@@ -1,5 +1,7 @@
-//! The record of the messages that a thread's running turn has taken from the thread's queue (its *line*) through inbox
-//! calls, and the fold of that record.
+//! Tracks which queued messages a thread's running *turn* (the run that the thread currently executes) has taken
+//! through inbox calls, and folds the events about them. Each message is itself a run, which waits in the thread's
+//! queue (its *line*) and *joins* the turn that wants to take it. A call *returns* its messages when it puts them back
+//! unread.
 //!
 //! Architecture Invariant: the turn's journal alone says which messages it has. A run that has joined the turn, and
 //! that no `messages_taken` names, keeps its place in the line.
@@ -73,7 +75,7 @@ fn each_once(runs: impl Iterator<Item = RunId>) -> Vec<RunId> {
 }
 
 impl Run {
-    /// The runs whose messages this turn has taken from its thread, in any round. They end as the turn does.
+    /// The runs whose messages this turn has taken from its thread, also before a retry. They end as the turn does.
     pub fn taken_messages(&self) -> Vec<RunId> {
         each_once(self.facts.workflows.inbox.taken.iter().copied())
     }
@@ -109,7 +111,8 @@ impl Run {
             && !around.any(|step| is_replaced(step) || has_failed_driver(step))
     }
 
-    /// How the guard treats a recorded call. An inbox call is guarded only if it has received messages.
+    /// How strictly a recorded call is protected from being repeated by changed code. An inbox call is protected only
+    /// if it has received messages.
     pub(in crate::run) fn guard_of(&self, step: StepIndex) -> Guard {
         let has_messages = || {
             let is_held = self.is_kept(step) || self.facts.workflows.inbox.has_messages(step);

@@ -1,4 +1,9 @@
 //! What a run knows of its thread, and the fold of the events about a turn's steps.
+//!
+//! Each message for a thread is a run. It waits in the thread's queue (its *line*) until it is *admitted* as the next
+//! *turn*, or *joins* the running turn, which takes its message. The `Handover` is what an admitted run gets: the
+//! thread's state, and the messages of interrupted turns. A *round* is one try of a run, so each retry begins a new
+//! one. *Grounds* are the reasoning and the cited sources of a model's answer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -101,7 +106,7 @@ impl Run {
 
     /// The thread in which the run waits for its turn. A joined run still counts as waiting.
     pub fn queued_for_thread(&self) -> Option<&Thread> {
-        // A run gets the places of its concurrency keys before it gets its turn.
+        // A run must first get a slot under each of its concurrency keys, and only then waits for its turn.
         let needs_only_turn = self.is_queued() && self.facts.queuing.open_claims == 0;
         self.thread().filter(|_| needs_only_turn)
     }

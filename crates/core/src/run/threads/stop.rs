@@ -1,4 +1,5 @@
-//! Stopping a turn from a chat page. A stop cancels the run, and records what its running attempts have streamed.
+//! Handles a chat page's request to stop a *turn*, which here is one run of a thread. A stop cancels the run, and
+//! records the text and the reasoning (*grounds*) that its running attempts have streamed so far.
 
 use std::sync::Arc;
 
@@ -11,7 +12,8 @@ use crate::run::machine::context::Context;
 use crate::run::{Phase, Rejected, Run, StepStatus, Streamed};
 
 impl Run {
-    /// The texts and the reasoning of the running attempts, as far as a stop has room for them.
+    /// The texts and the reasoning that the running attempts have streamed. Any that would exceed `STOPPED_TEXT_BYTES`
+    /// in total is left out.
     #[doc(hidden)]
     pub fn streamed(
         &self,

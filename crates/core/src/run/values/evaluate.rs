@@ -1,5 +1,8 @@
 //! Evaluates the expressions of a plan against the state of its run: the inputs of steps, `when`, `until` and `output`.
 //! No other place in a run does that.
+//!
+//! `Inside` is the scope that an expression sees. A *part* is one instance of a list of steps, such as the plan's top
+//! level or one iteration (*turn*) of a loop. A *poll* is a step that repeats its call until its `until` is true.
 
 use super::scope::Inside;
 use crate::expr::{Condition, ExprError, Scope, SecretRef, Template};
@@ -72,13 +75,14 @@ impl Run {
         Some(Json::from_value(&input.into()))
     }
 
-    /// Fails a step, or (`None`) the output, that only an earlier version could evaluate.
+    /// Fails if the step or, for `None`, the plan's output has a field that an earlier release accepted and that is now
+    /// invalid.
     fn check_refusal(&self, step: Option<StepIndex>) -> Result<(), ToolError> {
         let plan = self.plan.as_deref();
         plan.map_or(Ok(()), |plan| plan.check_refusal(step))
     }
 
-    /// Whether a poll is done that has given this output.
+    /// Whether a poll is done, given the output of its latest call.
     pub(in crate::run) fn is_poll_done(
         &self,
         step: StepIndex,

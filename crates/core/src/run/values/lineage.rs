@@ -2,6 +2,8 @@
 //! *rewind*. In a rewind the store lost, or may have lost, the events of some period (the *lost time*), so a run that
 //! looks new may have existed before and had its effects. The new run inherits the rewind. Some new runs, such as
 //! children, also get a seed that gives their calls the same references as before.
+//!
+//! The store keeps a *mark* for each rewind (`Rewinds`), and `Rewound` says how those marks affect one run.
 
 use serde::{Deserialize, Serialize};
 
@@ -42,8 +44,8 @@ fn graver(first: Option<Rewound>, second: Option<Rewound>) -> Option<Rewound> {
 }
 
 impl Run {
-    /// What the new child of a step gets. An earlier child of the same call may have undone its work, so their
-    /// references differ.
+    /// The lineage of a step's new child run. An earlier child of the same call may have undone its work, so the new
+    /// child gets another seed, and with it other references.
     pub(in crate::run) fn lineage_of_child(&self, step: StepIndex) -> Lineage {
         let (children, call) = (&self.facts.children, self.identity(step));
         let input = children.all.get(&step).map(|own| &own.input);
@@ -59,7 +61,8 @@ impl Run {
         }
     }
 
-    /// The rewind that is inherited by whatever follows the end of the run, and so comes after all of its sleeps.
+    /// The rewind that a run inherits if the end of this run causes it. Such a run comes after all of this run's
+    /// sleeps, so it gets the latest `since` of any step.
     pub(in crate::run) fn rewind_for_end(&self) -> Option<Rewound> {
         let mut steps = (0..self.steps.len()).map(StepIndex::from_position);
         steps.try_fold(*self.rewound()?, |latest, step| {

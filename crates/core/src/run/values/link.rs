@@ -1,4 +1,5 @@
-//! Links under which a person or a service answers a run.
+//! Creates the URLs (*links*) through which a person or a service answers a waiting run. A `LinkPlace` says which wait
+//! a link answers.
 //!
 //! An expression gives a placeholder, and nothing else is ever recorded. Only the call of a tool gets the
 //! real link:
@@ -35,7 +36,8 @@ pub const LINK: &str = "answer://";
 /// Stands for each character of a placeholder while they are looked for; no placeholder has it.
 const MARK: &str = "~";
 
-/// What a link answers, by its place in the plan and never by a turn or a round.
+/// Identifies the wait that a link answers by its position in the plan, so the link does not depend on the iteration of
+/// an `until` loop (its *turn*) or on retries of the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkPlace {
     /// The name of the signal, or the id of the step that asks.
@@ -110,7 +112,7 @@ impl LinkRef {
     }
 }
 
-/// A run as a step sees it, with marks in place of links.
+/// The scope of a step's expressions, in which each link evaluates to a row of `MARK` characters.
 struct Marked<'a> {
     inside: Inside<'a>,
     /// The input of the plan that the step is in, if links were handed to that.

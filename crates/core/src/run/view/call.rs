@@ -1,9 +1,9 @@
-//! Shows a call that waits for approval, with its arguments by name: truncated for lists, or whole for the person who
-//! decides.
+//! Shows a call that waits for approval, with its arguments by name: truncated (*cut*) for lists, or whole for the
+//! person who decides.
 //!
-//! The arguments come from the recorded terms of the approval. A *short form* such as `approve: true` records no terms,
-//! so they are parsed from the question instead. Both sources may have truncated long arguments, which are then read
-//! from the call's input. Only that last case needs payloads.
+//! The arguments come from the approval's recorded details, its *terms* (`ApprovalTerms`). A *short form* such as
+//! `approve: true` records no terms, so the arguments are parsed from the question instead. Both sources may have
+//! truncated long arguments, which are then read from the call's input. Only that last case needs payloads.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -23,8 +23,8 @@ use crate::workflow::ValueId;
 type Arguments = Map<String, Value>;
 
 impl Run {
-    /// The call of a step, while it waits for its approval. It needs no payloads, so the arguments that only a payload
-    /// has whole are [cut](CallToApprove::cut).
+    /// The call of a step, while it waits for its approval. This loads no payloads, so an argument whose full value is
+    /// only in a payload stays [cut](CallToApprove::cut).
     pub fn call_to_approve(&self, step: StepIndex) -> Option<CallToApprove> {
         let (arguments, cut) = self.arguments_at_hand(step)?;
         Some(self.call_with(step, arguments.into_owned(), cut))

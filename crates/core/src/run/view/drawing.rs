@@ -8,6 +8,8 @@
 //!
 //! The height of each box follows from the plan alone: the body of a loop is drawn once for all items, and an agent
 //! grows to the right. So no row changes while a run grows, and no earlier drawing has to be remembered.
+//!
+//! A *frame* is a box around the boxes of inner steps. A *turn* here is one iteration of an agent or a loop.
 
 mod calls;
 mod shape;

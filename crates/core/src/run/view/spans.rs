@@ -1,5 +1,8 @@
 //! Builds the tracing spans of a run. A span is created by the event that ends it, and its start is read from the state
 //! before that event. So no span is ever open in memory, and it can end on another node than it began on.
+//!
+//! A *round* is one try of the whole run, so each retry begins a new one. A `Record` is an event with its sequence
+//! number and time.
 
 use crate::budget::BudgetKind;
 use crate::event::{AddedEvent, Class, Event, Record, Settlement, WaitKind};

@@ -11,6 +11,9 @@
 //! ```
 //!
 //! A version that does not have the caller's workflow is another program, and needs none of this.
+//!
+//! An *order* is a parent's message to its child run, and a *report* is the child's response. A call's *maker* is the
+//! function and the version that made it. `code` is the step that runs a workflow's function.
 
 use std::sync::Arc;
 
@@ -37,12 +40,12 @@ impl Run {
         }
     }
 
-    /// Whether this child run waits until its parent has made its call again.
+    /// Whether this child run waits for its parent to renew the call that started it.
     pub fn awaits_parent(&self) -> bool {
         self.awaited_version(OF_CHILD).is_some()
     }
 
-    /// The call that the parent of this child run has made again, if the order is the first to report that.
+    /// The renewal of this child run's call, if `order` reports one that the child does not know yet.
     #[doc(hidden)]
     pub fn renewed_call(&self, order: &ChildOrder) -> Option<RenewedCall> {
         let caller = Caller::unpack(&order.new.as_ref()?.plan).filter(|it| self.is_news(it))?;

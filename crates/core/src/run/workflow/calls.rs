@@ -7,6 +7,9 @@
 //!   dormant ───> call_repeated ────────────────────────┼─ approve ──> step_waiting
 //!   recorded ──────────────────────────────────────────┴─ local and ready ──> step_started
 //! ```
+//!
+//! The *record* holds the function's calls so far. Before new calls are added, the *guard* checks whether changed code
+//! might repeat an effect or skip an approval, and if so *holds* the function until a person decides.
 
 use std::sync::Arc;
 
@@ -72,7 +75,7 @@ impl Deciding<'_, '_> {
         Ok(())
     }
 
-    /// How far the function has read its record; it cannot know the events of this entry.
+    /// The last event that the function has read. It cannot have read the events that this entry causes.
     fn read(&self) -> Seq {
         self.reply.after.min(self.reply.events.0)
     }

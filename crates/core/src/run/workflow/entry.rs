@@ -2,6 +2,8 @@
 //! perhaps its suspension or end. Each part is applied before the next is decided, so that a call can depend on a
 //! result in the same entry. None of these decisions reads a payload, so an entry never has to be repeated after a
 //! load.
+//!
+//! The *answer* is the node's reply to an entry. `code` is the step that runs the function.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -44,7 +46,8 @@ impl Run {
             return self.rehearse_entry(cx, input);
         }
         let (code, attempt) = (input.step, input.attempt);
-        // The function read events that were lost in a rewind, and would wait for calls that the run does not have.
+        // The function has read events that the store lost in a rewind, such as the restore of a backup. It would wait
+        // for calls that the run does not have, so its attempt counts as lost.
         let is_ahead = self
             .silent_since_rewind(code)
             .is_some_and(|first| input.entry.after >= first);

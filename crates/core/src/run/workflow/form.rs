@@ -1,5 +1,8 @@
 //! Builds the *form* of a function's call: a plan of one step with the call's action and options, which lets the
 //! machine treat the call like any planned step. Equal calls must get the same text, since they share a form.
+//!
+//! A *local* call runs in the function's own process. A call's `Guard` says how strictly it is protected from being
+//! repeated after a code change.
 
 use std::sync::LazyLock;
 

@@ -6,6 +6,9 @@
 //!   it returns or raises ─┬─ an outage, within the workflow's `outage` ──> another attempt after a pause
 //!                         └─ otherwise it ends; if it returns, with `model_failed`
 //! ```
+//!
+//! A *local call* is a step that runs in the function's own process. `ending` is the function or the local call whose
+//! attempt is about to end, and an *occasion* identifies one execution of it.
 
 use std::time::Duration;
 

@@ -1,5 +1,9 @@
 //! Queries about the steps of a workflow and its record of calls: which kind a step is (the workflow, its function, a
 //! local call or a proxied model call), and what follows from that.
+//!
+//! `code` is the step that runs the function, a *local call* runs in the function's own process, and a *proxied* call
+//! goes through the model proxy. A *part* is a list of steps that was added to the run together; the function and each
+//! call have their own.
 
 use crate::ids::{PartIndex, StepIndex};
 use crate::model::{AGENT, LLM};
@@ -99,7 +103,8 @@ impl Run {
         self.record_around(step)?.orphans.get(&step).copied()
     }
 
-    /// The parts of a workflow that a retry opens again: its function, and the calls that have no outcome which counts.
+    /// The parts of a workflow that a retry reopens: that of its function, and those of the calls that have to run
+    /// again.
     pub(in crate::run) fn parts_to_repeat(&self, workflow: StepIndex) -> Vec<PartIndex> {
         let Some(record) = self.record(workflow) else {
             return Vec::new();

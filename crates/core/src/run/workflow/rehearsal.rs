@@ -14,6 +14,9 @@
 //! The function is not told that, and still stops at them.
 //!
 //! Architecture Invariant: of what the copy decides, only the answers leave this module.
+//!
+//! An *entry* is a function's message to the node with its calls and results, and an *answer* is the reply. The *guard*
+//! is the check that stops a changed function for a person before it repeats an effect.
 
 mod forecast;
 mod functions;

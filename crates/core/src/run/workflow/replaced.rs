@@ -10,6 +10,9 @@
 //!
 //! The node notices this at the function's first entry after the question. The function may have got the old answer by
 //! then, so that entry is dropped, and the function runs again.
+//!
+//! An *entry* is a function's message to the node. A *held* function is stopped until a person answers `keep`, `repeat`
+//! or `fail`. `Position` describes how far the replay has come through the recorded calls.
 
 mod position;
 

@@ -41,7 +41,8 @@ pub(super) struct Request {
     pub(super) approve: Option<ApprovalTerms>,
     /// The event that records its option `reconcile`.
     pub(super) reconcile: Option<Event>,
-    /// The id of the unreached call that it stands for, once the guard has seen it.
+    /// The id of the recorded call that this one replaces, because the attempt has not made that call again. The guard
+    /// against repeated effects sets it.
     pub(super) replaces: Option<Arc<str>>,
     /// Why it fails instead of starting.
     pub(super) refusal: Option<ToolError>,
@@ -83,8 +84,9 @@ impl Request {
         self.refusal = Some(error);
     }
 
-    /// Carries approval terms over to a call that is sent again. `own` are the terms that its caller once set, and
-    /// `last` those on which it last asked. An edit may change the terms, but cannot remove the approval.
+    /// Carries the approval settings (*terms*) over to a call that is sent again. `own` are the terms that its caller
+    /// once set, and `last` those with which it last asked. A code edit may change the terms, but cannot remove the
+    /// approval.
     pub(super) fn after(
         mut self,
         own: Option<&ApprovalTerms>,

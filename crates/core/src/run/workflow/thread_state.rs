@@ -1,4 +1,6 @@
-//! The state that a function sets for its thread. It is stored together with the function's end.
+//! Validates and records the state that a workflow's function leaves to its thread when it returns. The state is stored
+//! together with the function's end. `Deciding` is the context for handling one message from the function, and
+//! `Dropped` means that the rest of that message is ignored.
 
 use super::entry::{Deciding, Dropped};
 use super::request::check_depth;

@@ -42,8 +42,8 @@ impl Run {
         Some(&mut self.record_mut(workflow)?.versions)
     }
 
-    /// Whether the run knows that the session of this lease holds the attempt of a step. An attempt that has never reached
-    /// its worker is given to another one.
+    /// Whether the run has recorded that the worker session of this lease has the step's attempt. The session can
+    /// change, since an attempt that never reached its worker is given to another one.
     pub(super) fn is_held_under(&self, step: StepIndex, lease: &TaskLease) -> bool {
         let known = self.step(step).and_then(|state| state.lease.as_ref());
         known.is_some_and(|known| known.session == lease.session)
@@ -74,7 +74,7 @@ impl Run {
     }
 
     /// Clears the version preferences on a retry, which is meant for the newest code. A parent that retries its child
-    /// sends its version again with the order.
+    /// sends its version again in its message to the child.
     pub(in crate::run) fn release_versions(&mut self) {
         if self.facts.workflows.caller.is_some() {
             self.facts.workflows.caller = None;
@@ -89,7 +89,7 @@ impl Run {
         }
     }
 
-    /// Lets each held function run again for which one of these versions is new.
+    /// Retries each held function if one of the `served` versions serves its workflow and has not held it yet.
     pub(in crate::run) fn try_versions(&self, cx: &mut Context<'_>, served: &[ServedVersion]) {
         let group = self.accepted.as_ref();
         let group = group.and_then(|accepted| accepted.worker_group.as_ref());

@@ -1,5 +1,7 @@
-//! The bulk actions that answer for a person: for workflows that are held because their calls changed, and for
-//! questions about a call's unknown outcome. They send the same signal that a person would.
+//! The bulk actions that answer in place of a person, by sending the signal that a person would. They answer two
+//! things: a *hold*, in which a workflow waits for a decision because its calls differ from the recorded ones, and a
+//! question about a call's unknown outcome. `seen` is the last event that a run had when it was selected for the
+//! action.
 
 use crane_core::approvers::Sender;
 use crane_core::bulk::EffectAction;

@@ -1,6 +1,6 @@
-//! CORS for the routes that a web page of any origin may call: follow links, the links to their questions, and the chat
-//! routes. Each such request carries its own credential, and the browser adds none, so a foreign page can do only what
-//! the holder of that credential can.
+//! CORS for the routes that a web page of any origin may call: the chat routes, *follow links* (URLs with which a
+//! browser watches one run), and the links that answer such a run's questions. Each such request carries its own
+//! credential, and the browser adds none, so a foreign page can do only what the holder of that credential can.
 
 use axum::http::{HeaderMap, HeaderValue, Request, header};
 use crane_actors::follow_links::{PATH, QUESTION};

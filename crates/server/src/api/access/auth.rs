@@ -1,6 +1,9 @@
 //! Authenticates and authorizes every request except health checks. It refuses requests from pages of other origins
 //! (see [`Doors`]). If tokens are configured, it also requires `Authorization: Bearer TOKEN` with the role that the
 //! request needs (see [`roles`]).
+//!
+//! The *inbox* is the set of routes that the role `approve` may use. On these routes, the token of an SDK's testing
+//! *kit* is accepted too, if such a kit started the node.
 
 use axum::body::Body;
 use axum::extract::MatchedPath;
@@ -82,7 +85,7 @@ impl Access {
     /// Checks a request as far as that is possible without waiting.
     ///
     /// # Errors
-    /// `forbidden` or `unauthorized`. A request for the health of the node passes all the same, and gets less.
+    /// `forbidden` or `unauthorized`. A health check is served despite such an error, but with fewer details.
     pub(in crate::api) fn check(
         &self,
         request: &Request<Body>,

@@ -29,7 +29,8 @@ use Reach::{Closed, Open, OwnRun, OwnValue, Scoped, ScopedRuns};
 pub(in crate::api) enum Need {
     /// No token: the route is a page without data, or a link that contains its own credential.
     Nothing,
-    /// No token, but a chat pass. The handler checks that, also on a node without tokens.
+    /// No API token, but a *pass*, the encrypted token of a chat page. The handler checks the pass, also on a node
+    /// without tokens.
     Pass,
     /// Any token.
     Token,
@@ -48,8 +49,8 @@ pub(in crate::api) enum Reach {
     Closed,
     /// The request is allowed, since it involves no tenant's data.
     Open,
-    /// The first parameter of the route must be a run of the tenant. The load of shared caps and workers is removed
-    /// from the response.
+    /// The first parameter of the route must be a run of the tenant. What would reveal the load on shared workers and
+    /// cluster-wide limits (*caps*) is removed from the response.
     OwnRun,
     /// The first parameter of the route must be a run of the tenant. The response shows no run, so it is left as it is.
     OwnValue,

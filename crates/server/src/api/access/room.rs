@@ -1,5 +1,6 @@
 //! Limits the requests and streams that outside callers may have open, so that no caller can take all of a node's
-//! connections. A *guest* is a request with a chat pass, a link or a tenant-bound token, or one that needs no token.
+//! connections. A *guest* is a request with a chat page's token (a *pass*), a link or a tenant-bound token, or one that
+//! needs no token. `Places` counts the listener's connection slots.
 //!
 //! Two things are counted on each node. The listener counts the connections of all [guests](crate::server::places)
 //! together, and reserves some connections for everybody else. The API counts the streams of each [`Owner`], so that no
@@ -84,7 +85,7 @@ pub(in crate::api) fn note_own(request: &Extensions) {
 /// Counts a request as a guest of the listener; `None` if the request did not come through Crane's listener.
 ///
 /// # Errors
-/// `too_many_requests` if only the kept connections are left.
+/// `too_many_requests` if the only free connections are those that are reserved for other callers than guests.
 pub(in crate::api) fn admit_guest(request: &Extensions) -> Result<Option<Guest>, ApiError> {
     let client = request.get::<ClientWatch>();
     let guest = client.map(|client| client.admit_guest().ok_or_else(crowded));

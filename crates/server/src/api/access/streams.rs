@@ -1,5 +1,6 @@
-//! Counts and limits the event streams that are open on this node, for each chat pass, thread, tenant, and run with
-//! follow links. Each of these is an `Owner` of streams.
+//! Counts and limits the event streams that are open on this node. They are counted for each *pass* (the token of a
+//! chat page), each thread, each tenant, and each run with *follow links* (URLs with which a browser watches the run).
+//! Each of these is an `Owner` of streams.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

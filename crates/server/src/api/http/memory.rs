@@ -1,8 +1,8 @@
 //! Applies the node's memory budget to large request bodies.
 //!
-//! A body is read only as far as memory (*room*) is reserved for it and for its parsed form. Neither the wait for
-//! memory nor the time that the client takes to send counts toward the request's time limit; the listener cuts off a
-//! client that is too slow. Responses are counted in `outgoing`.
+//! A body is read only as far as memory is reserved for it and for its parsed form. That reservation is a `Hold`.
+//! Neither the wait for memory nor the time that the client takes to send counts toward the request's time limit; the
+//! listener cuts off a client that is too slow. Responses are counted in `outgoing`.
 
 use std::time::Duration;
 
@@ -46,7 +46,8 @@ where
 {
     let path = request.uri().path().strip_prefix(crane_api_types::BASE);
     let task = path.and_then(|path| path.strip_prefix("/work/")?.strip_suffix("/output"));
-    // The output of a task stays text, and so do the values in entries.
+    // A task's output and the values that workers send to `/work/calls` stay JSON text, so they need less memory than a
+    // parsed body.
     let (hold, copies) = match task {
         Some(task) => (runtime.task_service().hold_for(task), COPIES),
         None if path == Some("/work/calls") => (runtime.memory().urgent_hold(), COPIES),

@@ -78,7 +78,8 @@ async fn get_approvals(
     answer::json(StatusCode::OK, &waits)
 }
 
-/// The open approvals of a run, or the one at `address`, with whole arguments as far as a response has room for them.
+/// The JSON entries for the open approvals of a run, or only for the one at `address`. The arguments of their calls are
+/// complete until the entries reach the size limit of a response.
 async fn whole_entries(
     api: &Api,
     decider: &Decider,
@@ -102,7 +103,7 @@ async fn whole_entries(
 }
 
 /// Adds the names of the arguments to listed approvals for which an earlier release recorded only the beginning of the
-/// input. No other entry of a list requires reading a payload.
+/// call's input. These are the only entries of a list for which a payload has to be read.
 pub(super) async fn name_arguments(api: &Api, waits: &mut [Box<RawValue>]) -> Result<(), ApiError> {
     for text in waits {
         if !text.get().contains(r#""arguments":{"input":"{"#) {

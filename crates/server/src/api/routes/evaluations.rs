@@ -1,4 +1,5 @@
-//! `POST /evals` and `GET /evals/{id}`: an evaluation is a run that replays others.
+//! `POST /evals` and `GET /evals/{id}`. An evaluation is a run that replays recorded runs, its *cases*. Its settings,
+//! such as the new plan and the scorers, are its *order*.
 
 mod cases;
 

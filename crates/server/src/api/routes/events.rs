@@ -1,14 +1,14 @@
-//! `GET /runs/{id}/events`: everything that happens to a run, live or so far.
+//! `GET /runs/{id}/events`: the events of a run, as a live stream or as a list of those so far. A `Tail` is the
+//! router's reader of these events.
 //!
 //! ```text
 //!   Tail (route) ──> frames (written once for all who listen) ──> text/event-stream
 //!        └─────────> array of what there is so far ─────────────> application/json
 //! ```
 //!
-//! Where a reader begins: without `Last-Event-ID` at the first event, otherwise behind the one it
-//! names. An id behind the last event of an ended run is answered like the last one, with 204: there
-//! is nothing more, and a browser stops asking. For a run in progress it is refused: no event
-//! with that id was ever sent, and waiting for it would leave a gap.
+//! A reader begins at the first event, or after the one that `Last-Event-ID` names. If the run has ended and that id is
+//! its last one or higher, the response is 204, which makes a browser stop reconnecting. For a run in progress, an id
+//! after the last event is refused: no event with that id was ever sent, and waiting for it would leave a gap.
 
 mod stream;
 

@@ -1,5 +1,5 @@
-//! A copy of a run that is kept current from the run's event stream, on whichever node that is read. Follow links and
-//! chats compute what they show from such a copy, and pass no event on.
+//! A copy of a run that is kept current from the run's event stream, on any node. Chats and *follow links* (URLs with
+//! which a browser watches one run) compute what they show from such a copy, and never forward an event itself.
 
 use std::str::Split;
 
@@ -85,8 +85,8 @@ impl Followed {
         Ok(())
     }
 
-    /// The event with a reference in place of a value that the reader does not need. `None` if the stream has left out a
-    /// value that it does need.
+    /// Returns the event, with a reference in place of a large value that the reader does not need. Returns `None` if
+    /// the stream left out a value that the reader does need.
     fn without_large_value(&self, mut record: Record) -> Option<Record> {
         let is_needed = (self.needs)(&self.run, &record) || record.event.is_value_folded();
         match record.event.value_mut() {

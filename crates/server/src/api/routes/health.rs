@@ -7,10 +7,12 @@
 //!   breakers    is a tool cut off?                       ─┴──> health (503 when unhealthy)
 //! ```
 //!
-//! A probe goes the real way, through every shard and through the journal's fdatasync, and its
-//! answer serves everybody for half a second ([`crane_actors::probe`]): health checks cannot load
-//! the disk, and nothing happens while nobody asks. None of this needs a token, so that nothing
-//! here names a run, a path or an address, but for the hosts of tools where the request has one.
+//! The storage and the breakers affect only the health, and not the readiness.
+//!
+//! A *probe* is a self-test that goes through every shard and through the journal's fdatasync. Its result is shared by
+//! all requests for half a second ([`crane_actors::probe`]), so health checks cannot load the disk, and nothing happens
+//! while nobody asks. These routes need no token, so their responses name no run, path or address. Only a request with
+//! a token also gets the hosts of tools.
 
 use std::thread;
 
@@ -83,7 +85,7 @@ async fn get_ready(State(api): State<Api>) -> Response {
     )
 }
 
-/// Healthy, or `status` when something is wrong.
+/// A check that is healthy if there is no `trouble`, and otherwise has `status`.
 fn check(trouble: Option<String>, status: Condition) -> Check {
     Check {
         status: match trouble {

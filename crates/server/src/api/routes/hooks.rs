@@ -81,7 +81,8 @@ impl Refused {
     /// Logs and lists the refusal, and returns its response.
     fn record(self, api: &Api, name: &str, exists: bool) -> ApiError {
         let Self(reason, error) = self;
-        // The cause of a failing store names paths, and is logged with the response.
+        // If the store failed, the cause can name paths. It is then left out of the list of refusals, and is only
+        // logged with the response.
         let cause = error.cause.as_ref();
         let detail = match cause.filter(|_| reason != RefusalReason::NotAccepted) {
             Some(cause) => format!("{} ({cause})", error.detail),

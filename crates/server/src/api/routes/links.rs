@@ -7,8 +7,8 @@
 //!   POST  ──> JSON, a form or text ──> the run ──> a page for browsers, JSON for programs
 //! ```
 //!
-//! A link needs no token of the API: it is a proof of its own, which the node that has the run checks. It may be
-//! in no log, so that no error here repeats it.
+//! A link needs no API token, since the token in its path is a credential, which the run's owner checks. That token
+//! must not reach any log, so no error here repeats it.
 
 mod arguments;
 mod content;
@@ -47,9 +47,9 @@ use question_link::unknown;
 
 /// The route of links.
 pub(in crate::api) const ROUTE: &str = "/answer/{token}";
-/// The hidden field with the wait that a page shows.
+/// The name of the hidden form field that identifies the wait which a page shows.
 const WAIT: &str = "crane-wait";
-/// The hidden field with the key of an answer that comes before its question.
+/// The name of the hidden form field with the idempotency key of an answer that is sent before the run waits for it.
 const KEY: &str = "crane-key";
 /// The headers by which a repeated request is recognized.
 const KEY_HEADERS: [&str; 2] = ["idempotency-key", "webhook-id"];

@@ -19,7 +19,7 @@ use crate::life::Phase;
 use crate::plan_file::Grammar;
 use crate::telemetry;
 
-/// Largest body of an order, in bytes; filters, addresses and paths are short.
+/// The largest body of an operator's command, in bytes. Filters, addresses and paths are short.
 pub(super) const BODY_BYTES: usize = 16 << 10;
 
 pub(super) fn routes() -> Routes {

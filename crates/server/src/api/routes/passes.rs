@@ -1,4 +1,5 @@
-//! `POST /passes`: a backend creates a *pass*, the encrypted token with which its web page uses [`super::chat`].
+//! `POST /passes`: a backend creates a *pass*, the encrypted token with which its web page uses [`super::chat`]. The
+//! request for a pass is an `Order`, and its `sight` says what the page may see of the thread's runs.
 
 use axum::Extension;
 use axum::extract::{Request, State};

@@ -1,4 +1,6 @@
-//! The routes of the model proxy, which takes requests in the providers' own formats, and the list of those providers.
+//! The routes of the model proxy, and the list of its providers. A workflow's own model clients send their requests
+//! here, in the provider's API format (its *wire*). Crane forwards and records each request, or answers it from the
+//! recorded response when the workflow is replayed.
 //!
 //! The URL of a request contains its only credential, so nothing here or around it may show that URL.
 

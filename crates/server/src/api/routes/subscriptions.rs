@@ -1,4 +1,6 @@
-//! Subscriptions: store, list, test and delete them, and rotate their secrets.
+//! The routes that store, list, test and delete subscriptions, and rotate their secrets. A *subscription* reports
+//! events such as the end of a run, by posting to a URL or by starting a workflow or a stored plan. Each such
+//! notification is a *delivery*.
 
 use axum::Extension;
 use axum::extract::{RawQuery, Request, State};

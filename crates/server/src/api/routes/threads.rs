@@ -1,6 +1,8 @@
-//! `/threads`: list and read threads, stop their turns, replace their state, erase them. Messages come in as runs.
+//! `/threads`: list and read threads, stop their runs (*turns*), replace their state, and erase them. A message for a
+//! thread is submitted as a run, and not through these routes.
 //!
-//! A key is any text and may be a person's, so it is a query parameter, and is in no entry of the audit log.
+//! A thread is identified by its name, its *key* and its tenant. The key can be any text, and may identify a person. So
+//! it is a query parameter, and appears in no entry of the audit log.
 
 use axum::Extension;
 use axum::extract::{FromRequestParts, RawQuery, Request, State};

@@ -1,4 +1,6 @@
-//! `[models] from_env`: an entry with `model = "*"` for each provider whose key is in the environment.
+//! Implements `[models] from_env`, which adds a model for each provider whose API key is in the environment. Such an
+//! entry has `model = "*"`, so it serves the model proxy's requests for any model of that provider. A *wire* is a
+//! provider's API format.
 
 use std::collections::BTreeMap;
 
@@ -102,8 +104,8 @@ pub(in crate::config) fn add(
 ) -> Vec<String> {
     let default = match value(variables, DEFAULT_VARIABLE) {
         Some(given) => given == "true",
-        // A command that continues the runs of an SDK's node needs the same models. Otherwise their requests would
-        // bypass the record and the budget.
+        // A command that continues the runs of an SDK's node needs the same models. Otherwise the runs' model requests
+        // would bypass the proxy, and would be neither recorded nor counted against the budget.
         None => purpose == Purpose::Work && config.node.data.join(SDK_FOLDER).is_dir(),
     };
     // A table `[models.from_env]` defines a model of that name, and is not this setting.

@@ -1,4 +1,5 @@
-//! `price` of a model, with its tiers.
+//! Reads the `price` of a model: its base rates, and its *tiers*. A tier is a set of rates that replaces the base rates
+//! for requests whose input exceeds a number of tokens.
 
 use crane_core::model::{Price, PriceTier};
 use serde_json::{Map, Value as Json, json};

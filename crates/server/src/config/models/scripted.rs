@@ -18,8 +18,9 @@ const DEFAULT: &str = "scripted";
 /// tests.
 const DOLLAR: Usd = Usd(1_000_000_000);
 
-/// Reads the setting. With it, the entries that were `configured` in the file lose their addresses and credentials,
-/// and entries for all other names and wires replace those from the environment.
+/// Reads the setting. If it is set, the models that were `configured` in the file get the kit's URL and lose their
+/// credentials. The models from the environment are replaced by entries that send all other model names and API formats
+/// (*wires*) to the kit too.
 pub(in crate::config) fn redirect(
     reader: &mut Reader,
     configured: &[Arc<str>],

@@ -1,4 +1,5 @@
-//! Finds the names in the layers that no setting has, and suggests what was meant.
+//! Reports the names in the configuration file and the `CRANE__` variables (the *layers*) that belong to no setting,
+//! and suggests what was meant.
 
 use std::collections::HashSet;
 
@@ -92,8 +93,8 @@ impl Reader {
         settings.any(|setting| is_below(&setting.name, name))
     }
 
-    /// The problem of an environment variable that names no setting. Names are in upper case; on other
-    /// systems `CRANE__api__listen` would be the same variable.
+    /// The error message for a name in the file or in an environment variable that is not a setting. It suggests the
+    /// nearest known name, if one is close.
     fn unknown_setting(&self, name: &str) -> String {
         let names = self.settings.iter().map(|setting| setting.name.as_str());
         match nearest(name, names) {

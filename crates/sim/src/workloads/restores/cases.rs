@@ -1,5 +1,6 @@
-//! Generates random runs for the `restores` workload. They pay at the [bank] through steps, tools, undos and child
-//! runs, with sleeps and questions in between.
+//! Generates random runs for the `restores` workload, which restores the database from backups while runs make
+//! payments. The runs pay at the [bank] through steps, tools, undos and child runs, with sleeps and questions in
+//! between. A *claim* is one amount to be paid, and a *look-up* is the `reconcile` call that finds out whether it was.
 
 use serde_json::{Value, json};
 

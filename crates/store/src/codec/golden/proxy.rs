@@ -1,4 +1,5 @@
-//! Samples of the events of the model proxy, and of tracebacks.
+//! Sample events for the golden tests of the stored format: those of the model proxy, and of tracebacks. The *terms* of
+//! a proxied request are the hashes and other facts by which a later request is matched with it.
 
 use std::sync::Arc;
 

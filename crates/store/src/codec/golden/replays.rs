@@ -1,4 +1,5 @@
-//! Samples of the events of replays.
+//! Sample events for the golden tests of the stored format: those of replays, which run again from the recorded calls
+//! of a source run. The *terms* of a replay are its options and what it needs to know about its source.
 
 use crane_core::event::{ErrorDetail, ReplayTerms, SourceCall};
 use crane_core::money::Usd;
@@ -39,7 +40,7 @@ pub(super) fn events() -> [Event; 4] {
     ]
 }
 
-/// What a replay remembers of a call.
+/// The event that gives a replay the outcome and details of one call of its source.
 pub(super) fn remembered() -> Event {
     let call = SourceCall {
         tool: "pay".into(),
@@ -61,7 +62,7 @@ pub(super) fn remembered() -> Event {
     event
 }
 
-/// The event of a replay in a rehearsal.
+/// The event of a *rehearsal*, a replay of an unfinished workflow function that calls nothing at all.
 pub(super) fn rehearsed() -> Event {
     Event::RunRehearsed {
         function: Address::new("order:code"),

@@ -1,5 +1,7 @@
 //! Takes checkpoints. The *cursor* is the journal position from which startup has to replay. A checkpoint saves
-//! everything before a new position and then moves the cursor there, so that older journal segments can be reused.
+//! everything before a new position and then moves the cursor there, so that older journal segments can be reused. An
+//! *export* is a copy of the sled database from which it can be rebuilt, so the journal is also kept from the last
+//! export on.
 
 use crane_core::RunId;
 
@@ -72,7 +74,7 @@ impl Checkpointer {
         Ok(())
     }
 
-    /// Exports when the journal that a rebuild would have to read has grown long.
+    /// Writes a new export once rebuilding sled from the last one would have to replay too much of the journal.
     fn export(&mut self) -> Result<(), Error> {
         let from = self
             .export

@@ -38,7 +38,8 @@ struct Ended {
 }
 
 impl Checkpointer {
-    /// Writes ended runs to history and takes them out of the live table.
+    /// Writes ended runs to history, and takes them out of the *live table*, which holds recent events in memory. The
+    /// catalog, the index of all runs, gets the location (*place*) of each one's record.
     pub(super) fn write_ended(&mut self) -> Result<(), Error> {
         while !self.backlog.ended.is_empty() {
             let (batch, taken) = self.gather_ended()?;
@@ -58,7 +59,7 @@ impl Checkpointer {
             drop(references);
             let mut catalog = write(&self.shared.catalog);
             for (ended, place) in batch.iter().zip(places) {
-                // It may have been reopened meanwhile; then it stays.
+                // The run may have been retried (*reopened*) meanwhile, and then it stays in the live table.
                 if self.shared.live.remove_ended(ended.run, ended.summary.seq) {
                     catalog.ended(ended.run, &ended.summary, place);
                     if ended.has_snapshot {
@@ -79,7 +80,7 @@ impl Checkpointer {
     fn gather_ended(&self) -> Result<(Vec<Ended>, usize), Error> {
         let mut batch = Vec::new();
         let (mut taken, mut bytes) = (0, 0);
-        // A run that ended twice since the last turn is written once.
+        // A run that ended twice since the checkpointer's last pass is written once.
         let mut seen = HashSet::new();
         for run in &self.backlog.ended {
             if batch.len() >= ENDED_ROWS || bytes >= ENDED_BYTES {
@@ -89,7 +90,7 @@ impl Checkpointer {
             let Some(live) = self.shared.live.get(*run) else {
                 continue;
             };
-            // Skip a run that was reopened, or was loaded from history to be reopened.
+            // Skip a run that was reopened, or was loaded (*thawed*) from history to be reopened.
             let has_ended = live.summary.status.is_ended() && !is_merely_thawed(&live);
             if !has_ended || !seen.insert(*run) {
                 continue;

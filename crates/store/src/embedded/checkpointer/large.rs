@@ -18,7 +18,8 @@ impl Checkpointer {
         self.merger.save(&self.shared.large, lsn)
     }
 
-    /// Does a step of merging its files, and asks for another turn if more is to be done.
+    /// Does one step of merging the large table's files. If more is to be done, it schedules another pass of the
+    /// checkpointer's loop.
     pub(super) fn merge_large(&mut self) -> Result<(), Error> {
         if self.merger.step(&self.shared.large)? {
             self.shared.work.add(|backlog| backlog.large = true);

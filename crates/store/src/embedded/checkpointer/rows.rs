@@ -1,5 +1,6 @@
 //! The checkpointer's work on sled: it writes snapshots of unfinished runs and the changed rows of tables, and deletes
-//! outdated snapshots.
+//! outdated snapshots. A run's `Live` entry holds its events after the snapshot in memory. The *cursor* is the journal
+//! position from which startup replays, and *history* is the set of files with ended runs.
 
 use std::collections::HashSet;
 use std::sync::Arc;

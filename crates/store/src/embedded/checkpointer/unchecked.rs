@@ -1,6 +1,7 @@
-//! Makes retention spare [unchecked](crate::erasure::unchecked) runs for a while: those that ended with an unknown
-//! outcome or with undos left, and that nobody has checked. Retention removes the segments of history whole and in
-//! order, so these runs are copied to the end of history, where they do not delay the removal of others.
+//! Makes retention keep (*spare*) [unchecked](crate::erasure::unchecked) runs for a while: those that ended with an
+//! unknown outcome or with undos left, and that nobody has checked. Ended runs are stored in *history*, whose segment
+//! files retention removes whole and in order. So these runs are copied to the end of history, where they do not delay
+//! the removal of others. A `Place` is the location of a run's record there.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -66,7 +67,8 @@ impl Checkpointer {
     }
 
     /// Moves the records of `spared` runs to the end of history, if they block the removal of other runs that ended
-    /// before `before`. `standing` must return `None` for the spared records.
+    /// before `before`. `standing` says whether a record is current, superseded or still needed, and must return `None`
+    /// for the spared records.
     pub(super) fn move_spared<'a>(
         &mut self,
         mut spared: impl Iterator<Item = &'a RunId>,

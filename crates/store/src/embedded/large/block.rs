@@ -1,4 +1,6 @@
-//! The format of a block in the large table's sorted files: a list of entries, sorted by key.
+//! The format of a block in the sorted files of the *large table*, the LSM tree that holds the rows of threads. A block
+//! is a list of entries, sorted by key. In the diagram, `key block` and `text block` are byte strings, each preceded by
+//! its length.
 //!
 //! ```text
 //!   entry:   key block | 0                deleted

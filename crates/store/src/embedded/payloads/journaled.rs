@@ -1,5 +1,7 @@
-//! The fast path for small payloads. If an append brings little new payload data, that data goes into the journal with
-//! it, so that one sync makes both durable. It is read from memory until the checkpointer writes its files.
+//! The fast path for small payloads, the values that are stored apart from their events. If an append brings little new
+//! payload data, that data goes into the journal with it, so that one sync makes both durable. It is read from memory
+//! until the checkpointer writes its files. A *reference* is an empty file that records that a run uses a payload, and
+//! a *recipe* stores a payload as a list of chunks that it shares with others.
 //!
 //! ```text
 //!   payload thread ──> journal: batch, append ──> memory, where it is read ──> checkpointer: files ──> out of memory

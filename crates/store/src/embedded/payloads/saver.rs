@@ -1,5 +1,6 @@
-//! The loop of a payload thread, which handles appends that have large values. Small new data goes to the journal
-//! together with the append. Larger data is first written to files and synced.
+//! The loop of a payload thread, which handles appends that have large values (*payloads*). Small new data goes to the
+//! journal together with the append. Larger data is first written to files and synced. A run's *references* keep its
+//! payloads from being deleted, and a `Waiter` passes the outcome of a write to its caller.
 //!
 //! A full disk is handled as in the journal: a new run is refused, and an accepted one waits. Any other error stops the
 //! store.
@@ -19,7 +20,8 @@ use crate::embedded::{Shared, lock, read};
 use crate::metrics::Trouble;
 use crate::{Append, Error, Write};
 
-/// Processes the appends of one lane of the intake queue until the store is dropped.
+/// Processes the appends of one *lane* of the intake queue until the store is dropped. There is one lane for small
+/// payloads and one for large ones.
 pub(crate) fn run(shared: &Arc<Shared>, lane: usize) {
     let intake = &shared.payloads.intake;
     while let Some(QueuedAppend {

@@ -1,5 +1,6 @@
-//! Adds the live runs to the catalog during startup. They are added oldest first, so that each goes to the end of its
-//! lists. In any other order, a million runs take seconds.
+//! Adds the *live* runs, which are in a snapshot or in the journal, to the *catalog* (the in-memory index of all runs)
+//! during startup. They are added oldest first, so that each goes to the end of the catalog's sorted lists. In any
+//! other order, a million runs take seconds.
 
 use crane_core::RunId;
 
@@ -8,7 +9,8 @@ use crate::embedded::live::LiveShards;
 use crate::embedded::snapshots::Head;
 
 impl Replay {
-    /// Takes in the runs that have a snapshot, unless history has outdated it.
+    /// Adds the runs that have a snapshot, unless the files of ended runs (*history*) have a record that is at least as
+    /// new. A `Head` is a snapshot without its events.
     pub(super) fn add_snapshots(&mut self, mut heads: Vec<Head>) {
         heads.sort_unstable_by_key(|head| (head.created_at, head.run));
         self.catalog.reserve(heads.len());

@@ -24,7 +24,7 @@ const PUT_MARKS: &str = "INSERT INTO erased_runs SELECT * FROM unnest($1::uuid[]
 enum Kind {
     /// The table has the same form in every store, and is copied as it is.
     Plain,
-    /// The table's rows are the tombstones of erased runs, and some of its receipts are scores.
+    /// The table's rows are the tombstones of erased runs, and some of its receipts hold the scores of runs.
     Erased,
     /// The table describes the source store itself, and is not copied.
     Local,
@@ -80,7 +80,7 @@ async fn copy_table(copier: &Copier<'_>, table: &Table) -> Result<(), Error> {
     }
 }
 
-/// The rows for one write. They are read one by one, since each may have many megabytes.
+/// Reads as many rows as fit into one write. They are read one by one, since each may have many megabytes.
 async fn read_page(copier: &Copier<'_>, mut next: RowQuery) -> Result<Vec<Row>, Error> {
     let (mut rows, mut bytes) = (Vec::new(), 0);
     next.limit = 1;
@@ -95,8 +95,8 @@ async fn read_page(copier: &Copier<'_>, mut next: RowQuery) -> Result<Vec<Row>, 
     Ok(rows)
 }
 
-/// An empty write to `table`. It is fenced even for a shared table, so that a delayed write of a killed attempt cannot
-/// land in the next attempt.
+/// An empty write to `table`. It carries a shard's ownership epoch (its *fence*) even if all nodes share the table, so
+/// that a delayed write of a killed copy attempt cannot land in the next attempt.
 fn write_to(copier: &Copier<'_>, table: &Table) -> Result<RowWrite, Error> {
     Ok(RowWrite {
         fence: Some(copier.fence(table.shard.unwrap_or_default())?),

@@ -1,5 +1,9 @@
 //! Implements the store traits for `PostgresStore`. The methods delegate to the other modules of the PostgreSQL store,
-//! on the store's own threads.
+//! on the store's own Tokio runtime (the *engine*).
+//!
+//! During a rolling upgrade, a new feature may be used only once all nodes support it. The checks here concern the
+//! *large table*, which holds the rows of threads, *additions*, the events that were added after the released ones, and
+//! the feature *level* that each node announces.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

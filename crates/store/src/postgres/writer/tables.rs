@@ -1,4 +1,6 @@
-//! The part of a PostgreSQL writer that sends a group's writes to key-value tables.
+//! The part of a PostgreSQL writer task that sends writes to key-value tables. A *group* is the batch of writes that
+//! the writer took from its queue. A *fenced* write needs the ownership of a shard, so it is sent only while the node
+//! has a lease, whose number is its *incarnation*.
 
 use super::{Stop, Writer};
 use crate::RowWrite;
@@ -34,7 +36,8 @@ impl Writer {
         stopped
     }
 
-    /// Sends writes of rows until there is an answer.
+    /// Sends one statement of row writes, and repeats it after temporary errors until the database responds or the
+    /// node's lease is over.
     async fn row_writes(&mut self, call: &rows::Call<'_>) -> Result<Vec<rows::Outcome>, Stop> {
         let mut delays = Delays::new(self.shared.lease.ttl());
         loop {

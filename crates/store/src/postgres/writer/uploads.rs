@@ -1,13 +1,14 @@
-//! The part of a PostgreSQL writer that sends payloads. Payloads that are too large for the statement of their events
-//! are *uploaded* first, a few blocks at a time.
+//! The part of a PostgreSQL writer task that sends payloads, the large values that are stored in blocks apart from
+//! their events. Payloads that are too large for the statement of their events are *uploaded* first, a few blocks at a
+//! time.
 //!
 //! ```text
 //!   blocks ─> writes of other runs ─> blocks ─> ... ─> the events, which name the payloads ─> ack
 //! ```
 //!
-//! One statement with a gigabyte would pass every timeout, and an open transaction would hold up a takeover. So the
-//! blocks go first, in fenced statements of their own. Their references keep them for as long as the epoch lasts,
-//! and only in that epoch can the events follow.
+//! One statement with a gigabyte would exceed every timeout, and an open transaction would hold up a takeover. So the
+//! blocks go first, in statements of their own that check the shard's ownership epoch. The run's references to the
+//! payloads keep the blocks for as long as that epoch lasts, and only in that epoch can the events follow.
 
 use std::collections::VecDeque;
 
@@ -42,8 +43,8 @@ enum Uploaded {
 }
 
 impl Writer {
-    /// Replaces blocks that resemble recent ones by recipes, which share their bytes, unless an older node is in the
-    /// cluster.
+    /// Deduplicates (*cuts*) the blocks that resemble recent ones, unless an older node is in the cluster. Each such
+    /// block is replaced by a *recipe*, a list of literal bytes and of *chunks* that similar values share.
     pub(super) async fn cut(&mut self, columns: &mut PayloadColumns<'_>) {
         let cuts = columns.plan(&self.shared.chunks.seen);
         if cuts.is_empty() {

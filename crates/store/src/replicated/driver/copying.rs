@@ -23,7 +23,8 @@ use crate::replicated::transfer;
 use crate::{Error, RunStore as _};
 use crane_system::boot_time;
 
-/// How many distinct snapshot messages are kept. The copy covers those that were sent before its last round.
+/// How many distinct snapshot messages are kept. A copy makes several passes over the files, and covers the snapshots
+/// that were sent before its last pass.
 const SNAPSHOTS: usize = 256;
 /// The pause after a copy.
 const PAUSE: Duration = Duration::from_secs(2);

@@ -1,9 +1,9 @@
-//! The duties of the Raft leader: it tracks when each node's lease expires, and it adds and removes members. A lease is
-//! identified by its *generation* number.
+//! The duties of the Raft leader: it tracks when each node's lease expires, and it adds and removes members. A lease (a
+//! *life* of a node) is identified by its *generation* number.
 //!
-//! A lease is renewed in the leader's memory. Its holder then confirms by a read that this leader's term has not ended,
-//! so every later leader is elected after the renewal was sent, and grants a full lease from then on. A lease that has
-//! run out is never renewed in the same term, and a command that declares its holder
+//! A lease is renewed only in the leader's memory. The node that holds it then confirms by a Raft read that this
+//! leader's term has not ended. So every later leader is elected after the renewal was sent, and grants a full lease
+//! from then on. A lease that has run out is never renewed in the same term, and a command that declares its holder
 //! dead counts only in that term.
 
 use std::collections::BTreeMap;

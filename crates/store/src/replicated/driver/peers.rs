@@ -1,5 +1,6 @@
-//! Handles the messages that members exchange outside Raft: *hellos*, the greetings by which nodes find each other, and
-//! requests to the leader.
+//! Handles the messages that members exchange outside Raft: *hellos*, the greetings by which nodes find each other and
+//! learn each other's features, and *notes*, the requests to the leader and its responses. A *survey* greets all known
+//! nodes at once.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

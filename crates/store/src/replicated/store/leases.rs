@@ -1,5 +1,6 @@
-//! Implements node leases and shard ownership for the replicated store. Changes go through the Raft log, but renewals
-//! stay in the leader's memory. The module `driver::leader` explains why that is safe.
+//! Implements node leases and shard ownership for the replicated store. A lease is identified by its *generation*
+//! number, and a *fence* is a shard with its ownership epoch. Changes go through the Raft log, but renewals stay in the
+//! leader's memory. The module `driver::leader` explains why that is safe.
 
 use std::time::Duration;
 
@@ -17,8 +18,8 @@ use crate::{Error, Fence};
 use crane_system::boot_time;
 
 impl ReplicatedStore {
-    /// Gets the leader's report of leases, and confirms by a read that it was still the leader. This node has then
-    /// applied everything that the leader had.
+    /// Gets the leader's report of leases, and confirms by a Raft read (`barrier`) that the sender was still the
+    /// leader. This node has then applied everything that the leader had.
     async fn report(&self, renew: Option<u64>, deadline: Instant) -> Result<Report, Error> {
         loop {
             let response = self.ask(&Request::Leases { renew }, deadline).await?;

@@ -1,4 +1,7 @@
-//! `ReplicatedStore` as a store of runs: writes go to the driver, and reads to the local copy once that is current.
+//! Implements `RunStore` for `ReplicatedStore`. Writes are queued for the thread that owns the Raft replica. Reads use
+//! this node's local copy, once `barrier` has confirmed that the copy has all acknowledged writes. A read from a shard
+//! that this node owns needs no barrier. Lists and counts wait for it only briefly, so without a majority they may be
+//! out of date.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -36,8 +39,8 @@ use crate::{
 const LIST_WAIT: Duration = Duration::from_secs(1);
 
 impl ReplicatedStore {
-    /// The local copy, once it has every write that was acknowledged before this call: to `shard`, or without one to
-    /// any shard.
+    /// The local copy, once it has every write to `shard` that was acknowledged before this call. With `None`, it waits
+    /// for the writes to all shards.
     pub(super) async fn current(
         &self,
         shard: Option<ShardId>,

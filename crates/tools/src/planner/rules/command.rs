@@ -28,7 +28,8 @@ impl Command {
         }
     }
 
-    /// Whether it continues from the last result.
+    /// Whether the command uses the previous calculation's result, for which its text has a placeholder character (a
+    /// *mark*).
     pub(super) fn uses_result(&self) -> bool {
         match self {
             Self::Calculate(text)

@@ -1,7 +1,8 @@
-//! Arithmetic by verbs: "multiply 5 by 3", "subtract 2 from 10", "then divide by 4".
+//! The part of the rules planner that turns arithmetic with verbs into an expression for the calculator: "multiply 5 by
+//! 3", "subtract 2 from 10", "then divide by 4".
 //!
-//! The operands stand on both sides of a preposition, or are separated by "and". With one operand
-//! alone, the operation continues from the last result.
+//! The operands stand on both sides of a preposition, or are separated by "and". With one operand alone, the operation
+//! continues from the previous calculation's result. A placeholder character, the *mark*, stands for that result.
 
 use super::arithmetic;
 use super::command::slice;
@@ -12,9 +13,9 @@ use super::tokens::Token;
 /// What a verb does with its operands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Operation {
-    /// Puts this operator between them.
+    /// Puts this operator between the operands.
     Join(&'static str),
-    /// Puts this behind the only one.
+    /// Puts this text after the only operand.
     Apply(&'static str),
 }
 

@@ -1,5 +1,9 @@
 //! Describes a run's calls in a form that a replay can match against the run that it replays (its *source*): their
 //! order, what they call, and the hashes of their inputs.
+//!
+//! A *part* is a list of steps that was added to the run together: the run's own steps, a group, or one item or
+//! iteration (*turn*) of a loop. A *local call* runs in the process of its workflow's function, and can make further
+//! calls.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;

@@ -1,4 +1,6 @@
-//! Lists what a run has done, so that a replay can be compared with its source.
+//! Builds a `Record`, the list of a run's calls with its result and cost. An evaluation compares the record of a replay
+//! with that of the run that was replayed, its *source*. `turns` counts the answers of models, and a *kept* step has
+//! its result from the source.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -46,7 +48,7 @@ impl Record {
 }
 
 impl Run {
-    /// What the run itself has done, and its children. Only for a copy of the run that takes no turns.
+    /// What the run itself has done, and its children. Only for a read-only copy of the run.
     ///
     /// # Errors
     /// The references whose payloads it needs first: see [`Run::lend`].

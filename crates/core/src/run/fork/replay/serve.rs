@@ -4,6 +4,8 @@
 //! source was cut short at that point, or makes the replay fail as *diverged*.
 //!
 //! Calls that were already answered by following the source's agent or workflow record do not come here.
+//!
+//! A *local call* is a step that runs in the process of its workflow's function.
 
 use std::sync::Arc;
 
@@ -110,8 +112,8 @@ impl Run {
         true
     }
 
-    /// Ends a wait as the source did, or lets the replay diverge. Returns false if the wait begins instead: a wait for a
-    /// time, an inbox call beyond those of the source, or a wait that never ended in the source.
+    /// Ends a wait as the source did, or lets the replay diverge. Returns false if the wait begins instead: a wait for
+    /// a time, a wait for a thread's messages beyond those of the source, or a wait that never ended in the source.
     pub(in crate::run) fn replay_wait(&self, cx: &mut Context<'_>, step: StepIndex) -> bool {
         let Some(asked) = self.asked_by_wait(step) else {
             return false;

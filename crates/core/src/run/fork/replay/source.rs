@@ -1,5 +1,10 @@
 //! Collects what a new replay copies from the run that it replays, its *source*: the results of calls, the order in
-//! which they ended, and the steps that were cut short. The result is an `Inheritance`, as for a fork.
+//! which they ended, and the steps that it left without an outcome (*cut short*). The result is an `Inheritance`, as
+//! for a fork.
+//!
+//! `ReplayTerms` has the replay's options and what it must know of the source beside the results. A workflow's *record*
+//! is the log of its function's calls. A *rehearsal* replays an open run with new code, to predict what a deployment
+//! would do to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

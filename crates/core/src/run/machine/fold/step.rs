@@ -1,4 +1,9 @@
-//! The fold of the events about a step. Most of them move it to another status, and release the steps that depend on it.
+//! The fold of the events about a step. Most of them move it to another status, and release the steps that depend on
+//! it.
+//!
+//! A *hold* is a call's wait before it starts, as for an approval, and `step_released` ends it. A *kept* step takes an
+//! earlier result instead of running. A *part* is a list of steps that is added together, such as one item of a loop.
+//! The `agenda` lists steps by what happens to them next.
 
 use crate::event::{Event, Record};
 use crate::ids::{Attempt, PartIndex, StepIndex};
@@ -113,7 +118,7 @@ impl Run {
                 }
                 match is_held {
                     true => self.move_step(step, at, |run| run.end_hold(step, input.as_ref())),
-                    // A retry has named it.
+                    // The user named this failed call of a function in a retry, so the call may be made again.
                     false
                         if self.call_state(step).is_some()
                             && self.status_of(step) == Some(StepStatus::Failed) =>

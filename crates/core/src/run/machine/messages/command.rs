@@ -1,5 +1,9 @@
 //! The commands of the run machine: everything that can happen to a run from outside, such as a user's request, the
 //! result of an attempt, or a timer. `decide.rs` dispatches them.
+//!
+//! A *round* is the run's first execution or a later one, as after a retry. Where a thread or a chat page is meant, a
+//! *turn* is one run of the thread. Each message to a thread is a run, and it *joins* the current turn if that turn
+//! takes the message over.
 
 use std::sync::Arc;
 
@@ -63,13 +67,13 @@ pub enum Command {
         until: Timestamp,
         /// The label of the worker that has taken it.
         worker: Option<Arc<str>>,
-        /// On which terms a worker holds it.
+        /// The lease under which a worker holds the attempt.
         lease: Option<Arc<TaskLease>>,
         /// The code version of that worker, if the attempt is one of a function.
         code_version: Option<Arc<str>>,
     },
-    /// Workers serve these code versions. A function that is held runs again if it has not yet been held on one of
-    /// them.
+    /// Workers serve these code versions. A workflow's function that waits for a person because its replay did not
+    /// match (it is *held*) runs again if it has not yet been held on one of them.
     VersionsServed(Arc<[crate::workflow::ServedVersion]>),
     /// The function in the parent run has made the call of this run again.
     CallRenewed(Box<crate::workflow::RenewedCall>),

@@ -1,6 +1,6 @@
-//! The request and the response with which a thread's running turn fetches new messages for an inbox call. Each message
-//! is a run that waits in the thread's queue (its *line*). One poll of that queue is a *look*, and the run of a message
-//! that is taken *joins* the turn.
+//! The request and the response with which the running run of a thread (its *turn*) fetches the thread's new messages.
+//! The step that asks for them is an *inbox call*. Each message is a run that waits in the thread's queue (its *line*).
+//! One poll of that queue is a *look*, and the run of a message that is taken *joins* the turn.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -45,10 +45,10 @@ pub struct Gathering {
     pub(in crate::run) accepted: Arc<Accepted>,
     pub(in crate::run) submitter: Option<Arc<str>>,
     pub(in crate::run) on_behalf_of: Option<Arc<str>>,
-    /// The hash of its fixed inputs, if a page has sent the turn's message.
+    /// If a chat page sent the turn's message: the hash of the inputs that the page's access token fixes.
     pub(in crate::run) fixed: Option<u128>,
-    /// The extent of the store's rewind that affects the turn, if any. A message that a more severe rewind affects must
-    /// not escape its checks by joining the turn.
+    /// How severely the turn is affected by a *rewind*, in which the store may have lost events, as after a restore. A
+    /// message that a more severe rewind affects must not escape its checks by joining the turn.
     pub(in crate::run) extent: Option<Extent>,
 }
 

@@ -1,4 +1,9 @@
-//! The released form of a command. It cannot grow, so the machine converts it to a `Command` and works with that.
+//! The commands of the run machine in the form that was released as public API. This enum cannot get new variants, so
+//! the machine converts it to a `Command` and works with that.
+//!
+//! A *round* is the run's first execution or a later one, as after a retry. Where a thread is meant, a *turn* is one
+//! run of the thread. Each message to a thread is a run, and it *joins* the current turn if that turn takes the message
+//! over.
 
 use std::sync::Arc;
 
@@ -60,13 +65,13 @@ pub enum Input {
         until: Timestamp,
         /// The label of the worker that has taken it.
         worker: Option<Arc<str>>,
-        /// On which terms a worker holds it.
+        /// The lease under which a worker holds the attempt.
         lease: Option<Arc<TaskLease>>,
         /// The code version of that worker, if the attempt is one of a function.
         code_version: Option<Arc<str>>,
     },
-    /// Workers serve these code versions. A function that is held runs again if it has not yet been held on one of
-    /// them.
+    /// Workers serve these code versions. A workflow's function that waits for a person because its replay did not
+    /// match (it is *held*) runs again if it has not yet been held on one of them.
     VersionsServed(Arc<[crate::workflow::ServedVersion]>),
     /// An attempt has been waiting for a worker for a while.
     StepQueued {

@@ -1,4 +1,4 @@
-//! Why a run refuses an input.
+//! The errors with which a run refuses a command, which is called an *input* here.
 
 use std::sync::Arc;
 
@@ -59,7 +59,7 @@ pub enum Rejected {
     /// No step sleeps, waits with a timeout, or is between two attempts.
     #[error("the run has no timer to skip")]
     NoTimer,
-    /// The run's message belongs to this turn of its thread.
+    /// The run is a message to a thread, and the run with this id (a *turn* of that thread) has taken the message over.
     #[error(
         "the run has joined turn {0}, and ends as that does; cancel, pause or retry that run instead"
     )]

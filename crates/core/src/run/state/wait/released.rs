@@ -1,5 +1,6 @@
-//! The wait of a step as released programs read it. It cannot grow, so the machine works with
-//! [`WaitReason`](super::WaitReason), and `compat` converts.
+//! `StepWait` is the public form of the reason why a step waits. It was released and cannot get new variants, so the
+//! machine works with [`WaitReason`](super::WaitReason), and `compat` converts. A *reader* is code that prepares a
+//! read-only copy of a run for users, and a *turn* here is one iteration of a loop.
 
 use super::Hold;
 use crate::event::WaitKind;

@@ -1,4 +1,5 @@
 //! Builds and parses the ids that a chat page gets. Each begins with the id of its run, and none reveals a step's name.
+//! An *answer* is an assistant message of one *turn* (one run of a thread), and a *part* is a text or a call in it.
 //!
 //! ```text
 //!   RUN, RUN.2       the answers of a turn

@@ -1,4 +1,5 @@
-//! Works out which steps of a chat turn are in progress, and from that the status that the chat page shows.
+//! Works out which steps of a chat *turn* (one run of a thread) are in progress, and from that the status that the chat
+//! page shows. `Sight` holds the page's permissions: which steps it may see, and which approvals it may answer.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,6 @@
-//! Warns when a chat turn completes and its page showed none of the models' answers, for example because they were not
-//! streamed.
+//! Warns when a chat *turn* (one run of a thread) completes and its page showed none of the models' answers, for
+//! example because they were not streamed. `Sight` holds the rules for what the page may see, which come from its token
+//! (the *chat pass*). `Manner` says how a model was asked to answer: as streamed text, as whole text or as data.
 
 use super::manner::Manner;
 use super::sight::Sight;

@@ -1,5 +1,6 @@
 //! Tracks the text that a chat page shows for a step: the streamed text while the step runs, and then the recorded one.
-//! The `Sight` of the page's chat pass selects the steps.
+//! The page's permissions (`Sight`) select the steps. `Manner` says how a model was asked to answer: as streamed text,
+//! as whole text or as data. *Grounds* are the reasoning and the cited sources of an answer.
 
 use super::grounds::ShownGrounds;
 use super::manner::Manner;
@@ -79,7 +80,7 @@ impl ShownText {
         match self.source {
             Source::Question => true,
             Source::Proxied => self.manner == Some(Manner::Streamed),
-            // A summary repeats the results of tools.
+            // A model's summary of the conversation is hidden, since it repeats the results of tools.
             Source::Model(_) => self.manner != Some(Manner::Data) && !run.is_summary(step),
             Source::Output => {
                 let call = run.record_around(step).zip(run.recorded_call(step));

@@ -1,6 +1,9 @@
 //! Reads a run's inputs and outputs for the chat view, without doing I/O. If a value is stored apart as a payload, the
 //! read fails with `Wanted`. The caller then loads the payload and *lends* it to the view, which keeps it only while it
-//! updates one entry.
+//! updates one text or call.
+//!
+//! A *proxied* call is a model request that went through the model proxy. Its *manner* says how the model was asked to
+//! answer: as streamed text, as whole text or as data.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,8 @@
 //! Tracks which code version made each call of an inner workflow (the call's *maker*). `workflow/callers.rs` uses that
 //! to keep the inner workflow on the same version as its caller.
+//!
+//! A function's `wish` says which code version should get its next attempt. A call is *renewed* when the calling
+//! function makes it again, so that it belongs to that function's current version.
 
 use crate::event::CallKind;
 use crate::ids::{Seq, StepIndex};
@@ -16,7 +19,7 @@ impl Run {
         }
     }
 
-    /// The workflows of this run that have begun directly in a call.
+    /// The workflows of this run that have begun, and whose nearest enclosing call is `call`.
     pub(in crate::run::workflow) fn called_in(&self, call: StepIndex) -> Vec<StepIndex> {
         let most = if self.is_workflow(call) {
             1
@@ -96,8 +99,8 @@ impl Run {
         }
     }
 
-    /// Records that a call waits until this version has made it. A function that is held stays on the code that a
-    /// person is being asked about.
+    /// Records that a call waits until the function has made it again on this version. If the function is held for a
+    /// person's decision, it stays on the version that the person is being asked about.
     pub(super) fn await_call(&mut self, workflow: StepIndex, call: StepIndex, version: Version) {
         let is_held = (self.code_of(workflow)).is_some_and(|code| self.divergence(code).is_some());
         let Some(versions) = self.record_mut(workflow).map(|it| &mut it.versions) else {

@@ -6,6 +6,10 @@
 //!   it ends for good ─────────> the workflow is stopped: waits end, running calls finish
 //!   it is suspended or held ──> a call or a person resumes it
 //! ```
+//!
+//! A function is *held* when it no longer matches its recorded calls (a *divergence*), until a person decides or a new
+//! code version fixes it. A *verdict* stores what was decided, by a person or by the run itself, about a recorded call
+//! that conflicted with a new one. A *part* is a list of steps that was added to the run together.
 
 use std::sync::Arc;
 
@@ -49,7 +53,8 @@ impl Run {
             record.ignored = ignored.iter().cloned().collect();
         }
         if let Some(workflow) = self.parent_of(code).filter(|_| !resumes) {
-            // It may wake up days later, in another outage.
+            // The function may wake up days later, during another provider outage, so the time of this one must not
+            // count.
             self.restart_outages(workflow, Option::is_none);
         }
         self.change(code, |state| {

@@ -1,5 +1,5 @@
-//! In a replay, shows the function the results of its calls in the order in which they ended in the source run, so that
-//! a race has the same winner.
+//! In a replay run, which executes an earlier run (its *source*) again as an evaluation does, shows the function the
+//! results of its calls in the order in which they ended in the source, so that a race has the same winner.
 //!
 //! A call that is copied from the source ends before the function starts, while one that is itself replayed ends later.
 //! So each result is hidden until all earlier ones have arrived. Hiding stops once the function is suspended or makes a

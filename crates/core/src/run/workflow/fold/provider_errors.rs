@@ -2,6 +2,9 @@
 //! each *caller* (the function, or one of its local calls). An error is *open* at first, and a replay would send its
 //! request anew. Once the caller goes on without an answer, the error is *followed*, and a replay gets the same error
 //! again.
+//!
+//! A *proxied* call is a request that went through the model proxy. Its `masked` hash ignores all dates and times in
+//! the request, while its `identity` ignores only those that were the current time.
 
 use std::sync::Arc;
 
@@ -24,7 +27,8 @@ impl Run {
         self.proxy(workflow)?.errors.get(caller)
     }
 
-    /// The caller of the requests that a function or a local call sends itself.
+    /// The `Caller` under which the requests of this step are tracked: the id of a local call, or `None` for a
+    /// function.
     pub(in crate::run) fn as_caller(&self, step: StepIndex) -> Caller {
         let call = self.recorded_call(step).filter(|_| !self.is_code(step));
         call.map(|call| call.id.clone())
@@ -75,7 +79,8 @@ impl Run {
         Some(())
     }
 
-    /// Folds the note that a caller went on after an error. A fork also has such notes for calls that it did not keep.
+    /// Folds the node's note that a caller went on after an error. A fork also has such notes for calls that it did not
+    /// copy from its source, and this function ignores those.
     pub(super) fn follow_error(
         &mut self,
         workflow: StepIndex,

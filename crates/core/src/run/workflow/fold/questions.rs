@@ -1,8 +1,9 @@
-//! Tracks the approvals and questions in a workflow's record, so that changed code cannot skip one.
+//! Tracks the approvals and questions among a workflow's recorded calls, so that changed code cannot skip one.
 //!
 //! A *question* here is a wait for a person, or a call that asked for its own approval. It *stands* until it is
-//! granted, dismissed, or settled by a question that replaced it. `guard/questions.rs` holds new calls while the
-//! function has not reached a standing question.
+//! granted, dismissed, or settled by a question that replaced it. A question is *dismissed* if the function cancels it
+//! or a person lets the function go on without it, and *withdrawn* if the node cancels it. `guard/questions.rs` stops
+//! new calls for a person's decision while the function has not reached a standing question.
 
 use crate::event::{ASK, CallKind, Event, Fact, RecordedCall};
 use crate::ids::StepIndex;
@@ -30,8 +31,8 @@ impl Run {
         let output = output.filter(|_| self.is_wait(step) && !self.is_ask(step));
         output.is_some_and(|output| match output.reference() {
             None => output.to_value()["approved"] == true,
-            // A large output is a yes from a person: a rejection would have failed the step, and a default's no is
-            // short.
+            // An output that is large enough to be a payload is a person's yes: a rejection would have failed the step,
+            // and a default answer of no is short.
             Some(_) => self.answered_at(step).is_some() || self.is_kept(step),
         })
     }

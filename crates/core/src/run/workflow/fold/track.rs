@@ -6,6 +6,9 @@
 //!   a call ends, or a local one becomes ready ──> a change in the record ─┬─ the function runs ──> news
 //!                                                                         └─ it is suspended ───> next attempt
 //! ```
+//!
+//! A recorded call is *unreached* if the function's current attempt has not made it again. A replaced call is *lifted*
+//! once the check against repeated effects (the *guard*) ignores it.
 
 use std::sync::Arc;
 
@@ -113,7 +116,7 @@ impl Run {
         }
     }
 
-    /// The fold of `call_repeated`, once the part of the call is open again.
+    /// The fold of `call_repeated`, after the call's step was reopened.
     pub(in crate::run) fn repeat_call(&mut self, step: StepIndex, after: Seq, at: Timestamp) {
         let Some(workflow) = self.parent_of(step) else {
             return;

@@ -7,6 +7,10 @@
 //!               ├─ has an effect ───> is held while an unreached question stands
 //!               └─ else ────────────> passes
 //! ```
+//!
+//! To *hold* a call is to stop the function until a person decides. The `Scope` of an unreached question is the nearest
+//! local call (a step in the function's own process) around it that the attempt has reached, or else the function
+//! itself. A *dormant* call was recorded earlier, and then withdrawn or reset by a retry.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -11,6 +11,9 @@
 //! If the same messages occur with several prompts, recorded or new, they are a *panel*, like several judges of one
 //! text. Nothing tells which answer belongs to which prompt, so none is reused. A judge that has already taken its own
 //! answer does not count, so an unedited guardrail does not block the match for its agent.
+//!
+//! *Claims* track which recorded answers the function has used in its current execution. `Keys` are the hashes of the
+//! new request, and `Divided` is that request split into its prompt and its conversation.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -37,7 +40,9 @@ enum Fit {
 }
 
 impl Run {
-    /// Whether the present attempt of a function may take the answer of this call for another prompt.
+    /// Whether another code version recorded this call, so that the function's current attempt may take its answer for
+    /// an edited prompt. That excludes calls from a failed attempt, and calls from before a fork or a retry that the
+    /// function has not asked for since.
     pub(super) fn is_of_other_version(&self, workflow: StepIndex, step: StepIndex) -> bool {
         let found = self.record(workflow).zip(self.proxy(workflow));
         found.is_some_and(|(record, proxy)| {
@@ -49,7 +54,8 @@ impl Run {
         })
     }
 
-    /// Whether the answer of a call needs a tool that an edit has lost; `None` while there is no answer to look at.
+    /// Whether the recorded answer of `step` calls a tool that the edit removed or changed; `None` while the answer is
+    /// not available.
     fn needs_lost_tool(&self, step: StepIndex, new: &Divided<'_>, edit: &Edit) -> Option<bool> {
         if edit.lost_tools.is_empty() {
             return Some(false);

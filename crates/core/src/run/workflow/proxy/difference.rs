@@ -1,6 +1,10 @@
 //! Describes for people how a replayed model request differs from the closest recorded one. A changed request gets a
-//! new answer, and the guard then holds that answer's tool calls, so this is usually why a function diverged from its
-//! record. If there are no such calls, only the warning `paid_again` shows the difference.
+//! new answer, whose tool calls the guard against repeated effects then stops for a person's decision. So this is
+//! usually why a function diverged from its record. If there are no such calls, only the warning `paid_again` shows the
+//! difference.
+//!
+//! A *caller* is the function, or a step that runs in its process. Its *claims* track which recorded answers it has
+//! used. A message's *link* is the hash of that message and all before it.
 
 use std::collections::BTreeSet;
 
@@ -99,7 +103,8 @@ impl Serving<'_, '_> {
         }
     }
 
-    /// Whether the caller has taken what another code version has recorded for the same turn as this unused call.
+    /// Whether the caller has already used another code version's answer for the same point of the conversation as the
+    /// unused call `step`.
     fn is_superseded(&self, caller: &Caller, own: &CallerClaims, step: StepIndex) -> bool {
         let run = &*self.run;
         let proxy = run.proxy(self.workflow);

@@ -3,6 +3,9 @@
 //!
 //! Messages are compared by their *links* (the hash of a message and all before it), so only the recorded head and the
 //! changed instructions have to be read. The record needs nothing but the request itself for this.
+//!
+//! A *piece* is the head or one message, and its `masked` hash ignores the dates and times in it. `Keys` are the hashes
+//! of the new request, and `RequestTerms` those of a recorded one.
 
 use super::difference::excerpts;
 use super::matching::{Keys, agree, data_hash, text_hash};
@@ -99,14 +102,15 @@ impl<'r> Divided<'r> {
         messages.take_while(|is_prompt| !**is_prompt).count()
     }
 
-    /// Whether the request of a call has the same messages up to the first instruction among them, and at least one.
+    /// Whether the recorded request of `step` has the same messages as this one before the first instruction message.
+    /// False if no message comes before it.
     pub(super) fn begins_like(&self, run: &Run, step: StepIndex) -> bool {
         let last = self.leading().checked_sub(1);
         last.is_some_and(|last| run.request_link(step, last) == self.keys.links.get(last).copied())
     }
 
-    /// The edit that turns the request of a call into this one. That request has as many messages, and
-    /// [begins like it](Self::begins_like).
+    /// The edit that turns the recorded request of `step` into this new one. Call it only for a recorded request that
+    /// has as many messages as the new one, and [begins like it](Self::begins_like).
     pub(super) fn edit_of(&self, run: &Run, step: StepIndex, terms: &RequestTerms) -> Option<Edit> {
         let links = run.request_links(step);
         let changed = self.changed_instructions(&links)?;

@@ -7,6 +7,9 @@
 //!   proxy_closed ──> the local calls around the request end without a result
 //!                ──> other local calls that are at most once report theirs ──> code_suspended
 //! ```
+//!
+//! A *local call* is a step that runs in the function's own process. A function that has *diverged* from its recorded
+//! calls is *held*, which means stopped until a person decides.
 
 use super::{ENDED, Serving};
 use crate::event::Event;

@@ -3,6 +3,9 @@
 //!
 //! Invented ids differ in each replay. So if a request's messages differ from an unused call's only in such ids, the
 //! recorded ids are substituted before matching. The formats of what is stored and what is forwarded do not change.
+//!
+//! A message's *link* is the hash of that message and all before it. The *claims* track which recorded calls are still
+//! unused.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -42,7 +45,7 @@ impl Serving<'_, '_> {
                 .take(PROXY_CANDIDATES);
             calls.find_map(|step| run.as_recorded_in(*step, digest, keys))
         });
-        // If a payload is missing, this asks for it.
+        // If a payload was missing above, committing requests it from the store.
         let is_loaded = (self.run).commit(self.cx);
         is_loaded.then(|| match messages {
             Some(messages) => Cow::Owned(RequestDigest {

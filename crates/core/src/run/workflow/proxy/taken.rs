@@ -1,5 +1,6 @@
-//! Detects that matching across a prompt edit may have given a recorded answer to the wrong request, and holds the
-//! function for a person. There are two signs of that:
+//! Detects that a recorded model answer may have gone to the wrong request, and stops (*holds*) the function for a
+//! person. After a prompt was edited, a replayed request may *take* the recorded answer for the same messages (its
+//! *conversation*) under the old prompt. There are two signs that such a match was wrong:
 //!
 //! ```text
 //!   the recorded request comes after all ─────────────────────────┬─> proxy_closed ──> code_diverged
@@ -66,7 +67,7 @@ impl Serving<'_, '_> {
         let Some(waits) = self.ended_waits_behind(taken.call) else {
             return Some(Found::Nothing);
         };
-        // Older SDKs do not report which waits they have passed.
+        // Older SDKs do not report which waits the replay has passed, so without a report all of them count as passed.
         let passed = self.run.live.functions.passed.get(&self.workflow);
         if waits
             .iter()

@@ -63,14 +63,15 @@ fn may_serve(input: &Json, arguments: &Json) -> bool {
 }
 
 impl Serving<'_, '_> {
-    /// The tools with a new result in this request that nothing accounts for.
+    /// The tools that have a new result in this request, but that none of the module's four rules accounts for.
     pub(super) fn unrecorded(
         &self,
         proxy: &Proxy,
         digest: &RequestDigest,
         keys: &Keys,
     ) -> Vec<Arc<str>> {
-        // Where links are omitted, nothing tells which messages are new.
+        // Messages are compared by their hashes (*links*). If the earlier call did not record these, nothing tells
+        // which messages are new.
         let turn = earlier_turn(proxy, digest, keys)
             .filter(|(step, at)| self.run.request_link(*step, *at) != Some(OMITTED_LINK));
         let Some((earlier, first_new)) = turn else {

@@ -11,6 +11,10 @@
 //! | a call or an answer is left, and the function may still come to it or not | cannot tell |
 //! | a new call has passed an open approval | would be held, if that is not granted |
 //! | else | continues |
+//!
+//! The *guard* is the check that stops (*holds*) a changed function for a person before it repeats an effect. A
+//! recorded call is *unreached* if the function has not made it again. *Claims* track which recorded model answers it
+//! has used.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

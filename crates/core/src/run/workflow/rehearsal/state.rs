@@ -1,5 +1,8 @@
 //! The in-memory state of a rehearsal, which runs a function with new code against a copy of an open run (the *source*)
 //! to predict what a deployment would do. None of it is stored.
+//!
+//! An *entry* is a function's message to the node with its calls and results. The *guard* is the check that stops a
+//! changed function before it repeats an effect.
 
 use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
@@ -11,7 +14,7 @@ use crate::workflow::ReceivedEntry;
 /// One run of the function from the top.
 #[derive(Clone, Debug)]
 pub(in crate::run) struct Rehearsal {
-    /// The replay's attempt, and the number of the entry that brought the new code's declaration.
+    /// The attempt of the rehearsing run, and the number of the entry that brought the new code's declaration.
     pub(super) began_with: (Attempt, u64),
     /// The source, with all that the function has done to it since.
     pub(super) copy: Run,
@@ -21,7 +24,8 @@ pub(in crate::run) struct Rehearsal {
     pub(super) code: Option<StepIndex>,
     /// The latest entry with calls or an end, if the guard objected to it.
     pub(super) doubted: Option<ReceivedEntry>,
-    /// The tickets of the requests whose calls are running in the copy, and so never end.
+    /// The ids (*tickets*) of the model requests that wait for a call that is running in the copy. Such a call never
+    /// ends.
     pub(super) joined: Vec<u64>,
     /// The references whose payloads the copy has asked for.
     pub(super) missing: Vec<Json>,

@@ -1,6 +1,10 @@
 //! Computes a replay's *position*: which recorded results it has used, and which questions to people it has reached.
 //! From that it finds the results that a question was about and that the replay has replaced with different ones. A
 //! question is *about* every result that existed when it was asked, unless a note in the record says otherwise.
+//!
+//! A recorded call is *unreached* if this attempt has not made it again, and an *entry* is a function's message to the
+//! node. Requests to the model proxy have no call ids, so *claims* track which recorded answers were used on each
+//! *occasion*, which is one execution of the function or of a step in its process.
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -27,7 +31,8 @@ pub(in crate::run::workflow) struct Position<'r> {
     clean: RefCell<Vec<StepIndex>>,
 }
 
-/// The results of one target and label that a question was about, and those that the function has in their place.
+/// A group of replaced results with one target and label: the `old` ones that the question was about, and the `new`
+/// ones that the function has instead.
 pub(in crate::run::workflow) struct Replacement {
     pub(super) question: StepIndex,
     pub(super) old: Vec<StepIndex>,

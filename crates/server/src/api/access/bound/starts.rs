@@ -1,7 +1,7 @@
-//! Restricts what a tenant-bound caller can start: what its `starts` setting names, and the threads of the workflows
-//! named there. It can give an input and a time, but no plan or priority of its own.
+//! Restricts what a tenant-bound caller can start: the workflows and stored plans that its setting `starts` names, and
+//! the threads of those workflows. It can give an input and a start time, but no plan or priority of its own.
 //!
-//! The runtime answers an unknown name with those that are near it. A bound caller gets no such hint.
+//! For an unknown name, the runtime's error suggests similar names. A bound caller gets no such hint.
 
 use crane_actors::submit::Request;
 use crane_core::event::Labels;
@@ -13,8 +13,8 @@ use super::Scope;
 use crate::api::http::error::{ApiError, shorten};
 use crate::api::routes::plans::failed;
 
-/// The members of a run message that a bound caller may send. This is an allowlist, so a member that is added later is
-/// refused by default.
+/// The JSON members that a bound caller may send in the body of a submission (a *run message*). This is an allowlist,
+/// so a member that is added later is refused by default.
 const MEMBERS: [&str; 7] = [
     "plan_name",
     "workflow",
@@ -73,7 +73,8 @@ impl Scope {
         Err(ApiError::invalid(&[Finding { path, message }]))
     }
 
-    /// Refuses a turn of the threads called `name`, unless `starts` has that name or a workflow whose threads have it.
+    /// Refuses a run in the threads called `name`, unless `starts` has that name, or has a workflow whose threads have
+    /// that name.
     pub(in crate::api) fn check_thread(&self, name: &str) -> Result<(), ApiError> {
         let has_thread = |workflow: &str| {
             let declared = self.api.node.runtime().tool(workflow)?.declared?;
@@ -87,7 +88,7 @@ impl Scope {
         }
     }
 
-    /// Gives a new run or chat pass the tenant's labels, and refuses any other label.
+    /// Sets the tenant's labels on a new run or on a new token for a chat page (a *pass*), and refuses any other label.
     pub(in crate::api) fn set_labels(&self, labels: &mut Labels) -> Result<(), ApiError> {
         let mut own = Labels::from([self.label()]);
         tenant::bind(&mut own);

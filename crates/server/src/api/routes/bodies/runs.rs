@@ -1,5 +1,6 @@
-//! The views of runs and steps. `crane_core::run::view` writes their JSON without a copy of any payload, so these types
-//! only describe it.
+//! The OpenAPI schemas of runs and steps. `crane_core::run::view` writes their JSON without a copy of any payload, so
+//! these types only describe it. Each flattens the `released` type from `crane_api_types`, which cannot get new fields,
+//! together with *parts*, which are structs with the members that were added since.
 
 #![allow(dead_code, reason = "read by the derive alone")]
 

@@ -1,4 +1,6 @@
-//! The bodies that describe tools, as workers declare them and as users see them.
+//! The request and response bodies that describe tools, as workers declare them and as users see them. Each flattens
+//! the `released` type from `crane_api_types`, which cannot get new fields, together with *parts*, which are structs
+//! with the members that were added since. A tool's *safeguards* include its settings `approve` and `reconcile`.
 
 use crane_actors::runtime::ToolView;
 use serde::{Deserialize, Serialize};

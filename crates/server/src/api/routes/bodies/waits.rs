@@ -1,4 +1,6 @@
-//! The views of waits. `crane_core::run::view` writes their JSON, and the server adds only an [`Exclusion`].
+//! The OpenAPI schemas of waits. `crane_core::run::view` writes their JSON, and the server adds only an [`Exclusion`].
+//! Each schema flattens the `released` type from `crane_api_types`, which cannot get new fields, together with *parts*,
+//! which are structs with the members that were added since.
 
 #![allow(dead_code, reason = "read by the derive alone")]
 

@@ -1,4 +1,9 @@
-//! The bodies of the requests of workers, and of the responses to them.
+//! The bodies of the requests of workers, and of the responses to them. They extend the released types in
+//! `crane_api_types`, which cannot get new fields.
+//!
+//! The *record* of a workflow's function is the list of its recorded calls and their results. A worker reports what the
+//! function did in an *entry*, and gets the changes of the record in return. `news` lists the tasks that have such
+//! changes.
 
 use std::sync::Arc;
 

@@ -1,5 +1,6 @@
 //! Authenticates chat requests. A page must present a *pass*, the encrypted token for one thread, that was issued with
-//! this store and is still valid.
+//! this store and is still valid. A pass also contains *marks*, which identify the last erasures of its thread and
+//! tenant, so that a later erasure revokes it.
 
 use std::sync::Arc;
 
@@ -19,7 +20,7 @@ use crate::api::access::streams::{Owner, Slot};
 use crate::api::http::error::ApiError;
 use crate::api::state::Api;
 
-/// Extracts the pass of a request. It is checked before any of the body is read.
+/// Extracts the pass that the caller holds. The pass is checked before any of the body is read.
 #[derive(Debug)]
 pub(super) struct Holder(pub(super) Arc<Pass>);
 
@@ -33,8 +34,8 @@ impl FromRequestParts<Api> for Holder {
     }
 }
 
-/// The pass of a request whose response is a stream, and the slot of that stream. The slot is taken first, so a message
-/// that gets 429 was not sent.
+/// Extracts the pass of a request whose response is a stream, and takes a slot under the limits on open streams. The
+/// slot is taken before the handler runs, so a message that gets 429 was not sent.
 #[derive(Debug)]
 pub(super) struct Listener(pub(super) Arc<Pass>, pub(super) Slot);
 
@@ -92,7 +93,7 @@ pub(super) fn unauthorized(detail: &str) -> ApiError {
     ApiError::new(ErrorType::Unauthorized, detail)
 }
 
-/// The run with this id, if it exists and the pass covers it.
+/// The run with this id, if it exists and belongs to the thread and the workflow of the pass.
 pub(super) async fn covered(
     api: &Api,
     pass: &Pass,
@@ -105,7 +106,8 @@ pub(super) async fn covered(
     Ok(run.map_err(refusal::of)?.filter(|run| pass.covers(run)))
 }
 
-/// The thread's current turn, for which later turns wait (the *holder* of its line).
+/// The run that is at the head of the thread's queue, and that later runs wait for. It is called the thread's *holder*,
+/// which is unrelated to `Holder` above.
 pub(super) async fn holder_of(api: &Api, pass: &Pass) -> Result<Option<RunId>, ApiError> {
     let holder = api.node.runtime().thread_holder(&pass.thread).await;
     holder.map_err(refusal::of)

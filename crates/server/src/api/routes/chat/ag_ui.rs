@@ -1,4 +1,10 @@
-//! `/chat/ag-ui`: the one route that AG-UI's `HttpAgent` calls, to send, to answer interrupts and to connect again.
+//! `/chat/ag-ui`: the one route that AG-UI's `HttpAgent` calls, to send a message, to answer interrupts and to
+//! reconnect.
+//!
+//! The client's *pass* is its token for one thread, and a *turn* is a run of that thread. A `Plan` lists the turns that
+//! the response streams. Its *baseline* is what the client already has of the first answer; without one, the client
+//! gets a *snapshot* that replaces its messages. A *receipt* in the client's state names the last message that the
+//! thread received.
 
 pub(super) mod encode;
 mod receipt;

@@ -1,4 +1,9 @@
-//! `/chat/ai-sdk`: the two routes that the AI SDK's `DefaultChatTransport` calls.
+//! `/chat/ai-sdk`: the two routes that the AI SDK's `DefaultChatTransport` calls, one to post and one to resume a
+//! stream.
+//!
+//! The page's *pass* is its token for one thread, and a *turn* is a run of that thread. A `Plan` lists the turns that
+//! the response streams, and its *baseline* is what the page already has of the first answer. A new message *passes
+//! over* the open approvals that the page may decide, which means that it rejects them.
 
 pub(super) mod encode;
 pub(super) mod request;

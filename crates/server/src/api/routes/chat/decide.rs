@@ -1,5 +1,6 @@
-//! Sends a chat page's decisions on the approvals that its pass may confirm, and rejects approvals that the user
-//! abandoned.
+//! Sends a chat page's decisions on approvals to their run, and rejects the approvals that the user abandoned. The
+//! page's *pass* is its token for one thread, and the pass's `sight` says which approvals the page may decide. A *turn*
+//! is a run of the thread, and the *holder* is the turn at the head of the thread's queue.
 
 use std::collections::BTreeSet;
 
@@ -37,7 +38,7 @@ pub(super) fn check(decisions: &[Decision]) -> Result<(), ApiError> {
     }
 }
 
-/// Sends the answers that approve or reject, and returns their turn; `None` if there are none.
+/// Sends the decisions that approve or reject, and returns the run that they belong to; `None` if there are none.
 pub(super) async fn answer(
     api: &Api,
     pass: &Pass,

@@ -1,4 +1,5 @@
 //! The trait `Encoder`, through which a chat stream writes its events in one of the protocols, AG-UI or the AI SDK's.
+//! Here an *answer* is the assistant's message, and a *turn* is one run of the chat's thread.
 
 use std::fmt::Write as _;
 
@@ -16,7 +17,7 @@ pub(super) fn error_text(state: &CallState) -> &'static str {
     }
 }
 
-/// A source with those of the members `url` and `title` that it has.
+/// A source that a text cites, as JSON. It has the members `url` and `title` as far as they are known.
 pub(super) fn source(source: &Source) -> Value {
     let members = [("url", &source.url), ("title", &source.title)].into_iter();
     Value::from_iter(members.filter_map(|(name, text)| Some((name, text.clone()?))))

@@ -1,5 +1,6 @@
 //! `GET /chat/files/{id}`: serves a chat page the files of its thread, and those returned by the tool calls that it may
-//! see. A file's URL has a *proof*, a credential for that one file, so that it works without the pass.
+//! see. The page's *pass* is its token for the thread, and the pass's `sight` says which calls it may see. A file's URL
+//! has a *proof*, a credential for that one file, so that the URL works without the pass.
 
 use axum::extract::{RawQuery, State};
 use axum::http::HeaderMap;
@@ -30,7 +31,7 @@ pub(super) async fn url(api: &Api, pass: &Pass, file: FileId) -> Result<String, 
     Ok(address(&node, file, &proof))
 }
 
-/// Sets up the pass so that each file which a shown call returns is given such a URL.
+/// Sets up the pass so that each file that a visible call returns is shown with a URL like that from `url`.
 pub(super) async fn link(api: &Api, pass: &mut Pass) -> Result<(), ApiError> {
     if pass.sight.tools.is_empty() && pass.sight.confirm.is_empty() {
         return Ok(());

@@ -1,5 +1,6 @@
-//! `GET /chat/messages`, and the paged reading of a thread's turns, which streams use too. The messages are built only
-//! from stored events, without live text.
+//! `GET /chat/messages`, and the paged reading of a thread's runs (*turns*), which streams use too. The page's token
+//! (its *pass*) names the thread and its workflow. The messages are built only from stored events, so they lack text
+//! that is still streaming.
 
 use axum::extract::{RawQuery, State};
 use axum::http::{HeaderValue, StatusCode};

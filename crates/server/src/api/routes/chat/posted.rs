@@ -73,10 +73,11 @@ pub(super) struct Decision {
     pub(super) reason: Option<String>,
 }
 
-/// The turn that the response to a POST streams.
+/// The run of the thread (the *turn*) whose answer the response to a POST streams.
 #[derive(Debug)]
 pub(super) struct Target {
-    /// The turn's run. It may be queued, have joined another turn, or have been removed by retention.
+    /// The turn's run. It may be queued, may have handed its message to another turn, or may have been removed by
+    /// retention.
     pub(super) run: RunId,
     /// The user's message whose answer is sent from its start; `None` after answers to approvals.
     pub(super) message: Option<String>,

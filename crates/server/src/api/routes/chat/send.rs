@@ -1,5 +1,6 @@
 //! Carries out a chat page's POST in either protocol: it decides approvals, answers a question, or starts or replaces a
-//! turn.
+//! *turn*, which is one run of the chat's thread. The page's *pass* is its token for that thread. A new message *passes
+//! over* the open approvals that the page may decide, which means that it rejects them.
 //!
 //! ```text
 //!   answers to approvals ────────────────────────────> their run continues

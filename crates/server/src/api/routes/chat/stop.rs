@@ -1,4 +1,6 @@
-//! `POST /chat/stop`: a page cancels a turn. Closing its connection cancels nothing.
+//! `POST /chat/stop`: a chat page cancels a *turn*, which is one run of the thread that the page's token (its *pass*)
+//! names. Closing the page's connection cancels nothing. A queued run can *join* another turn by handing its message
+//! over, and then that turn is the one to cancel.
 
 use axum::extract::{Request, State};
 use axum::http::StatusCode;

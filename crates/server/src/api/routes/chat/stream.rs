@@ -1,5 +1,7 @@
-//! Streams a chat's answers to a page, in either protocol. The response follows a list of turns (its *plan*), and sends
-//! what the page lacks of each. An answer is *at rest* when it has ended or waits for the page.
+//! Streams a chat's answers to a page, in either protocol. The response follows a list (its *plan*) of the thread's
+//! runs (*turns*), and sends what the page lacks of each. An answer is *at rest* when it has ended or waits for the
+//! page. While a turn is queued, `holder` watches the turn at the head of the queue, which may ask the page something.
+//! The *pass* is the page's token.
 //!
 //! ```text
 //!   next turn of the plan ──> tell what the page lacks ──> at rest? ── the run has ended ──> next turn, or the end
@@ -43,7 +45,7 @@ struct Stream {
     pass: Arc<Pass>,
     plan: Plan,
     encoder: Box<dyn Encoder>,
-    /// The turn that is being followed. The page has all that is known of it.
+    /// The turn that is being followed. Everything that is known of it so far was written to the stream.
     turn: Option<Box<Turn>>,
     holder: Watch,
     /// Events that are not handed to the connection yet.

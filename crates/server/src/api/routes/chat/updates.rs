@@ -1,4 +1,5 @@
-//! `GET /chat/updates`: tells an open page when to read its messages again.
+//! `GET /chat/updates`: an event stream that tells an open chat page when to read its messages again, because a run of
+//! its thread (a *turn*) is new or has changed. The page's token (its *pass*) names the thread.
 
 use std::convert::Infallible;
 

@@ -1,4 +1,6 @@
-//! `GET /runs/{id}/comparison` and `GET /runs/{id}/case`: one case of an evaluation.
+//! The routes for one *case* of an evaluation, which is a recorded run that gets replayed. `GET /runs/{id}/comparison`
+//! compares a replay with that run (its *source*), and `GET /runs/{id}/case` exports a run so that it can be replayed
+//! elsewhere.
 
 use axum::extract::State;
 use axum::http::StatusCode;

@@ -1,5 +1,5 @@
-//! The body of a follow link's event stream. It may end at any time, since the browser reconnects and the next stream
-//! begins with the current status.
+//! The body of the event stream of a *follow link*, a URL with which a browser watches one run without an API token.
+//! The stream may end at any time, since the browser reconnects and the next stream begins with the current status.
 
 use std::convert::Infallible;
 

@@ -1,4 +1,5 @@
-//! `GET /refused-hooks`. The entries are a section of the audit log that `GET /audit` leaves out.
+//! `GET /refused-hooks`: lists the incoming webhooks that the nodes refused. The entries are stored in the audit log,
+//! but `GET /audit` leaves them out.
 
 use axum::extract::{RawQuery, State};
 use axum::response::Response;

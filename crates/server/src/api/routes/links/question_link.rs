@@ -1,5 +1,6 @@
-//! The links that a follow link gives to open questions. They are served like other answer links, but each answers one
-//! question, never an approval, expires with its follow link, and names no step and no person.
+//! The links that answer the open questions of a run that a browser watches through a *follow link*, without an API
+//! token. They are served like other answer links, but each answers one question, never an approval, expires with its
+//! follow link, and names no step and no person. A link's *grant* is what its token allows.
 
 use crane_actors::follow_links::QuestionGrant;
 use crane_actors::links::LinkAnswer;

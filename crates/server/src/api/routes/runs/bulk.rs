@@ -1,4 +1,6 @@
-//! `POST /runs/bulk`: one action for all runs that match a filter.
+//! `POST /runs/bulk`: applies one action to all runs that match a filter. The parsed request is a `BulkOrder`, and a
+//! new run (the *job*) carries it out. `instead` is an action on calls that may have had an effect, which replaces the
+//! order's own action. `expect` is the number of runs that must match.
 
 use axum::Extension;
 use axum::extract::{Request, State};

@@ -1,10 +1,11 @@
-//! The routes of [`RunCommand`]s. Each needs the role `operate`, is durable when it is answered, and is answered with
-//! the run, whose end is yet to come.
+//! The routes of [`RunCommand`]s, such as cancel, retry and pause. Each needs the role `operate`. The response comes
+//! once the command is durable, and has the run as it is then, without waiting for its end.
 //!
 //! A command is `POST /runs/{id}/NAME`, or `POST /runs/{id}/steps/{address}/NAME` if it is for a step, with its options
 //! as the body. Clients rely on that. Only a cancellation is a `DELETE`.
 //!
-//! A caller that is bound to a tenant may not repeat, settle or hide an effect, which the router checks.
+//! A caller that is bound to a tenant may not repeat, settle or hide a call that may have had its effect. The router
+//! checks that.
 
 use std::sync::LazyLock;
 

@@ -1,4 +1,4 @@
-//! Parses the JSON of a run message, without parsing a plan that the node has seen before.
+//! Parses the JSON body of a submission (a *run message*), without parsing a plan that the node has seen before.
 //!
 //! Clients send the same plan again and again with other inputs, and the plan is most of the body. So its text is
 //! looked up first, and only the rest is parsed.

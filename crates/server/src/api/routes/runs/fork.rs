@@ -1,4 +1,5 @@
-//! `POST /runs/{id}/fork`: a new run that takes over what another one has done.
+//! `POST /runs/{id}/fork`: starts a new run that reuses the results of another run, its *source*. `Askers` are the
+//! person on whose behalf it is started and the run whose code starts it.
 
 use axum::Extension;
 use axum::extract::{Request, State};
@@ -99,7 +100,7 @@ pub(super) async fn post_fork(
     Ok(respond(accepted, StatusCode::CREATED))
 }
 
-/// The run message for a fork of `source`.
+/// Builds the submission for a fork of `source`.
 fn fork_request(
     source: RunId,
     edits: ForkRequest,

@@ -1,4 +1,6 @@
-//! Reads who is behind a new run: the person on whose behalf it is started, and the run whose code started it.
+//! Reads who is behind a new run (its `Askers`): the person on whose behalf it is started, and the run whose code
+//! started it (the *starter*). An approval with `not_submitter` excludes that person, and the people behind the
+//! starter.
 
 use std::sync::Arc;
 
@@ -22,10 +24,11 @@ use crate::api::state::Api;
 const ON_BEHALF_OF: &str = "on_behalf_of";
 /// The header with the run whose code makes a request.
 const STARTED_BY: &str = "crane-started-by";
-/// The header that distinguishes a request from the other requests of the starting run. Its value is the same after a
-/// rewind.
+/// The header that distinguishes a request from the other requests of the starting run. The references (idempotency
+/// keys) of the new run's calls are made from it. Its value stays the same after a *rewind*, in which the store loses
+/// writes, as in the restore of a backup.
 const SEED: &str = "crane-reference-seed";
-/// Earlier SDKs name that run only in this label, and only without a key.
+/// Earlier SDKs name the starting run only in this label, and only in requests without an idempotency key.
 const STARTED_BY_LABEL: &str = "started_by";
 
 /// The person and the starting run that a request names.

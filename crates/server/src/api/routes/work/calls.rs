@@ -1,5 +1,7 @@
 //! `POST /work/calls`: the route through which a worker reports what its workflow functions do, and reads the results
-//! of their calls.
+//! of their calls. An *entry* is the report of one function since its last one. The answer to it has the changes of the
+//! function's *record*, which is the list of its recorded calls and their results. An entry's *opening* announces that
+//! the function will use the model proxy.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;

@@ -1,5 +1,8 @@
-//! Encodes a chat in the AG-UI protocol: its messages, and the events of one agent run. Each part of an answer becomes
-//! its own message.
+//! Encodes a chat in the AG-UI protocol: its messages, and the events of one agent run. Each part of an answer, which
+//! is a text or a tool call, becomes its own message.
+//!
+//! A *snapshot* replaces the client's messages with those of the thread's latest runs (*turns*). A *receipt* in the
+//! client's state names the last message that the thread received.
 
 use std::collections::HashSet;
 

@@ -1,5 +1,6 @@
-//! Parses AG-UI's `RunAgentInput`: the user's last message, the part of its answer that the client already has, and the
-//! answers to interrupts.
+//! Parses AG-UI's `RunAgentInput`: the user's last message, what the client already has of the answer to it (the
+//! *baseline*), and the answers to interrupts. A *turn* is one run of the chat's thread, and the *receipt* in the
+//! client's state names the last message that the thread received.
 
 use crane_core::run::view::chat::run_of_id;
 use crane_core::{RunId, limits};

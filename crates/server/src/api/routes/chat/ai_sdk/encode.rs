@@ -1,4 +1,6 @@
-//! Encodes a chat for the AI SDK: UI messages, and the parts of a UI message stream that versions 6 and 7 both know.
+//! Encodes a chat for the AI SDK: UI messages, and the parts of a UI message stream that versions 6 and 7 both know. An
+//! answer is *at rest* when it has ended or waits for the page's reply. `Reach` says how many answers one response can
+//! carry, and `Cut` why a response ends early.
 
 use crane_core::run::view::chat::{Answer, Call, CallState, Part, Status, Text, UserMessage};
 use serde_json::{Value, json};

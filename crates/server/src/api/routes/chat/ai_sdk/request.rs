@@ -6,8 +6,8 @@ use crate::api::routes::chat::difference::{Baseline, Stage, digest};
 use crate::api::routes::chat::member::Object;
 use crate::api::routes::chat::posted::{Content, Decision, Posted, PostedFile, PostedMessage};
 
-/// Parses a body. If it has decisions, this also returns the id of the answer that they belong to, and what the page
-/// has of that answer.
+/// Parses a request body. If it has decisions on approvals, this also returns the id of the answer that they belong to,
+/// and the `Baseline`, which records what the page already has of that answer.
 pub(in crate::api::routes::chat) fn parse(
     bytes: &[u8],
 ) -> Result<(Posted, Option<(String, Baseline)>), ApiError> {

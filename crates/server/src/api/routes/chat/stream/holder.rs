@@ -1,6 +1,6 @@
-//! Watches a thread's current turn (the *holder* of its line, or queue) while a new message waits behind it. If that
-//! turn asks the chat page a question, the message would wait forever, so the response to the message has to show the
-//! question.
+//! Watches the run at the head of a thread's queue while a new chat message waits behind it. If that run asks the chat
+//! page a question, the message would wait forever, so the response to the message has to show the question. The queue
+//! is called the *line*, its runs are *turns*, and the one at its head is the *holder*.
 
 use bytes::Bytes;
 use crane_actors::passes::Pass;
@@ -25,8 +25,8 @@ pub(super) enum Watch {
 }
 
 impl Watch {
-    /// The run of the turn that holds the thread's line, if it has a question or an approval open for this page while
-    /// the turn `own` waits behind it.
+    /// The holder's run, if it has an open question or approval that the page may answer, while the turn `own` waits
+    /// behind it. `pass` is the page's token, and its `sight` says which approvals the page may decide.
     pub(super) async fn asking(
         &mut self,
         api: &Api,
@@ -53,8 +53,8 @@ impl Watch {
         Ok((pass.covers(run) && asks()).then_some(run.id))
     }
 
-    /// Waits for frames of the holder; `None` when it is time to look who holds the line. Dropping the future loses
-    /// nothing.
+    /// Waits for frames of the holder's event stream; `None` when it is time to check again which turn is the holder.
+    /// Dropping the future loses nothing.
     pub(super) async fn hear(&mut self, api: &Api) -> Result<Option<Bytes>, RouteError> {
         match self {
             Self::Unknown => tokio::time::sleep(limits::CHAT_HOLDER_PAUSE).await,

@@ -1,5 +1,7 @@
-//! Decides which turns of a thread a chat response streams, and in which order. That list is the response's `Plan`,
-//! which has nothing to do with the plan of a run.
+//! Decides which runs of a thread (*turns*) a chat response streams, and in which order. That list is the response's
+//! `Plan`, which has nothing to do with the plan of a run. A *snapshot* replaces all of the page's messages, and only
+//! some protocols have one. A turn that has *joined* another one handed its message over, and gets no answer of its
+//! own.
 
 use std::collections::VecDeque;
 
@@ -22,8 +24,8 @@ pub(in crate::api::routes::chat) struct Plan {
     pub(in crate::api::routes::chat) turns: VecDeque<Wanted>,
     /// What the page has of the first answer, if that is known.
     pub(in crate::api::routes::chat) baseline: Option<Baseline>,
-    /// Whether the page answered approvals. The responses to messages that were queued behind those have ended, so this
-    /// response has to stream their answers.
+    /// Whether the page answered approvals. The responses to messages that were queued behind those approvals have
+    /// already ended, so this response has to stream the answers to these messages.
     pub(in crate::api::routes::chat) has_decided: bool,
     /// Whether the message made an earlier answer on the page continue, which the page can get only by resuming.
     pub(in crate::api::routes::chat) lacks_earlier: bool,

@@ -1,5 +1,6 @@
-//! One turn that a chat response streams: a copy of its run that is kept current from the run's events, and the chat
-//! messages computed from it.
+//! One run of a thread (a *turn*) that a chat response streams. `Live` is a copy of the run that is kept current from
+//! its events, and a `Transcript` computes the chat messages from that copy. A *snapshot* is a list of messages that
+//! replaces those of the page.
 
 use bytes::Bytes;
 use crane_actors::chat::{Transcript, of_kept};
@@ -59,11 +60,12 @@ impl Current<'_> {
 
 enum Source {
     Run(Box<Live>, Box<Transcript>),
-    /// Retention has removed the run.
+    /// The messages that the thread still has of a turn whose run was removed by retention.
     Kept(Vec<Message>),
 }
 
-/// Whether a transcript may read the value of an event. A thread's state is often its whole conversation.
+/// Whether a transcript may need the value that an event carries. It never needs the thread's state, which is often the
+/// whole conversation.
 fn is_needed(_: &Run, record: &Record) -> bool {
     !matches!(
         record.event,
