@@ -1,8 +1,12 @@
-//! Builds the *form* of a function's call: a plan of one step with the call's action and options, which lets the
-//! machine treat the call like any planned step. Equal calls must get the same text, since they share a form.
+//! Writes the *form* of a function's call: a plan of one step with the call's action and options, but without its
+//! input.
 //!
-//! A *local* call runs in the function's own process. A call's `Guard` says how strictly it is protected from being
-//! repeated after a code change.
+//! The machine takes every step's retry policy, timeout and undo from a plan, but no plan lists the calls of a
+//! function. So `request.rs` has a form written for each call, and the run adds that to its own plan. For a call of
+//! the tool `charge` with a timeout, the form has a step with `"tool": "charge"` and that `"timeout"`.
+//!
+//! Forms are looked up by their text, and a run can have only a limited number of them. So calls with the same action
+//! and options must get exactly the same text.
 
 use std::sync::LazyLock;
 
@@ -15,7 +19,7 @@ use crate::limits;
 use crate::plan::{LOCAL, Plan};
 use crate::workflow::Options;
 
-/// The forms of local calls without further options, which most calls have.
+/// This form and the next two are for local calls without further options, which is what most calls are.
 pub(super) const PURE: &str =
     r#"{"steps":[{"id":"step","tool":":local","on_error":"continue","pure":true}]}"#;
 const REPEATABLE: &str =
@@ -49,7 +53,8 @@ pub(super) fn word(text: &str) -> String {
     word
 }
 
-/// Sets the kind and the guard of a local call from its options. `step` stays empty if the call has a common form.
+/// Sets the kind and the guard of a local call, which runs in the function's own process, and writes its action into
+/// `step`. If the call has one of the three common forms, it sets that form instead, and `step` stays empty.
 pub(super) fn local(options: &Options, request: &mut Request, step: &mut Map<String, Value>) {
     let is_once = match &options.delivery {
         Some(delivery) => delivery == "at_most_once",
@@ -82,7 +87,8 @@ pub(super) fn local(options: &Options, request: &mut Request, step: &mut Map<Str
     }
 }
 
-/// The text of the form whose step has this action.
+/// Completes `step`, which has the call's action, with its options, and returns the text of the form. `plans` are the
+/// stored plans that the call uses.
 pub(super) fn form(
     mut step: Map<String, Value>,
     mut options: Options,
@@ -97,6 +103,7 @@ pub(super) fn form(
     let given = options.of_plans().into_iter();
     step.extend(given.filter_map(|(field, value)| Some((field.to_owned(), value?.clone()))));
     let target = request.site.target.as_str();
+    // All local calls get the same id, so that steps with different names can share a form.
     let id = match request.kind {
         CallKind::Step => "step".to_owned(),
         CallKind::Wait if target.starts_with("signal:") => "signal".to_owned(),
@@ -106,7 +113,8 @@ pub(super) fn form(
     if request.kind == CallKind::Workflow
         && options.child_runs.is_some_and(|wanted| wanted != false)
     {
-        // A child run needs a plan, and this one stands for the workflow.
+        // A child run needs a plan. So the workflow moves into an inner plan of one step, and the form calls that
+        // plan.
         let mut inner = json!({ "id": id, "input": "${input}" });
         // As in any run of the workflow, the timeout that it declares does not count the wait for its concurrency key.
         let declared = (!has_own_timeout).then_some("timeout");
@@ -122,6 +130,7 @@ pub(super) fn form(
         plans = Some(json!({ &id: { "name": target, "steps": [inner] } }).to_string());
     }
     step.insert("id".into(), json!(id));
+    // A failed call must not fail the workflow by itself, since the function may catch the error.
     step.insert("on_error".into(), json!("continue"));
     let step = Value::Object(step);
     Json::from_string(match plans {

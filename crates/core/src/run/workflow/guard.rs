@@ -1,10 +1,17 @@
-//! The guard keeps a changed workflow function from repeating an effect. Calls are matched to the record by their
-//! content, so a call whose input changed looks new, and would have its effect a second time. The guard *holds* such a
-//! call, which stops the function until a person decides or a new code version no longer causes the hold. It does so
-//! while a recorded call that the new one may stand for is *unreached*, meaning that this attempt has not made it.
+//! The guard keeps a changed workflow function from repeating an effect.
 //!
-//! It also holds a new call while the function has skipped something that the call may depend on: an approval or a
-//! question ([`questions`]), or what its SDK reports as missed.
+//! A replay finds its recorded calls by a hash of their content. Suppose that a run has called `charge(100)`, and a
+//! deployment changes the amount to 120. In the next replay, `charge(120)` looks like a new call, and the customer
+//! would pay twice. What gives it away is that `charge(100)` is still *unreached*: it is in the record, but this
+//! attempt has not made it. The SDK lists the unreached calls in each entry (its message to the node) that brings
+//! calls or the function's end.
+//!
+//! The guard compares the new calls with that list before they are added. If one of them may stand for an unreached
+//! call, the guard returns a `Divergence`, and the function is *held*: it stops until a person answers `keep`,
+//! `repeat` or `fail`, or until a new code version no longer causes the hold.
+//!
+//! A new call is also held while the function has skipped something that the call may depend on: an approval or a
+//! question ([`questions`]), or what its SDK reports as missed, such as a timer that has fired.
 
 mod forks;
 mod questions;
@@ -24,17 +31,22 @@ use crate::tool::ToolError;
 use crate::warning::shortened;
 use crate::workflow::{IfChanged, Missed, WorkflowEntry};
 
-/// The nearest reached local call around an unreached call; `None` for the function itself.
+/// The code that should have made an unreached call: the nearest local call around it that the attempt has reached, or
+/// `None` for the function itself. An unreached call counts only against new calls made within its scope, since a
+/// local call that runs in parallel may simply not have got that far yet.
 type Scope = Option<StepIndex>;
 
 /// The sort key of an unreached call: its scope, target, label and step.
 type Place<'r> = (Scope, &'r str, Option<&'r str>, StepIndex);
 
-/// The unreached calls that are guarded, in the orders in which new calls look for them.
+/// The unreached calls that the guard protects, with one index for each rule that looks for them.
 #[derive(Default)]
 struct Unreached<'r> {
+    /// This index finds the calls with the target and label of a new call.
     by_site: BTreeSet<Place<'r>>,
+    /// These calls conflict with any new at-most-once call.
     at_most_once: BTreeMap<Scope, BTreeSet<StepIndex>>,
+    /// In a strict workflow, these conflict with any new call.
     all: BTreeMap<Scope, BTreeSet<StepIndex>>,
 }
 
@@ -73,6 +85,8 @@ impl<'r> Unreached<'r> {
         site: &'u CallSite,
     ) -> impl Iterator<Item = impl Iterator<Item = StepIndex>> {
         let (by_site, target): (&'u BTreeSet<Place<'u>>, _) = (&self.by_site, site.target.as_str());
+        // A call with a label needs two ranges in each scope: the unlabeled calls, and those with its label. A call
+        // without one needs a single range, which starts at `None` and runs through all labels.
         let labels = std::iter::once(None).chain(site.name.as_deref().map(Some));
         let starts = labels.flat_map(move |label| scopes.iter().map(move |scope| (*scope, label)));
         starts.map(move |(scope, label)| {
@@ -92,7 +106,8 @@ impl Run {
         let has_started = self.last_attempt(step).0 > 0;
         match state.stage {
             _ if guard == Guard::Ignored => false,
-            // A fork exists to do some things differently, so of its kept calls only at-most-once ones are guarded.
+            // A fork exists to do some things differently, so of the calls that it copied from its source, only
+            // at-most-once ones are guarded.
             Stage::Ended if state.is_kept => guard == Guard::AtMostOnce,
             Stage::Ended => has_started,
             Stage::Open => true,
@@ -102,24 +117,28 @@ impl Run {
         }
     }
 
-    /// Whether a dormant call is safe to repeat only as the same call, because that reuses its idempotency key or, for
-    /// a workflow, its record. False if a changed call has already passed it, which earlier releases allowed: a hold
-    /// would then come too late.
+    /// Whether a dormant call (one that was withdrawn, or reset by a retry) may have had an effect already. It is then
+    /// safe to repeat only as the same call, because that reuses its idempotency key or, for a workflow, its record.
     fn awaits_repeat(&self, step: StepIndex, state: &CallState, guard: Guard) -> bool {
         let site = |step| {
             self.recorded_call(step)
                 .map(|call| (&call.target, &call.name))
         };
-        let is_passed = |record: &Workflow| {
+        // Earlier releases let a changed call go ahead in place of a dormant one. If that has happened, a hold would
+        // come too late.
+        let was_superseded = |record: &Workflow| {
             let mut later = record.calls.range(step..);
             later.any(|(other, call)| call.added > state.changed && site(*other) == site(step))
         };
-        // Before a retry, a person decides about a call that was cut off only if it is at most once.
+        // A call that an earlier round cut off without an answer still has that round's key. If the call is at most
+        // once, a person has decided about it before the retry. Nobody has for a repeatable call, or for a
+        // transaction, which the guard treats as at most once although its step may be repeated.
         let is_transaction = self.is_local(step) && !self.is_call_at_most_once(step);
         let is_cut_off = (guard == Guard::Repeatable || is_transaction)
             && self
                 .step(step)
                 .is_some_and(|state| state.key_round.is_some());
+        // The call may also be a workflow or a child run that got partway, and had effects on the way.
         let has_effects = |record: &Workflow| {
             let mut calls = record.calls.iter();
             calls.any(|(inner, call)| self.may_have_effect(*inner, call))
@@ -127,9 +146,11 @@ impl Run {
         let child = self.facts.children.all.get(&step);
         let has_acted = child.is_some_and(|child| !child.end.is_done && child.end.has_acted());
         (is_cut_off || has_acted || self.record(step).is_some_and(has_effects))
-            && !self.record_around(step).is_some_and(is_passed)
+            && !self.record_around(step).is_some_and(was_superseded)
     }
 
+    /// Whether the guard protects a recorded call: it may have an effect, and neither a person's answer nor a
+    /// replacing call has lifted the protection.
     pub(super) fn is_guarded(&self, step: StepIndex, state: &CallState) -> bool {
         !state.is_lifted() && self.may_have_effect(step, state)
     }
@@ -148,8 +169,9 @@ impl Run {
         callers.map(Some).chain([None]).collect()
     }
 
-    /// The reason to hold the calls of an entry, if there is one. `requests` has the new and dormant calls, and is
-    /// updated with the recorded calls that they replace.
+    /// Checks the calls of an entry against all rules, and returns the reason to hold the function if there is one.
+    /// `requests` has the new and the dormant calls, and `None` for the others. Each request that takes the place of a
+    /// recorded call gets that call's id in `replaces`.
     pub(super) fn guard(
         &self,
         workflow: StepIndex,
@@ -158,6 +180,8 @@ impl Run {
     ) -> Option<Divergence> {
         let record = self.record(workflow)?;
         let is_new = |request: &Request| !record.ids.contains_key(&request.id);
+        // The SDK has noticed that the replay left the recorded path, for example by missing a timer that fired. Any
+        // new effect may follow from that, unless a person has accepted it.
         let missed = entry.missed.as_ref();
         if let Some(missed) = missed.filter(|missed| !record.holds.waived.contains(&missed.id))
             && let Some(request) =
@@ -168,8 +192,8 @@ impl Run {
         let all = requests.iter_mut().flatten();
         let for_question = self.guard_questions(record, &entry.unreached, all);
         let new = requests.iter_mut().flatten();
-        // A hold for a recorded call comes first, since `keep` avoids the new call. After `repeat`, the question still
-        // holds it.
+        // If both rules object, report the conflict with a recorded call, because `keep` then avoids the new call
+        // altogether. If the person answers `repeat` instead, the question holds the call in the next attempt.
         self.guard_calls(
             workflow,
             &entry.unreached,
@@ -191,13 +215,15 @@ impl Run {
             .record(workflow)
             .filter(|record| !unreached.is_empty() || !record.unknown.is_empty())?;
         let mut unreached = Unreached::new(self, record, unreached);
-        let mut passed = HashSet::new();
+        // The result of the check depends only on a call's scope, target, label and class. So of a thousand calls from
+        // one loop, only the first is checked.
+        let mut checked = HashSet::new();
         for request in new.filter(|request| request.guard != Guard::Ignored) {
             let scopes = self.scopes_around(record, request);
             if request.if_changed == Some(IfChanged::Repeat) {
                 let oldest = self.take_oldest(&mut unreached, &scopes, &request.site);
                 request.replaces = oldest.or(request.replaces.take());
-            } else if passed.insert((
+            } else if checked.insert((
                 scopes.first().copied(),
                 request.site.clone(),
                 request.guard == Guard::AtMostOnce,
@@ -210,7 +236,8 @@ impl Run {
         None
     }
 
-    /// Takes the oldest unreached call that is like a new one, and returns its id.
+    /// Removes the oldest unreached call with the target and label of a new one from all indexes, so that no second
+    /// call can replace it, and returns its id.
     fn take_oldest<'r>(
         &'r self,
         unreached: &mut Unreached<'r>,
@@ -233,6 +260,7 @@ impl Run {
         Some(call.id.clone())
     }
 
+    /// The reason to hold one new call, if a recorded call conflicts with it.
     fn guard_call(
         &self,
         workflow: StepIndex,
@@ -241,21 +269,33 @@ impl Run {
         new: &Request,
     ) -> Option<Divergence> {
         let (record, target) = (self.record(workflow)?, &new.site.target);
-        let stands = |step: &StepIndex| {
+        // A recorded call no longer counts once a person has lifted its protection, or has let calls with this target
+        // and label pass it.
+        let still_counts = |step: &StepIndex| {
             let verdict = record
                 .calls
                 .get(step)
                 .and_then(|call| call.verdict.as_ref());
             verdict.is_none_or(|verdict| !verdict.is_lifted && !verdict.passes.contains(&new.site))
         };
-        let alike =
-            BTreeSet::from_iter(unreached.alike(scopes, &new.site).flatten().filter(stands));
+        // Rule 1: an unreached call has the same target and no conflicting label, so the new call is probably that one
+        // with another input.
+        let alike = BTreeSet::from_iter(
+            unreached
+                .alike(scopes, &new.site)
+                .flatten()
+                .filter(still_counts),
+        );
+        // Rule 2: a call of the same target has an unknown outcome. Whether or not it was reached, the new call may be
+        // the function's own second try.
         let unknown = record
             .unknown
             .range((target.clone(), StepIndex(0))..=(target.clone(), StepIndex(u32::MAX)));
-        let unknown = Vec::from_iter(unknown.map(|(_, step)| *step).filter(stands));
+        let unknown = Vec::from_iter(unknown.map(|(_, step)| *step).filter(still_counts));
+        // Rule 3: a step may have been renamed, so the targets need not be equal. That is suspected if both calls are
+        // at most once, and in a strict workflow for any two calls.
         let is_strict = self.is_strict(workflow);
-        let lists = if is_strict {
+        let by_scope = if is_strict {
             &unreached.all
         } else {
             &unreached.at_most_once
@@ -265,10 +305,10 @@ impl Run {
             .filter(|_| is_strict || new.guard == Guard::AtMostOnce);
         let mut others = BTreeSet::from_iter(
             others
-                .filter_map(|scope| lists.get(scope))
+                .filter_map(|scope| by_scope.get(scope))
                 .flatten()
                 .copied()
-                .filter(stands),
+                .filter(still_counts),
         );
         let (first, why) = match (alike.first(), unknown.first(), others.first()) {
             (Some(step), _, _) => (
@@ -284,7 +324,10 @@ impl Run {
             }
             (None, None, None) => return None,
         };
+        // A call with an unknown outcome has no result that `keep` could hand to the new call.
         let may_keep = !alike.is_empty() || unknown.is_empty();
+        // The person's answer is about the calls in `replaced`. If only rule 3 applies, those are the calls with the
+        // target of the oldest one. The rest stay protected, and `repeat` only lets this target and label pass them.
         let mut replaced = alike;
         replaced.extend(unknown);
         if replaced.is_empty() {
@@ -312,53 +355,61 @@ impl Run {
         })
     }
 
+    /// Whether the workflow is declared as strict. In a rehearsal, the declaration of the new code counts.
     fn is_strict(&self, workflow: StepIndex) -> bool {
         let declared = || self.declaration(workflow).is_some_and(|spec| spec.strict);
         let new_code = self.live.new_code.as_ref();
         new_code.map_or_else(declared, |new| new.strict)
     }
 
-    /// The reason to hold a function that returns, or raises `error`, without reaching some recorded calls. An error
-    /// before the end of the record comes from code that once worked, so a deployment is its more likely cause.
+    /// The reason to hold a function that returns, or raises `error`, without having reached some recorded calls.
+    ///
+    /// A return is held only if it skips an at-most-once call. An error is held for almost any unreached call: the
+    /// function once got further than this, so a deployment is the likely cause, and failing the workflow could undo
+    /// good work.
     pub(super) fn guard_end(
         &self,
         record: &Workflow,
         unreached: &[Arc<str>],
         error: Option<&ToolError>,
     ) -> Option<Divergence> {
-        let stands = |(step, state): &(StepIndex, &CallState)| {
+        let is_reason_to_hold = |(step, state): &(StepIndex, &CallState)| {
+            // The protection of the call has been lifted, or a person has already let a new call pass it.
             let is_settled = state
                 .verdict
                 .as_ref()
                 .is_some_and(|verdict| verdict.is_lifted || !verdict.passes.is_empty());
             let is_once = || self.guard_of(*step) == Guard::AtMostOnce;
-            // The error may well follow from the answer to the question that was asked instead.
-            let is_left =
+            // If the function dropped or replaced a question on purpose, its error may well follow from the answer to
+            // the question that it asked instead.
+            let is_abandoned =
                 |question: &Question| question.is_dismissed || question.successor.is_some();
-            // The same holds for a result that the latest question was asked without.
+            // The same is true of a call without an effect, if the latest question was asked without its result.
             let is_replaced = |call: &RecordedCall| {
                 !call.has_effect() && record.subjects.was_unused(&call.id, self.seq)
             };
             let counts = match error {
                 Some(_) if self.recorded_call(*step).is_some_and(is_replaced) => false,
                 Some(_) => {
-                    state.stage != Stage::Dormant && !state.question.as_deref().is_some_and(is_left)
+                    state.stage != Stage::Dormant
+                        && !state.question.as_deref().is_some_and(is_abandoned)
                 }
                 None => is_once() && self.may_have_effect(*step, state),
             };
             counts && !is_settled && !state.is_kept
         };
         let listed = BTreeMap::from_iter(unreached.iter().filter_map(|id| record.find(id)));
-        // The function may end without waiting for a local call, whose own calls are then still to come.
-        let is_own = |step: &StepIndex| {
+        // The function may end without waiting for a local call that it has reached. The calls inside that one are
+        // still to come, so they were not skipped.
+        let is_skipped = |step: &StepIndex| {
             self.callers(*step)
                 .all(|caller| listed.contains_key(&caller))
         };
         let calls = listed
             .iter()
             .map(|(step, state)| (*step, *state))
-            .filter(stands);
-        let replaced = BTreeSet::from_iter(calls.map(|(step, _)| step).filter(is_own));
+            .filter(is_reason_to_hold);
+        let replaced = BTreeSet::from_iter(calls.map(|(step, _)| step).filter(is_skipped));
         let first = self.name_of(*replaced.first()?);
         let reason = match error {
             Some(_) => format!(
@@ -380,7 +431,8 @@ impl Run {
         })
     }
 
-    /// The addresses of the unreached calls with an effect, for a function that ends without them.
+    /// The addresses of the unreached calls that may have had an effect. They become a warning when a function ends
+    /// without them and is not held for it.
     pub(super) fn unmatched(&self, record: &Workflow, unreached: &[Arc<str>]) -> Vec<Address> {
         let calls = unreached.iter().filter_map(|id| record.find(id));
         let calls = calls.filter(|(step, state)| {
@@ -396,6 +448,7 @@ impl Run {
             .collect()
     }
 
+    /// Describes the first few of these calls for the person who has to decide, each with an excerpt of its input.
     pub(super) fn shown_calls<'s>(
         &self,
         steps: impl Iterator<Item = &'s StepIndex>,
@@ -429,12 +482,14 @@ impl Request {
         has_ended || !(self.needs_approval && self.kind == CallKind::Step)
     }
 
+    /// The hold of this call because of something that the SDK reports as missed.
     fn held_for(&self, missed: &Missed) -> Divergence {
         let unmet = Unmet::Missed(missed.id.clone());
         self.held_without(unmet, shortened(&missed.reason), Vec::new())
     }
 
-    /// The hold of a call that stands for no recorded one, so that there is no result to keep.
+    /// The hold of this call because the function has skipped `unmet`. The call stands for no recorded one, so `keep`
+    /// is not offered.
     fn held_without(&self, unmet: Unmet, reason: Arc<str>, recorded: Vec<ShownCall>) -> Divergence {
         Divergence {
             reason,

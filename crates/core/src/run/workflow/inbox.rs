@@ -1,5 +1,9 @@
-//! Puts back a thread's messages that an inbox call received but the workflow's function never read. Another call can
-//! then take them, or the thread's next turn is told of them.
+//! Puts back messages that a workflow's function was given but never read, so that none is lost.
+//!
+//! A function that runs in a thread can make an *inbox call* to receive the messages that arrive during its run. The
+//! call may take a message just as the function cancels it or returns. The message would then count as delivered
+//! although no code saw it. Once it is put back, another inbox call can take it, or the thread's next run is told of
+//! it.
 
 use std::collections::BTreeSet;
 
@@ -28,13 +32,16 @@ impl Deciding<'_, '_> {
         }
         let unreached = entry.unreached.iter().filter_map(|id| record.find(id));
         let unreached = BTreeSet::from_iter(unreached.map(|(step, _)| step));
+        // A result is unread if it arrived after the last event that the function has seen. It is also unread if an
+        // earlier attempt got it, and this one reached neither the call nor a local call around it.
         let is_unread = |step: StepIndex| {
-            let mut own = run.callers(step).chain([step]);
+            let mut call_and_callers = run.callers(step).chain([step]);
             record.calls.get(&step).is_some_and(|call| {
                 let is_read = call.stage == Stage::Ended && call.ended <= entry.after;
-                !is_read || own.all(|step| unreached.contains(&step))
+                !is_read || call_and_callers.all(|step| unreached.contains(&step))
             })
         };
+        // The inbox call may be nested in one of this function's calls, so check the steps around it as well.
         unread.retain(|step| run.outward_steps(*step).any(is_unread));
         (unread.into_iter()).try_for_each(|step| self.return_messages(step))
     }

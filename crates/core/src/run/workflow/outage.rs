@@ -1,14 +1,17 @@
-//! Decides how a workflow's function, or a local call in it, ends after one of its model requests failed. Agent
-//! frameworks swallow such errors, so a result may be incomplete although nothing was raised. An error is *open* if a
-//! replay would send its request anew, and *followed* if the caller went on, so that a replay gets the error again.
+//! Decides how a workflow's function, or a local call in it, ends after one of its model requests failed.
+//!
+//! Suppose that a provider is down for ten minutes. The function's agent framework raises an error, or swallows it and
+//! returns an incomplete result. If the workflow has the option `outage`, the node accepts neither end: it interrupts
+//! the attempt, and starts another after a pause. Otherwise the end counts, and a return gets a warning.
 //!
 //! ```text
 //!   it returns or raises ─┬─ an outage, within the workflow's `outage` ──> another attempt after a pause
 //!                         └─ otherwise it ends; if it returns, with `model_failed`
 //! ```
 //!
-//! A *local call* is a step that runs in the function's own process. `ending` is the function or the local call whose
-//! attempt is about to end, and an *occasion* identifies one execution of it.
+//! A provider's error is *open* while a replay would send its request anew, and *followed* once the caller has gone on
+//! after it, so that a replay gets the error again. In this file, `ending` is the function or the local call whose
+//! attempt is about to end.
 
 use std::time::Duration;
 
@@ -45,6 +48,8 @@ impl Deciding<'_, '_> {
         else {
             return Ok(false);
         };
+        // If these errors stayed followed, the next attempt would get them from the record, and never find out that
+        // the provider is back.
         for step in outage.forgotten {
             let call = self.run.recorded_call(step).ok_or(Dropped)?;
             self.note(&Note::ErrorForgotten(call.id.clone()))?;
@@ -67,6 +72,7 @@ impl Deciding<'_, '_> {
 }
 
 impl Run {
+    /// The error of a step that has failed.
     fn final_error(&self, step: StepIndex) -> Option<&ToolError> {
         let state = self.step(step).filter(|it| it.status == StepStatus::Failed);
         state?.error.as_ref()
@@ -86,8 +92,8 @@ impl Run {
         own.map(|(_, step)| *step).collect()
     }
 
-    /// A request of a function or of a local call that has not ended, and has met an outage: it waits for the model's
-    /// breaker, or has failed before. A client's own timeout can end its caller meanwhile.
+    /// A request of `ending` that has not ended, but has met an outage: it waits for the model's circuit breaker, or
+    /// has failed before. The client's own timeout can end the caller meanwhile, before the request has any error.
     fn stalled_request(&self, workflow: StepIndex, ending: StepIndex) -> Option<StepIndex> {
         let proxy = self.proxy(workflow).filter(|proxy| proxy.running > 0)?;
         let caller = self.as_caller(ending);
@@ -114,12 +120,15 @@ impl Run {
     ) -> Option<Outage> {
         let caller = self.as_caller(ending);
         let errors = self.provider_errors(workflow, &caller)?;
+        // Waiting means running the code again, which an at-most-once call does not allow.
         let may_repeat = self.phase == Phase::Running
             && !self.part_of(ending).is_stopped
             && (self.is_code(ending) || self.delivery(ending) == Delivery::AtLeastOnce);
         if !may_repeat {
             return None;
         }
+        // Look for a request that the outage has hit. If the code raised, a followed error is a candidate too: the
+        // call that made it count as followed may only have been the cleanup in a `finally` block.
         let open = self.open_errors(workflow, ending).into_iter();
         let suspected = has_raised.then(|| self.suspected_errors(workflow, &caller));
         let suspected = self.without_later_effect(workflow, suspected.unwrap_or_default());
@@ -128,6 +137,8 @@ impl Run {
                 .is_some_and(|it| it.kind.is_outage())
         });
         let failed = failed.or_else(|| self.stalled_request(workflow, ending))?;
+        // The outage is measured from the oldest failure that is still unresolved. If it were measured from this one,
+        // a prompt that differs in each attempt would restart the clock, and the wait would never end.
         let of_suspected = suspected
             .iter()
             .filter_map(|it| errors.followed.get(it)?.failing_since);
@@ -145,7 +156,8 @@ impl Run {
         })
     }
 
-    /// Keeps only the failed calls after which the function made no at-most-once call.
+    /// Filters `failed` down to the calls after which the function made no at-most-once call. If an earlier request
+    /// were sent anew and succeeded, the replay could take a path that skips that effect.
     fn without_later_effect(
         &self,
         workflow: StepIndex,
@@ -181,6 +193,7 @@ impl Run {
                 (step, self.final_error(step)?)
             }
         };
+        // Only failures of the provider deserve this warning. Running out of budget is not one of them.
         let is_of_provider =
             self.is_proxied(step) || error.kind.is_outage() || error.kind == ErrorKind::OutOfMoney;
         if !is_of_provider || error.kind == ErrorKind::Budget {
@@ -208,7 +221,8 @@ impl Run {
     fn latest_model_call(&self, workflow: StepIndex, ending: StepIndex) -> Option<StepIndex> {
         let (record, proxy) = (self.record(workflow)?, self.proxy(workflow));
         let caller = self.as_caller(ending);
-        let sent = |step: StepIndex| {
+        // This gives the event by which a model call is ordered, and `None` for a call that does not count.
+        let event_of = |step: StepIndex| {
             let call = self.recorded_call(step)?;
             let state = record.calls.get(&step)?;
             // Among parallel requests, a failed one counts by when it ended, however early it was sent.
@@ -225,7 +239,7 @@ impl Run {
                 && request.asked != self.occasion(workflow, caller.as_deref());
             (!is_outdated).then(|| failed.unwrap_or(request.sent))
         };
-        let with_time = |step: &StepIndex| Some((sent(*step)?, *step));
+        let with_time = |step: &StepIndex| Some((event_of(*step)?, *step));
         let latest = match &caller {
             Some(_) => proxy?
                 .by_caller
@@ -243,7 +257,8 @@ impl Run {
                 && self.parent_of(later) != Some(workflow)
                 && self.outward_steps(later).any(|around| around == workflow)
         };
-        // An inner workflow keeps its requests in a record of its own.
+        // The function's failed request is not its latest one if a model has answered since, inside one of its calls.
+        // An inner workflow keeps such requests in a record of its own, so search all later steps.
         let mut later = (latest.position() + 1..self.steps.len()).map(StepIndex::from_position);
         let is_own_failure =
             caller.is_none() && self.is_proxied(latest) && self.final_error(latest).is_some();

@@ -1,7 +1,9 @@
-//! Decides the model requests that a workflow's function sends through the model proxy. A request gets a recorded
-//! answer if one matches, and otherwise starts a new call if the budgets allow it. Each run of the function has its own
-//! proxy *key*, and its *claims* track which recorded answers it has used. The *fence* closes the proxy for the rest of
-//! an attempt after a refusal.
+//! Decides the model requests that a workflow's function sends through the model proxy.
+//!
+//! An agent framework calls its model over HTTP and knows nothing of Crane. Its client is pointed at the node, which
+//! makes each request a call of the workflow. When the function is replayed, the framework sends the same requests
+//! again, and each should get its recorded answer instead of being paid for twice. Requests have no call ids, so they
+//! are matched by their content. A request without a match starts a new call, if the budgets allow it.
 //!
 //! ```text
 //!   request ──> key and fence ──> match ─┬─ a call has or gets its answer ──> that one             matching, conversation
@@ -11,7 +13,12 @@
 //!                                                             └─ does not ──> proxy_closed         fence
 //! ```
 //!
-//! As with entries, each part is applied before the next is decided, and none of the decisions waits for a payload.
+//! Each execution of the function has its own *key* in the proxy's URL, so that a late request of an earlier execution
+//! can be refused. Within one execution, a recorded answer is given out only once, and the *claims* track which are
+//! used. After a refusal, the *fence* closes the proxy for the rest of the attempt.
+//!
+//! Each stage of a decision is committed before the next is decided. A request that cannot be decided yet waits in
+//! memory and is decided again from the start later; the functions here return `None` for that.
 
 mod conversation;
 mod difference;
@@ -66,6 +73,7 @@ impl Run {
         if self.rehearsed().is_some() {
             return self.rehearse_request(cx, input);
         }
+        // The replay of an evaluation may ask another model in place of the one that the request names.
         let swapped = self.is_replay().then(|| ProxyInput {
             model: self.swapped(input.model.clone()),
             ..input.clone()
@@ -104,7 +112,7 @@ impl Run {
         }
     }
 
-    /// At the end of a turn, drops the claims of function runs that are over.
+    /// At the end of a turn of the machine, drops the claims of the functions whose proxy session has ended.
     pub(in crate::run) fn end_claims(&mut self, cx: &mut Context<'_>) {
         cx.turn.eager |= !cx.turn.proxied.is_empty();
         if !self.live.requests.claims.is_empty() {
@@ -114,6 +122,7 @@ impl Run {
         }
     }
 
+    /// The context for deciding the requests of the function `code`; `None` if that step is no function.
     fn serving<'t, 'l>(
         &'t mut self,
         cx: &'t mut Context<'l>,
@@ -141,16 +150,20 @@ impl Serving<'_, '_> {
         self.run.commit(self.cx);
     }
 
-    /// Opens a proxy session with the key of a new run of the function. No recorded call is claimed yet.
+    /// Opens a proxy session with the key of a new execution of the function. No recorded call is claimed yet.
     pub(super) fn open(&mut self, opening: &Opening) {
         let key = key_of(&opening.key_sha256);
         let proxy = self.run.proxy(self.workflow);
         let current = proxy.and_then(|proxy| proxy.session.as_ref());
+        // The entry with the key may be a repeat or come late. It must not reset the claims, revive an ended key, or
+        // reopen a fenced proxy.
         if current.is_some_and(|(_, session)| session.key == key)
             || proxy.is_some_and(|proxy| proxy.is_closed || proxy.ended_keys.contains(&key))
         {
             return;
         }
+        // If there are recorded requests, the events will not show which of them this execution has used. The actor
+        // then has to stay in memory with the claims.
         let is_needed = proxy.is_some_and(|proxy| !proxy.requests.is_empty());
         let session = ProxySession {
             key,
@@ -174,23 +187,27 @@ impl Serving<'_, '_> {
         self.run.live.requests.claims.insert(self.workflow, claims);
     }
 
-    /// The answer to a request; `None` if it has to wait. Only the first request in the queue (`is_first`) may start a
-    /// call.
+    /// Decides a request, and returns its answer; `None` if it has to wait. Only the first request in the queue
+    /// (`is_first`) may start a call.
     fn serve(&mut self, input: &ProxyInput, is_first: bool) -> Option<ProxyAnswer> {
         let session = match self.admit(input) {
             Ok(session) => session,
             Err(answer) => return Some(answer),
         };
+        // A request without a digest, such as a token count, is forwarded without being recorded.
         let Some(digest) = input.digest.as_deref() else {
             return Some(ProxyAnswer::Allowed);
         };
         let mut keys = Keys::of(input, digest, &session, self.cx.now);
+        // A framework may invent new ids for tool calls in each replay. Put the recorded ones back first, or no hash
+        // would match.
         let renamed = self.with_recorded_ids(input, digest, &keys)?;
         let digest = &*renamed;
         if matches!(renamed, Cow::Owned(_)) {
             keys = Keys::of(input, digest, &session, self.cx.now);
         }
         let found = self.look_up(input, digest, &keys, &session, is_first)?;
+        // Remember how to read this route's answers, so that `replaced.rs` can compare them later.
         if let Some((claims, wire)) = self.claims().zip(digest.prompts) {
             claims.routes.entry(digest.route.clone()).or_insert(wire);
         }
@@ -199,15 +216,17 @@ impl Serving<'_, '_> {
                 self.note_taken(input, digest, &keys, step);
                 self.note_reached(step);
                 let record = self.run.record(self.workflow);
+                // If a person has answered `keep`, an older call's answer stands in for this one.
                 Some(self.answer(record.map_or(step, |record| record.answering(step))))
             }
             Found::Error(step) => {
                 self.note_reached(step);
                 Some(self.replay_error(input, step))
             }
-            // Run the function again with a new key, so that this actor sees all its requests from the start.
+            // The claims were lost with an earlier actor. Run the function again with a new key, so that this actor
+            // sees all its requests from the start.
             Found::PerhapsUsed => Some(self.fence(input)),
-            // A replay has no guard.
+            // The replay of an evaluation is never held for a person, and simply asks the model.
             Found::GivenAway(step) if !self.run.is_replay() => {
                 Some(self.hold_for_match(input, step))
             }
@@ -224,6 +243,7 @@ impl Serving<'_, '_> {
         session: &ProxySession,
         is_first: bool,
     ) -> Option<Found> {
+        // First look for this very request: for its answer, or else for an error that its caller went on from.
         let mut found = self.find(input, keys, session.exact);
         if let Found::Call(step) = found {
             self.note_activity();
@@ -233,6 +253,7 @@ impl Serving<'_, '_> {
         } else if matches!(found, Found::Nothing) {
             found = self.find_error(input, keys, session.exact)?;
         }
+        // The remaining rules allow for an edited prompt, and apply only if the function has that kind of matching.
         if !session.conversation {
             return Some(found);
         }
@@ -249,7 +270,7 @@ impl Serving<'_, '_> {
         Some(found)
     }
 
-    /// Notes that the replay of an evaluation uses a call of its source.
+    /// In the replay of an evaluation, records that the function has used a call that was copied from the source run.
     fn note_reached(&mut self, step: StepIndex) {
         if self.run.is_unreached(step) {
             let steps = Vec::from_iter(self.run.address(step));
@@ -265,6 +286,8 @@ impl Serving<'_, '_> {
         }
         let (key, proxy) = (key_of(&input.key_sha256), self.run.proxy(self.workflow));
         let is_closed = proxy.is_some_and(|proxy| proxy.is_closed);
+        // A key that has never been seen is not refused for good: the request may have overtaken the entry that
+        // announces its key.
         let session = match proxy.and_then(|proxy| proxy.session.as_ref()) {
             Some((_, session)) if session.key == key => session.clone(),
             _ if is_closed || proxy.is_some_and(|proxy| proxy.ended_keys.contains(&key)) => {
@@ -297,7 +320,8 @@ impl Serving<'_, '_> {
             .collect()
     }
 
-    /// A request that no call can answer starts one, if the run and its budgets allow that.
+    /// Starts a call for a request that the record cannot answer, if the run and its budgets allow that; `None` if the
+    /// request has to wait.
     fn call(
         &mut self,
         input: &ProxyInput,
@@ -305,6 +329,7 @@ impl Serving<'_, '_> {
         keys: &Keys,
         is_first: bool,
     ) -> Option<ProxyAnswer> {
+        // The replay of an evaluation must have no effects, and a tool that the provider runs itself could have one.
         let problem = self
             .run
             .is_replay()
@@ -313,13 +338,15 @@ impl Serving<'_, '_> {
             self.apply(self.run.divergence_at(self.code, problem));
             return Some(ENDED);
         }
-        // A pause can outlast the patience of any client, but is no reason to make the outcome of a step unknown.
+        // A pause can outlast the patience of any client, so the attempt is ended instead. But ending an at-most-once
+        // local call would make its outcome unknown, so a request inside one waits.
         let is_once = |step: StepIndex| self.is_running_once(step);
         if self.run.is_paused() && !self.callers(input).into_iter().any(is_once) {
             return Some(self.fence(input));
         } else if !is_first || !self.run.has_place(self.cx.limits, &self.cx.turn) {
             return None;
         }
+        // The step is added even if the budget has no room, because it is the step that then asks for more or fails.
         let allowance = self.allowance(input, digest)?;
         let step = match self.step_for(input, digest, keys) {
             Ok(step) => step,
@@ -344,6 +371,7 @@ impl Serving<'_, '_> {
         })
     }
 
+    /// The response that gives a request this call: its recorded answer, or the attempt that is getting one.
     fn answer(&self, step: StepIndex) -> ProxyAnswer {
         let Some(call) = self.proxied_call(step) else {
             return ENDED;

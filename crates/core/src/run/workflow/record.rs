@@ -1,9 +1,9 @@
-//! Queries about the steps of a workflow and its record of calls: which kind a step is (the workflow, its function, a
-//! local call or a proxied model call), and what follows from that.
+//! Answers questions about the steps of a workflow for the rest of the machine and for the runtime.
 //!
-//! `code` is the step that runs the function, a *local call* runs in the function's own process, and a *proxied* call
-//! goes through the model proxy. A *part* is a list of steps that was added to the run together; the function and each
-//! call have their own.
+//! A running workflow is made of steps that behave differently. The workflow itself is a step, and directly inside it
+//! are one step for its function (`code` in identifiers) and one for each call. A *local* call runs in the function's
+//! own process, and a *proxied* call is a request that the function sent through the model proxy. This file tells
+//! these kinds apart, and has the rules that depend on the kind, such as what a retry reopens.
 
 use crate::ids::{PartIndex, StepIndex};
 use crate::model::{AGENT, LLM};
@@ -13,7 +13,7 @@ use crate::run::state::workflows::Stage;
 use crate::run::{Hold, Phase, Run, StepStatus};
 
 impl Run {
-    /// Whether the step carries out a function of a worker.
+    /// Whether the step is a workflow as a whole, which contains the step of its function and those of its calls.
     pub fn is_workflow(&self, step: StepIndex) -> bool {
         self.executor(step) == Executor::Workflow
     }
@@ -80,12 +80,13 @@ impl Run {
         steps.copied().filter(|step| self.is_local(*step))
     }
 
-    /// Whether a running function or local call has to end without a report. If its workflow is stopped, a function
-    /// lets its local calls finish before it ends, like the other calls of a stopped part. In a cancellation it is
-    /// aborted with them.
+    /// Whether the machine has to end a running function or local call without waiting for its worker's report.
+    /// `is_stopped` says that nothing new may begin in the workflow.
     pub(in crate::run) fn must_end(&self, step: StepIndex, is_stopped: bool) -> bool {
         match self.executor(step) {
             Executor::Node | Executor::Workflow | Executor::Proxied => false,
+            // The function of a stopped workflow lives on until its local calls have finished, since they run in its
+            // process. In a cancellation it is aborted together with them instead.
             Executor::Function => {
                 is_stopped
                     && self.phase != Phase::Cancelling
@@ -93,18 +94,19 @@ impl Run {
                         .record_around(step)
                         .is_some_and(|record| record.running.is_empty())
             }
+            // Once its function's attempt has ended, nobody can report the result of a local call.
             Executor::Local => self.was_orphaned_by_loss(step).is_some(),
         }
     }
 
-    /// For an orphan, a local call that was still running when its function's attempt ended: whether that attempt was
-    /// lost.
+    /// If the step is a local call that was still running when its function's attempt ended, returns whether that
+    /// attempt was lost. Returns `None` for any other step.
     pub(in crate::run) fn was_orphaned_by_loss(&self, step: StepIndex) -> Option<bool> {
         self.record_around(step)?.orphans.get(&step).copied()
     }
 
-    /// The parts of a workflow that a retry reopens: that of its function, and those of the calls that have to run
-    /// again.
+    /// The parts that a retry reopens in a workflow: that of its function, and those of the calls that have to run
+    /// again. A part is a list of steps that was added together, and here each has one step.
     pub(in crate::run) fn parts_to_repeat(&self, workflow: StepIndex) -> Vec<PartIndex> {
         let Some(record) = self.record(workflow) else {
             return Vec::new();
@@ -113,6 +115,8 @@ impl Run {
             // The next equal request reopens a proxied call.
             Some(status) if status.is_ended() && self.is_proxied(*step) => false,
             Some(StepStatus::Completed) => false,
+            // If the function caught the error and went on, its later calls depend on that error, so the replay must
+            // get it again.
             Some(StepStatus::Failed) => !self.is_failure_handled(*step),
             // A wait begins anew whenever it is asked for.
             Some(StepStatus::Cancelled) => !self.is_wait(*step),
@@ -125,15 +129,18 @@ impl Run {
 
     /// The stage of a call as its function sees it, derived from the state of its step.
     pub(super) fn stage_of(&self, step: StepIndex) -> Stage {
-        let is_sent = self.executor(step).starts_on_request();
+        // Local and proxied calls start only when the function sends them. The node starts all others itself.
+        let starts_on_request = self.executor(step).starts_on_request();
         match self.status_of(step).unwrap_or_default() {
             StepStatus::Completed | StepStatus::Failed | StepStatus::Skipped => Stage::Ended,
             StepStatus::Cancelled => Stage::Dormant,
+            // A retry has reopened the call, but it begins only if the function asks for it again.
             _ if self.part_of(step).is_held => Stage::Dormant,
             StepStatus::Waiting if self.hold(step) == Some(Hold::Approval) => Stage::Asking,
+            // A call in doubt is settled by a look-up or a person, and the function must not send it again.
             StepStatus::Waiting if self.steps[step.position()].is_in_doubt() => Stage::Open,
-            StepStatus::Waiting if is_sent => Stage::Blocked,
-            StepStatus::Pending if is_sent => Stage::Ready,
+            StepStatus::Waiting if starts_on_request => Stage::Blocked,
+            StepStatus::Pending if starts_on_request => Stage::Ready,
             StepStatus::Pending | StepStatus::Running | StepStatus::Waiting => Stage::Open,
         }
     }

@@ -1,5 +1,9 @@
-//! A *rehearsal* predicts what deploying new code would do to an open run (the *source*). A replay run executes one of
-//! the source's functions with the new code, against a throwaway copy of the source.
+//! Runs a *rehearsal*, which predicts what deploying new code would do to an open run without touching that run.
+//!
+//! Before a deployment, a user wants to know whether a run that waits for an approval will continue under the new
+//! code, or be held for a person. To find out, a separate one-step run (the *replay*) has a worker with the new code
+//! execute the function. The replay passes that function's entries (its messages to the node) and model requests on to
+//! a throwaway copy of the open run (the *source*), and passes the copy's answers back.
 //!
 //! ```text
 //!   replay worker ── entries, requests ──> the replay ──> a copy of the source ── events, effects ──> dropped
@@ -7,16 +11,14 @@
 //! ```
 //!
 //! The copy is in memory only. It decides the function's entries and model requests with the same code as any run, so
-//! the guard and the matching behave as in a deployment. It takes no turns, so nothing in it starts, ends or times out.
-//! When the function gets no further, [`forecast`] reads the verdict from the copy, and the replay completes with it.
+//! the guard against repeated effects and the matching of requests behave as in a deployment. But the machine's loop
+//! never runs on it, so nothing in it starts, ends or times out, and the function soon gets no further. [`forecast`]
+//! then reads the verdict from the copy, and the replay completes with it.
 //!
-//! A suspended function runs again when its approval has ended, so the copy's guard treats open approvals as granted.
-//! The function is not told that, and still stops at them.
+//! In a real deployment, a suspended function runs again only when its approval has ended, so the copy's guard treats
+//! open approvals as granted. The function is not told that, and still stops at them.
 //!
 //! Architecture Invariant: of what the copy decides, only the answers leave this module.
-//!
-//! An *entry* is a function's message to the node with its calls and results, and an *answer* is the reply. The *guard*
-//! is the check that stops a changed function for a person before it repeats an effect.
 
 mod forecast;
 mod functions;
@@ -45,7 +47,8 @@ impl Run {
         self.facts.replay.as_ref()?.rehearsed()
     }
 
-    /// Whether this entry begins a run of the function, so that it needs [`Run::rehearse_on`] first.
+    /// Whether this entry starts the function from the top, so that it needs a fresh copy from [`Run::rehearse_on`]
+    /// first.
     #[doc(hidden)]
     pub fn begins_a_rehearsal(&self, input: &ReceivedEntry) -> bool {
         let own = self.live.rehearsal.as_ref();
@@ -85,7 +88,7 @@ impl Run {
         }
     }
 
-    /// The references whose payloads the copy needs for a request that waits.
+    /// The references of the payloads that the copy needs before it can match a waiting model request.
     pub fn missing_in_source(&self) -> &[Json] {
         self.live.rehearsal.as_ref().map_or(&[], |own| &own.missing)
     }
@@ -98,43 +101,50 @@ impl Run {
         }
     }
 
-    /// Lets the copy decide an entry.
+    /// Lets the copy decide an entry, and answers the function. If that yields the verdict, the replay ends with it.
     pub(super) fn rehearse_entry(&mut self, cx: &mut Context<'_>, input: &ReceivedEntry) {
-        let (entry, is_over) = (&input.entry, self.over_reason(input.step, input.attempt));
+        let entry = &input.entry;
+        let is_over = self.over_reason(input.step, input.attempt);
         cx.turn.eager = true;
         if let Some(reason) =
             is_over.or((self.phase != Phase::Running).then_some(OverReason::Stale))
         {
             return cx.turn.answers.push(Answer::over(reason));
         }
+        // A copy that an earlier attempt has worked on is of no use to this one.
         self.live
             .rehearsal
-            .take_if(|own| own.began_with.0 != input.attempt);
-        let mut own = self.live.rehearsal.take();
-        let decided = match (own.as_deref_mut(), entry.after.0, &entry.rehearsal) {
+            .take_if(|rehearsal| rehearsal.began_with.0 != input.attempt);
+        let mut rehearsal = self.live.rehearsal.take();
+        // `Ok` is an answer with which the function goes on, and `Err` is the outcome that ends its attempt. `after`
+        // is 0 until the function has read something of its record.
+        let decided = match (rehearsal.as_deref_mut(), entry.after.0, &entry.rehearsal) {
+            // The SDK was asked for its declaration (see the next arm), and has sent another entry without it.
             (None, 0, None) if entry.n > 1 => Err(concluded(&Forecast::new(
                 Verdict::CannotTell,
                 "the SDK of the new code does not know rehearsals; upgrade it",
             ))),
+            // The node only knows the declaration of the old code, so the first answer asks for the new one.
             (_, 0, None) => Ok(Answer {
                 rehearsal: true,
                 more: true,
                 ..Answer::default()
             }),
-            // The source could not be read.
+            // The declaration is here, but the source could not be read, so there is no copy yet.
             (None, 0, Some(_)) => Ok(Answer::later()),
             // The copy was lost with an actor, so the function starts over.
             (None, ..) => Err(Outcome::Released),
-            (Some(own), ..) => {
-                own.copy.live.catalog = self.live.catalog.clone();
+            (Some(rehearsal), ..) => {
+                rehearsal.copy.live.catalog = self.live.catalog.clone();
                 let function = self.rehearsed().map(|(step, _)| step.as_str());
-                let answer = own.take_entry(cx, function.unwrap_or_default(), input);
-                own.forecast
+                let answer = rehearsal.take_entry(cx, function.unwrap_or_default(), input);
+                rehearsal
+                    .forecast
                     .as_ref()
                     .map_or(Ok(answer), |it| Err(concluded(it)))
             }
         };
-        self.live.rehearsal = own;
+        self.live.rehearsal = rehearsal;
         match decided {
             Ok(answer) => {
                 cx.turn.answers.push(answer);
@@ -148,11 +158,12 @@ impl Run {
 
     /// Ends the attempt of the replay's own function, and drops the copy.
     fn end_rehearsal(&mut self, cx: &mut Context<'_>, code: StepIndex, outcome: Outcome) {
-        let (own, ended) = (
-            self.live.rehearsal.take(),
-            ProxyAnswer::Refused(Refusal::Ended),
-        );
-        let open = own.iter().flat_map(|own| own.open_requests());
+        let rehearsal = self.live.rehearsal.take();
+        let ended = ProxyAnswer::Refused(Refusal::Ended);
+        // The clients of the unanswered model requests are still waiting, and must be released.
+        let open = rehearsal
+            .iter()
+            .flat_map(|rehearsal| rehearsal.open_requests());
         cx.turn
             .proxied
             .extend(open.map(|ticket| (ticket, ended.clone())));
@@ -160,12 +171,13 @@ impl Run {
         self.commit(cx);
     }
 
-    /// Lets the copy decide a request to a model. One that the record does not answer gets no answer.
+    /// Lets the copy decide a request to a model. If the record has no answer for it, the request waits until the
+    /// rehearsal ends.
     pub(super) fn rehearse_request(&mut self, cx: &mut Context<'_>, input: &ProxyInput) {
         let is_running = self.over_reason(input.step, input.attempt).is_none();
         let own = self.live.rehearsal.as_deref_mut();
         let own = own.filter(|own| is_running && own.began_with.0 == input.attempt);
-        // A request without a digest would be forwarded to the provider.
+        // A request without a digest, such as a token count, would be forwarded to the provider.
         let Some((own, code)) = own
             .and_then(|own| own.code.map(|code| (own, code)))
             .filter(|_| input.digest.is_some())
@@ -174,6 +186,7 @@ impl Run {
             return cx.turn.proxied.push((input.ticket, answer));
         };
         own.requested_at = cx.now;
+        // The function has another step and attempt number in the copy than in the replay.
         let request = ProxyInput {
             step: code,
             attempt: own.copy.last_attempt(code),
@@ -186,11 +199,13 @@ impl Run {
     }
 }
 
+/// The outcome with which the replay's step completes. Its output is the forecast.
 fn concluded(forecast: &Forecast) -> Outcome {
     Outcome::Completed(Json::from_value(&serde_json::json!(forecast)))
 }
 
-/// The limits for a copy, which stores no payloads. With `places` at 0, a new request waits instead of starting a call.
+/// The limits for a copy, which stores no payloads and may run `places` calls at once. With 0, a new model request
+/// waits instead of starting a call.
 fn in_copy(limits: &Limits, places: usize) -> Limits {
     Limits {
         inline_bytes: usize::MAX,
@@ -208,6 +223,8 @@ impl Rehearsal {
             .chain(self.joined.iter().copied())
     }
 
+    /// Passes an entry to the copy, and sets `forecast` if the function has got as far as it can. `function` is the
+    /// function's address in the source.
     fn take_entry(
         &mut self,
         cx: &mut Context<'_>,
@@ -223,18 +240,25 @@ impl Rehearsal {
         let Some(code) = self.code else {
             return Answer::default();
         };
-        let (entry, closed) = (&input.entry, in_copy(cx.limits, 0));
-        let answer = self.decide(code, input.clone(), cx.now, &closed);
+        let entry = &input.entry;
+        let no_new_calls = in_copy(cx.limits, 0);
+        let answer = self.decide(code, input.clone(), cx.now, &no_new_calls);
+        // The guard objects to a tentative entry, but does not hold the function yet, since another branch may still
+        // make the missing call. Save the entry in case none does.
         if answer.status == AnswerStatus::Diverges {
             self.doubted = Some(input.clone());
         } else if !entry.calls.is_empty() {
             self.doubted = None;
         }
-        self.serve(cx, None, &closed);
+        // No timer fires in the copy, so the waiting model requests are decided again with each entry.
+        self.serve(cx, None, &no_new_calls);
         let is_idle = entry.rehearsal.as_ref().and_then(|it| it.idle);
         let is_idle = is_idle.or(entry.suspend.then_some(true));
-        // A request may only be waiting for its match.
+        // An unanswered request does not prove that the function is stuck: a request with an edited prompt waits for a
+        // second before it takes a recorded answer.
         let has_settled = cx.now.since(self.requested_at) >= limits::REHEARSAL_SETTLING;
+        // The SDK sets `idle` once the function has been quiet for a second. With an open request, that is enough.
+        // Otherwise the function must wait only for its calls, and this answer must bring it nothing new.
         let is_stuck = match self.open_requests().next() {
             Some(_) => is_idle.is_some() && has_settled,
             None => is_idle == Some(true) && answer.record.is_empty(),
@@ -243,10 +267,12 @@ impl Rehearsal {
             || answer.status == AnswerStatus::Over
             || self.copy.forecast_of_hold(code).is_some()
         {
+            // No branch has resolved the guard's objection. Repeat that entry as a final one, as the SDK would in a
+            // deployment, so that the copy records the hold.
             if let Some(mut doubted) = self.doubted.take() {
                 (doubted.entry.n, doubted.entry.tentative) = (entry.n, false);
                 doubted.entry.unreached.clone_from(&entry.unreached);
-                self.decide(code, doubted, cx.now, &closed);
+                self.decide(code, doubted, cx.now, &no_new_calls);
             }
             // The waiting requests become calls of the copy, which notes how they differ from recorded ones.
             self.serve(cx, None, &in_copy(cx.limits, usize::MAX));
@@ -269,6 +295,7 @@ impl Rehearsal {
     ) -> Answer {
         let copy = &mut self.copy;
         let mut in_copy = Context::new(now, limits);
+        // Address the entry to the function in the copy. It must not suspend there, which would end its attempt.
         (input.step, input.attempt, input.entry.suspend) = (code, copy.last_attempt(code), false);
         // In a real deployment, further attempts would only raise the same error.
         if let Some(error) = input.entry.end.as_mut().and_then(|end| end.error.as_mut()) {
@@ -295,21 +322,24 @@ impl Rehearsal {
         answer
     }
 
-    /// Decides the waiting requests again, and then `new`. Each is treated as first in the queue, since those before it
-    /// may wait forever.
+    /// Decides the waiting model requests again, and then `new`.
     fn serve(&mut self, cx: &mut Context<'_>, new: Option<ProxyInput>, limits: &Limits) {
         let copy = &mut self.copy;
         let mut in_copy = Context::new(cx.now, limits);
-        let mut left = std::mem::take(&mut copy.live.requests.waiting);
-        let requests = Vec::from_iter(left.values_mut().flat_map(std::mem::take));
+        // Normally a request waits behind the earlier ones. Here those may wait forever, so the copy's queue is
+        // emptied before each request, which then counts as the first.
+        let mut still_waiting = std::mem::take(&mut copy.live.requests.waiting);
+        let requests = Vec::from_iter(still_waiting.values_mut().flat_map(std::mem::take));
         for request in requests.into_iter().chain(new) {
             copy.take_proxied(&mut in_copy, &request);
             for (code, waiting) in std::mem::take(&mut copy.live.requests.waiting) {
-                left.entry(code).or_default().extend(waiting);
+                still_waiting.entry(code).or_default().extend(waiting);
             }
         }
-        left.retain(|_, waiting| !waiting.is_empty());
-        copy.live.requests.waiting = left;
+        still_waiting.retain(|_, waiting| !waiting.is_empty());
+        copy.live.requests.waiting = still_waiting;
+        // Of the copy's effects, only the loading of payloads is passed on. While that goes on, the function does not
+        // count as stuck.
         for effect in in_copy.turn.effects {
             if let Effect::Load(missing) = effect {
                 self.missing = missing;
@@ -320,6 +350,8 @@ impl Rehearsal {
         }
         for (ticket, answer) in in_copy.turn.proxied {
             self.requested_at = cx.now;
+            // A call that runs in the copy never ends, and nothing may reach a provider. So these requests stay
+            // unanswered.
             match answer {
                 ProxyAnswer::Running(_) | ProxyAnswer::Allowed => self.joined.push(ticket),
                 ProxyAnswer::Recorded { .. }
@@ -333,7 +365,9 @@ impl Rehearsal {
 }
 
 impl Run {
-    /// Lets the sender of an entry run a function of this copy from the top, whatever the function is waiting for.
+    /// Prepares this copy so that the sender of `input` runs the function at the address `function` from the top,
+    /// whatever the function is waiting for. Returns the function's step, or the forecast if there is nothing to
+    /// rehearse.
     fn begin_rehearsal(
         &mut self,
         function: &str,
@@ -341,6 +375,8 @@ impl Run {
         now: Timestamp,
     ) -> Result<StepIndex, Box<Forecast>> {
         let unable = |reason: &str| Box::new(Forecast::new(Verdict::CannotTell, reason));
+        // If the function has not begun or will never run again, new code cannot conflict with its record, and the
+        // default forecast says that the run continues. The exception is a fork, whose record may be still to come.
         let Some(code) = self.find(function) else {
             return Err(match self.facts.memory {
                 Some(_) => unable("the fork has not taken its record over yet; try again"),
@@ -355,13 +391,14 @@ impl Run {
             .rehearsal
             .as_ref()
             .map(|new| Box::new(Rehearsing::clone(new)));
+        // Remove whatever would keep the source from working now: its queues, a delayed start and a pause.
         (
             self.facts.queuing.open_claims,
             self.facts.queuing.needs_turn,
         ) = (0, false);
         self.facts.queuing.end_delay();
         let mut facts = Vec::from_iter(self.is_paused().then(|| Event::RunResumed.into()));
-        // An attempt that runs goes on, so that its local calls do not end without an outcome.
+        // If an attempt is running, take it over. Ending it would leave its local calls without an outcome.
         let mut attempt = self.last_attempt(code);
         if self.status_of(code) != Some(StepStatus::Running) {
             attempt = attempt.next();
@@ -374,6 +411,8 @@ impl Run {
                 proxy.is_closed = false;
             }
         }
+        // This gives the attempt the new code version, on which the rules for edited prompts and replaced results
+        // depend.
         let taken = Event::StepTaken {
             until: now.after(limits::LONGEST_DURATION),
             worker: input.worker.clone(),

@@ -1,6 +1,12 @@
-//! Keeps a person's answer from being applied to a result that the person never saw. For example, a draft is approved,
-//! and new code then produces a different draft in a replay. A result is *replaced* if a replay reaches a question
-//! without having used that result, and got a different one from the same target and label.
+//! Keeps a person's answer from being applied to a result that the person never saw.
+//!
+//! Suppose that a function has a model write a draft, and a person approves it. A deployment then changes the input of
+//! the model call. In the next replay, the model writes another draft, but the approval is the same call as before, so
+//! the function would get the recorded yes and publish a text that nobody has read. The guard against repeated effects
+//! does not object, since model calls may be repeated.
+//!
+//! The old draft has been *replaced*: the replay reached the question without having used that result, and got a
+//! different one from the same target and label. `Position` finds such results, and this file decides what follows:
 //!
 //! ```text
 //!   replaced ─┬─ by the code that has asked ───────────> a warning
@@ -8,11 +14,9 @@
 //!             └─ else ─────────────────────────────────> the question is asked again
 //! ```
 //!
-//! The node notices this at the function's first entry after the question. The function may have got the old answer by
-//! then, so that entry is dropped, and the function runs again.
-//!
-//! An *entry* is a function's message to the node. A *held* function is stopped until a person answers `keep`, `repeat`
-//! or `fail`. `Position` describes how far the replay has come through the recorded calls.
+//! The node notices this at the function's first entry (its message to the node) after the question. The function may
+//! have got the old answer by then, so that entry is dropped, and the function runs again. A *held* function is
+//! stopped until a person answers `keep`, `repeat` or `fail`.
 
 mod position;
 
@@ -49,8 +53,10 @@ fn kept_once(hold: &str) -> Arc<str> {
 }
 
 impl Workflow {
-    /// Folds a person's answer to a hold. Returns whether the hold was about replaced results.
+    /// Folds a person's answer to a hold, if the hold was about replaced results. Returns whether it was.
     pub(super) fn resolve_replaced(&mut self, held: &Divergence, answer: Resolution) -> bool {
+        // Only such a hold has both `Missed` and calls in `passed`. There, `passed` are the new calls, and `replaced`
+        // the old ones that are paired with them.
         let (Some(Unmet::Missed(id)), [_, ..]) = (&held.unmet, &*held.passed) else {
             return false;
         };
@@ -62,6 +68,8 @@ impl Workflow {
         } else {
             self.holds.waived.insert(kept_once(id));
         }
+        // With `keep`, each new call returns the result of its old one from now on. With either answer the function
+        // will not make the old call again, so the guard must stop waiting for it.
         for (old, new) in held.replaced.iter().zip(&held.passed) {
             if answer == Resolution::Keep {
                 let old = self.answering(*old);
@@ -76,6 +84,7 @@ impl Workflow {
 }
 
 impl Position<'_> {
+    /// Names the first old and the first new call of a replacement, for a message.
     fn describe(&self, found: &Replacement) -> String {
         let [old, new] = [&found.old, &found.new].map(|calls| {
             let first = calls.first().map(|step| self.run.name_of(*step));
@@ -84,33 +93,40 @@ impl Position<'_> {
         format!("the result of {old} with a different one, that of {new}")
     }
 
-    /// Why a question cannot simply be asked again, if it cannot.
+    /// Why a question cannot simply be asked again; `None` if it can.
     fn obstacle(&self, question: StepIndex, found: &[Replacement]) -> Option<String> {
         let (run, calls) = (self.run, &self.record.calls);
+        // Only a wait that the function itself will come to can be asked anew. A local call that has ended returns its
+        // recorded result, and never comes to the waits inside it.
         if !run.is_wait(question) || run.callers(question).any(|step| self.is_ended(step)) {
             return Some("that question is inside of another call".to_owned());
         }
+        // Nothing can have followed from a question that is still open.
         let answered = calls
             .get(&question)
             .filter(|it| it.stage == Stage::Ended)?
             .ended;
+        // Asking again is too late once the run has acted on the old answer. Not every later effect did that: the
+        // calls that new code made on its way to the question do not count, nor the local calls around the new
+        // results.
         let new = found.iter().flat_map(|found| &found.new);
-        let around = BTreeSet::from_iter(new.flat_map(|step| run.callers(*step)));
+        let around_new_results = BTreeSet::from_iter(new.flat_map(|step| run.callers(*step)));
         let (effect, _) = calls.range(question..).find(|(step, state)| {
-            let is_behind =
+            let acts_on_answer =
                 |call: &RecordedCall| call.has_effect() && !self.is_ahead(**step, question);
             state.added > answered
-                && !around.contains(step)
-                && run.recorded_call(**step).is_some_and(is_behind)
+                && !around_new_results.contains(step)
+                && run.recorded_call(**step).is_some_and(acts_on_answer)
                 && run.may_have_effect(**step, state)
         })?;
         Some(format!("{} has followed its answer", run.name_of(*effect)))
     }
 
-    /// The hold for a replacement, unless a person has accepted it. If a call differs in each replay, the acceptance
-    /// covers the whole code version.
+    /// The hold for a replacement whose question cannot be asked again, unless a person has accepted the replacement.
     fn hold(&self, found: &Replacement, obstacle: &str) -> Option<Divergence> {
         let (run, record) = (self.run, self.record);
+        // A `repeat` is remembered in two ways: for the new calls, whatever the version, and under this id for the
+        // whole code version. Without the id, a call that differs in each replay would be held each time.
         let version = record.versions.latest.as_deref().unwrap_or_default();
         let id: Arc<str> = format!("replaced {} in {version}", found.old.first()?).into();
         let is_accepted = |new: &StepIndex| {
@@ -144,8 +160,8 @@ impl Position<'_> {
         })
     }
 
-    /// Decides whether to hold the function or to ask again. A hold comes first, since `keep` changes what a question
-    /// is about. With nothing to ask again, the hold is put off until the function `acts`.
+    /// Decides what follows from the replaced results of all reached questions that other code has asked. `acts` means
+    /// that the function is about to cause an effect or to ask.
     fn consequence(&self, acts: bool) -> Option<Consequence> {
         let (mut held, mut again) = (None, Vec::new());
         for question in self.questions().filter(|step| self.is_of_other_code(*step)) {
@@ -161,6 +177,8 @@ impl Position<'_> {
                 }
             }
         }
+        // A hold comes before any new question, since `keep` would change what that question is about. With nothing to
+        // ask, the hold is put off until the function acts, because a new result does no harm before that.
         match (held, again.is_empty()) {
             (Some(held), false) => Some(Consequence::Hold(held.into())),
             (Some(held), true) => acts.then(|| Consequence::Hold(held.into())),
@@ -209,9 +227,11 @@ impl Run {
 }
 
 impl Deciding<'_, '_> {
-    /// Checks the questions that the function has reached for replaced results. `acts` means that the function is about
-    /// to cause an effect or to ask.
+    /// Checks the questions that the function has reached for replaced results, and holds or restarts the function if
+    /// there are any. `acts` means that the function is about to cause an effect or to ask.
     pub(super) fn review(&mut self, entry: &WorkflowEntry, acts: bool) -> Result<(), Dropped> {
+        // Without a note about any call, no result can have been replaced, which is the common case. A stopped
+        // workflow makes no new calls, and a rehearsal does this check when it computes its verdict.
         let is_exempt = self.record()?.subjects.usage.is_empty()
             || self.is_stopped()
             || self.run.live.new_code.is_some();
@@ -222,7 +242,8 @@ impl Deciding<'_, '_> {
         };
         let consequence = match position.is_known() {
             true => position.consequence(acts),
-            // The function runs again, so that this actor sees which answers it uses.
+            // The run was reloaded during this attempt, so nobody knows which model answers the function has used. An
+            // empty `Ask` only restarts the function, and this actor then sees all its requests.
             false => (position
                 .questions()
                 .any(|step| position.is_of_other_code(step)))
@@ -230,11 +251,14 @@ impl Deciding<'_, '_> {
         };
         match consequence {
             Some(Consequence::Hold(held)) => self.hold(*held, entry),
-            // Another branch may be on its way to the old result.
+            // Another branch of the function may still be on its way to the old result. If none is, the SDK sends the
+            // entry again as a final one.
             Some(Consequence::Ask(_)) if entry.tentative => {
                 self.reply.status = AnswerStatus::Diverges;
                 Err(Dropped)
             }
+            // The notes come first, so that the new questions count as being about the new results. The function may
+            // have read the old answer already, so it has to start over.
             Some(Consequence::Ask(again)) => {
                 self.note_usage(entry)?;
                 for (question, reason) in again {
@@ -250,6 +274,7 @@ impl Deciding<'_, '_> {
                 warning.map_or(Ok(()), |warning| self.apply(warning))
             }
             None => {
+                // Remember the questions that are in order, so that the next entry does not check them again.
                 let clean = position.into_unreplaced();
                 let known = self.run.live.functions.unreplaced.entry(self.workflow);
                 known.or_default().extend(clean);
@@ -258,7 +283,8 @@ impl Deciding<'_, '_> {
         }
     }
 
-    /// Notes in the record of its caller that a function has asked a person. A fork keeps only the result of that call.
+    /// When an inner workflow that has asked a person returns, notes that fact in its caller's record. A fork copies
+    /// only the call's result, and could not tell otherwise that a question was inside.
     pub(super) fn tell_of_questions(&mut self) -> Result<(), Dropped> {
         let record = self.record()?;
         let call = record
@@ -269,8 +295,8 @@ impl Deciding<'_, '_> {
         note.map_or(Ok(()), |note| self.apply(note))
     }
 
-    /// Records which new calls of an entry come before recorded questions, and which results its own questions are
-    /// about.
+    /// Writes the notes that later reviews need, before the calls of an entry are added: which of them may replace a
+    /// result that a recorded question was about, and which results the entry's own questions are about.
     pub(super) fn note_position(
         &mut self,
         entry: &WorkflowEntry,
@@ -289,6 +315,7 @@ impl Deciding<'_, '_> {
         }
     }
 
+    /// Notes which results the function has used or left unused, for the questions that are asked next.
     fn note_usage(&mut self, entry: &WorkflowEntry) -> Result<(), Dropped> {
         let position = Position::of(self.run, self.workflow, &entry.unreached);
         let notes = position.map(|it| it.notes_of_usage()).unwrap_or_default();

@@ -1,6 +1,11 @@
-//! Parses and validates a call that a workflow's function sent. The resulting `Request` has the call's target, its
-//! *form* (a one-step plan with its action and options), and its `Guard` class, which says how strictly it is protected
-//! from being repeated after a code change.
+//! Parses and validates a call that a workflow's function has sent, before the guard and the record see it.
+//!
+//! An SDK sends each call as JSON that names a step, a tool, a workflow, a plan or a wait. `Reader::read` turns that
+//! into a `Request`, which has the call's target, its *form* (a one-step plan with its action and options), and its
+//! `Guard` class, which says how strictly it is protected from being repeated after a code change.
+//!
+//! Reading never fails. An invalid call, such as one of an unknown tool, becomes a request with a `refusal`. It is
+//! recorded like any call and fails at once, so the function gets the error from that call, and so does each replay.
 
 use std::sync::Arc;
 
@@ -29,6 +34,7 @@ pub(super) struct Request {
     pub(super) id: Arc<str>,
     pub(super) parent: Option<Arc<str>>,
     pub(super) kind: CallKind,
+    /// Its target and its label, by which the guard compares calls.
     pub(super) site: CallSite,
     pub(super) input: Json,
     pub(super) undo: Option<Json>,
@@ -48,7 +54,7 @@ pub(super) struct Request {
     pub(super) refusal: Option<ToolError>,
 }
 
-/// What is needed to read a call.
+/// The context for reading a call: the known tools, the limits and the time.
 #[derive(Clone, Copy)]
 pub(super) struct Reader<'a> {
     pub(super) catalog: Option<&'a dyn ToolCatalog>,
@@ -71,6 +77,7 @@ struct Wait {
     default: bool,
 }
 
+/// Reads only whether a member is there, so that `"default": null` counts as a default too.
 fn is_present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
     serde::de::IgnoredAny::deserialize(deserializer).map(|_| true)
 }
@@ -84,22 +91,23 @@ impl Request {
         self.refusal = Some(error);
     }
 
-    /// Carries the approval settings (*terms*) over to a call that is sent again. `own` are the terms that its caller
-    /// once set, and `last` those with which it last asked. A code edit may change the terms, but cannot remove the
-    /// approval.
+    /// Carries the approval settings (*terms*) over to a dormant call that the function sends again. `own` are the
+    /// terms that its caller once set, and `last` those with which it last asked. A code edit may change the terms,
+    /// but cannot remove the approval.
     pub(super) fn after(
         mut self,
         own: Option<&ApprovalTerms>,
         last: Option<&ApprovalTerms>,
     ) -> Self {
         if self.approve.is_none() && self.refusal.is_none() {
+            // The terms of the last asking are needed only if the tool no longer demands an approval itself.
             self.approve = own.or(last.filter(|_| !self.needs_approval)).cloned();
             self.needs_approval |= self.approve.is_some();
         }
         self
     }
 
-    /// As [`CallKind::has_effect`].
+    /// Whether the call may do something that a person could have forbidden, as [`CallKind::has_effect`] defines it.
     pub(super) fn has_effect(&self) -> bool {
         self.kind.has_effect(&self.site.target, self.guard)
     }
@@ -156,6 +164,7 @@ impl Reader<'_> {
             refusal: None,
         };
         if let Some(error) = over_payload("input", &request.input, self.limits) {
+            // The refused call is still recorded, so it must not keep the oversized input.
             request.input = Json::from_trusted("{}");
             request.refuse(error);
         } else if let Err(problem) = self.fill(call, &mut request) {
@@ -164,6 +173,7 @@ impl Reader<'_> {
         request
     }
 
+    /// Fills in the kind, guard, options and form of a request. An error is the text of its refusal.
     fn fill(self, call: &Call, request: &mut Request) -> Result<(), String> {
         // Check this first, since other errors name tools that the caller may not be allowed to know of.
         if let Some(refusal) = &call.refusal {
@@ -173,6 +183,7 @@ impl Reader<'_> {
         (request.if_changed, request.approve) = (options.if_changed, options.approval()?);
         request.needs_approval = request.approve.is_some();
         request.reconcile = self.reconcile(call, &mut options)?;
+        // `step` becomes the only step of the form. Each kind of call writes its action into it.
         let mut step = Map::new();
         match (
             &call.step,
@@ -205,10 +216,13 @@ impl Reader<'_> {
             request.input = with_timeout(&request.input, &timeout)?;
         }
         let is_transaction = options.transaction && request.kind == CallKind::Step;
+        // `step` is empty only for a local call that has got one of the common forms.
         if !step.is_empty() {
             self.undo(&options, request, &mut step)?;
             request.form = form(step, options, request, call.plans.as_ref());
         }
+        // A transaction is safe to repeat only under its own reference, and a changed call would get another one. So
+        // the guard treats it as at most once. This comes after the form, whose step may still be retried.
         if is_transaction {
             request.guard = Guard::AtMostOnce;
         }
@@ -221,7 +235,8 @@ impl Reader<'_> {
         }
     }
 
-    /// Reads the option `reconcile`, which makes a call at most once. The option `retry` moves into the returned event.
+    /// Reads the option `reconcile`, which makes a call at most once, and returns the event that records it. The
+    /// option `retry` moves into that event, since the form of an at-most-once call has none.
     fn reconcile(self, call: &Call, options: &mut Options) -> Result<Option<Event>, String> {
         let Some(how) = options.reconcile else {
             return Ok(None);
@@ -257,6 +272,7 @@ impl Reader<'_> {
         }
     }
 
+    /// Reads a call of a tool.
     fn tool(
         self,
         call: &Call,
@@ -275,6 +291,8 @@ impl Reader<'_> {
         request.kind = CallKind::Tool;
         let rule = self.catalog.and_then(|catalog| catalog.approval(tool));
         request.needs_approval |= rule.is_some_and(|rule| rule.applies(&request.input));
+        // An agent may call any of its tools, so it gets the strictest class. Asking a model again only costs money,
+        // so the guard ignores that unless the call opts in.
         request.guard = match tool {
             AGENT => Guard::AtMostOnce,
             LLM if options.if_changed == Some(IfChanged::Hold) => Guard::Repeatable,
@@ -284,6 +302,8 @@ impl Reader<'_> {
             _ => Guard::Repeatable,
         };
         step.insert("tool".into(), json!(tool));
+        // The real input is recorded with the call. The form has only the members that the plan must know of,
+        // beginning with the stored plans that the call uses as tools.
         let plans = Vec::from_iter(call.used_plans().map(|name| json!({ "plan": name })));
         let mut input = Map::new();
         input.extend((!plans.is_empty()).then(|| ("tools".to_owned(), json!(plans))));
@@ -300,6 +320,8 @@ impl Reader<'_> {
         Ok(())
     }
 
+    /// Reads a call of another workflow. Its declared budget and timeout are defaults, which the call's options
+    /// override.
     fn workflow(
         self,
         name: &str,
@@ -425,14 +447,16 @@ impl Reader<'_> {
     }
 }
 
-/// Reads a wait for the messages of a thread. Its form is that of a sleep, so no plan can have such a step.
+/// Reads an inbox call, which waits for the messages of a thread. Its form is that of a sleep, so the plan language
+/// needs no such wait, and no plan can have one.
 fn inbox(
     wait: &Json,
     options: &Options,
     request: &mut Request,
     step: &mut Map<String, Value>,
 ) -> Result<(), String> {
-    // It may stand for a recorded inbox call that has had messages, and for no other call.
+    // With this class, the guard compares the call only with recorded calls of its own target: inbox calls that
+    // received messages. In a strict workflow, any unreached call still holds it.
     (request.kind, request.guard) = (CallKind::Wait, Guard::Repeatable);
     request.site.target = ToolName::new(INBOX);
     InboxTerms::read(wait).map_err(|problem| format!("inbox: {problem}"))?;
@@ -444,7 +468,8 @@ fn inbox(
     Ok(())
 }
 
-/// The input of a wait with its timeout in it. In the form, each computed timeout would use up one of the run's forms.
+/// Adds the timeout of a wait to its input. If it were in the form, each computed timeout would use up one of the
+/// run's limited number of forms.
 fn with_timeout(input: &Json, timeout: &Value) -> Result<Json, String> {
     let text = timeout.as_str();
     let text = text.ok_or("timeout: must be a duration such as \"5s\"")?;
@@ -456,7 +481,7 @@ fn with_timeout(input: &Json, timeout: &Value) -> Result<Json, String> {
     )))
 }
 
-/// Checks what is the same for all kinds of calls.
+/// Checks the name and the input, for which all kinds of calls have the same rules.
 fn check_call(call: &Call, request: &Request) -> Result<(), String> {
     let texts = [&call.step, &call.name];
     if texts
@@ -476,8 +501,9 @@ fn check_call(call: &Call, request: &Request) -> Result<(), String> {
     check_depth("input", &request.input)
 }
 
-/// Refuses a value that no expression and no view could read.
+/// Refuses a value that is nested too deeply for expressions and views to read.
 pub(super) fn check_depth(what: &str, value: &Json) -> Result<(), String> {
+    // Each level takes at least one byte, so a short value need not be scanned.
     match value.size() > limits::JSON_DEPTH && depth(value.as_str()) > limits::JSON_DEPTH {
         true => Err(format!(
             "the {what} nests deeper than {} levels; flatten it",

@@ -1,5 +1,9 @@
-//! Checks and applies a person's decisions about a workflow: the approval of a call, and `keep`, `repeat` or `fail` for
-//! a function that is *held* because it diverged from its recorded calls.
+//! Handles a person's answer to a function that is *held*, because it no longer matches its recorded calls.
+//!
+//! To users, a held function looks like a step that asks a question, and the answer arrives as an ordinary signal.
+//! `keep` gives the recorded result to the changed call, `repeat` lets the function go on and make it, and `fail`
+//! fails the function. This file refuses answers that do not fit the hold, and turns the others into events. It also
+//! refuses an approval that tries to change an input that cannot be changed.
 
 use std::sync::LazyLock;
 
@@ -21,7 +25,7 @@ static DECISION: LazyLock<Wait> = LazyLock::new(|| Wait {
     approvers: None,
 });
 
-/// The resolution in an answer; `Some(None)` for `fail`.
+/// Parses an answer. Returns `Some(None)` for `fail`, and `None` for anything but the three known words.
 fn read(answer: &Value) -> Option<Option<Resolution>> {
     match answer.as_str()? {
         "keep" => Some(Some(Resolution::Keep)),
@@ -32,7 +36,8 @@ fn read(answer: &Value) -> Option<Option<Resolution>> {
 }
 
 impl Run {
-    /// The question of a function that is or was held.
+    /// The question to show if this step is a function. It is the same for every hold, so it does not depend on
+    /// whether the function is held now.
     pub(in crate::run) fn wait_of_code(&self, step: StepIndex) -> Option<&Wait> {
         self.is_code(step).then(|| &*DECISION)
     }
@@ -55,7 +60,7 @@ impl Run {
         };
         if let Some(divergence) = self.divergence(step) {
             return match read(&signal.data.to_value()) {
-                // This decision needs the same right as an approval.
+                // The answer can repeat an effect, so it needs the same right as an approval.
                 _ if signal.kind == SignalKind::Data => {
                     Err(Rejected::MayNotApprove(self.name_of(step)))
                 }
@@ -70,8 +75,11 @@ impl Run {
                 Some(_) => Ok(()),
             };
         }
-        let is_asking = !self.is_input_editable(step) && self.hold(step) == Some(Hold::Approval);
-        match is_asking && !signal.data.to_value()["input"].is_null() {
+        // The step is no held function, but may be a call that waits for its approval. Only some calls of agents may
+        // be approved with another input.
+        let asks_with_fixed_input =
+            !self.is_input_editable(step) && self.hold(step) == Some(Hold::Approval);
+        match asks_with_fixed_input && !signal.data.to_value()["input"].is_null() {
             true if self.recorded_call(step).is_none() => refuse(
                 "the input of this call cannot be changed; approve it without one, or reject it",
             ),
@@ -82,9 +90,11 @@ impl Run {
         }
     }
 
-    /// Reruns each function that is held for a question which ended in this turn or no longer blocks it. The function
-    /// then goes on, or is held again with a current reason.
+    /// The facts that rerun each function that is held for skipping a question, if that question has just ended or no
+    /// longer blocks calls. The function then goes on, or is held again with a current reason.
     pub(in crate::run) fn outdated_holds(&self, turn: &Turn) -> Vec<Fact> {
+        // A rejected question still blocks calls. It counts only in the turn of the machine in which it ends, or the
+        // function would be rerun and held again without end.
         let began = turn.records.first().map(|record| record.seq);
         let is_settled = |step: &StepIndex| {
             let ended = self.call_state(*step).zip(began);

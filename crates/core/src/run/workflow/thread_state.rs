@@ -1,6 +1,7 @@
-//! Validates and records the state that a workflow's function leaves to its thread when it returns. The state is stored
-//! together with the function's end. `Deciding` is the context for handling one message from the function, and
-//! `Dropped` means that the rest of that message is ignored.
+//! Records the state that a workflow's function leaves to the next run of its thread, such as the history of a chat.
+//!
+//! The function sends the state in the same message as its return value, and both are stored together. A state that is
+//! too large, or that has no thread to go to, fails the function instead.
 
 use super::entry::{Deciding, Dropped};
 use super::request::check_depth;
@@ -15,6 +16,8 @@ impl Deciding<'_, '_> {
         let code = self.reply.code;
         let has_thread = self.run.thread_of_function(code).is_some();
         let Some(state) = state else {
+            // The function sets no state this time. If an earlier execution in this run set one, that must not be
+            // handed on.
             let earlier = self.run.turn_facts().and_then(|turn| turn.new_state());
             return match has_thread && earlier.is_some() {
                 true => self.apply(Event::StateSet { state: None }),
@@ -32,6 +35,7 @@ impl Deciding<'_, '_> {
     }
 }
 
+/// Checks that a function may set a state, and that this one is within the limits.
 fn check(state: &Json, has_thread: bool) -> Result<(), String> {
     let size = state.size();
     if !has_thread {

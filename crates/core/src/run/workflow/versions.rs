@@ -1,6 +1,9 @@
-//! Tracks the code version of a run and which workers its functions prefer. A function that is *held*, because it
-//! diverged from its record, is retried automatically when a version appears that has not held it yet. A hold for a
-//! call with an unknown outcome needs a person instead.
+//! Tracks which code version runs each function of a run, and reruns held functions when new code is deployed.
+//!
+//! During a deployment, workers with old and new code poll side by side. The task queues ask a function's *wish* which
+//! of them should get its next attempt. If a version does not match the function's record, the function is *held* for
+//! a person. The usual remedy is to deploy a fix, so the function is retried automatically when a version appears
+//! under which it has not been held yet. A hold for a call with an unknown outcome needs a person instead.
 
 use std::sync::Arc;
 
@@ -18,13 +21,15 @@ impl Run {
         let workflows = &*self.facts.workflows;
         let versions = workflows.all.values().map(|record| &record.versions);
         let outermost = versions.filter(|versions| versions.called_in.is_none());
+        // `own` begins with the event that named the version, so the maximum is the latest. It is 0 if no attempt has
+        // counted yet.
         match outermost.map(|versions| &versions.own).max() {
             Some((Seq(0), _)) | None => workflows.caller.as_ref()?.version.as_ref(),
             Some((_, version)) => version.as_ref(),
         }
     }
 
-    /// Whether any of its open functions has this code version.
+    /// Whether any function of the run that can still make calls has this code version.
     pub fn has_function_of(&self, version: &str) -> bool {
         self.facts.workflows.all.iter().any(|(workflow, record)| {
             record.versions.own.1.as_deref() == Some(version) && self.runs_again(*workflow)
@@ -42,30 +47,28 @@ impl Run {
         Some(&mut self.record_mut(workflow)?.versions)
     }
 
-    /// Whether the run has recorded that the worker session of this lease has the step's attempt. The session can
+    /// Whether the journal already says that the worker session of this lease runs the step's attempt. The session can
     /// change, since an attempt that never reached its worker is given to another one.
     pub(super) fn is_held_under(&self, step: StepIndex, lease: &TaskLease) -> bool {
         let known = self.step(step).and_then(|state| state.lease.as_ref());
         known.is_some_and(|known| known.session == lease.session)
     }
 
-    /// The fold of `step_taken`.
+    /// Folds `step_taken`, which names the code version of the worker that took an attempt.
     pub(in crate::run) fn note_version(
         &mut self,
         step: StepIndex,
         version: Option<&Arc<str>>,
         lease: Option<&TaskLease>,
     ) {
-        let (seq, is_known) = (
-            self.seq,
-            lease.is_none_or(|lease| self.is_held_under(step, lease)),
-        );
+        let seq = self.seq;
+        let is_known = lease.is_none_or(|lease| self.is_held_under(step, lease));
         if let Some(versions) = self.versions_mut(step) {
             versions.take(version, seq, is_known);
         }
     }
 
-    /// The fold of `step_retry_requested`.
+    /// Folds `step_retry_requested`: the next attempt is no longer tied to the version of the last one.
     pub(in crate::run) fn release_version(&mut self, step: StepIndex) {
         let is_held = self.divergence(step).is_some();
         if let Some(versions) = self.versions_mut(step) {
@@ -89,7 +92,8 @@ impl Run {
         }
     }
 
-    /// Retries each held function if one of the `served` versions serves its workflow and has not held it yet.
+    /// Retries each held function if one of the `served` versions has its workflow, and the function has not been held
+    /// under that version yet.
     pub(in crate::run) fn try_versions(&self, cx: &mut Context<'_>, served: &[ServedVersion]) {
         let group = self.accepted.as_ref();
         let group = group.and_then(|accepted| accepted.worker_group.as_ref());

@@ -1,9 +1,14 @@
-//! Tracks the approvals and questions among a workflow's recorded calls, so that changed code cannot skip one.
+//! Remembers which approvals and questions a workflow has put to people, so that changed code cannot skip one.
 //!
-//! A *question* here is a wait for a person, or a call that asked for its own approval. It *stands* until it is
-//! granted, dismissed, or settled by a question that replaced it. A question is *dismissed* if the function cancels it
-//! or a person lets the function go on without it, and *withdrawn* if the node cancels it. `guard/questions.rs` stops
-//! new calls for a person's decision while the function has not reached a standing question.
+//! Suppose that a person rejects a refund, and a deployment then removes the approval from the function. The
+//! function's next replay would pay the refund without asking. `guard/questions.rs` stops that call, and this file
+//! folds the state that it needs: which recorded calls are *questions* (waits for a person, and calls that asked for
+//! their own approval), and whether each of them still *stands*, so that no function may pass it by.
+//!
+//! A question stops standing when it is granted, when a question that replaced it has ended, or when it is
+//! *dismissed*: the function cancels it, or a person lets the function go on without it. If the node cancels it, for
+//! example because a replay did not reach it, it is only *withdrawn* and still stands, since nobody has decided to do
+//! without it.
 
 use crate::event::{ASK, CallKind, Event, Fact, RecordedCall};
 use crate::ids::StepIndex;
@@ -26,6 +31,7 @@ impl Run {
             && self.settled_by(step).is_none()
     }
 
+    /// Whether the step is a wait for an approval that has completed with a yes.
     pub(in crate::run::workflow) fn is_granted(&self, step: StepIndex) -> bool {
         let output = self.output(step);
         let output = output.filter(|_| self.is_wait(step) && !self.is_ask(step));
@@ -37,7 +43,8 @@ impl Run {
         })
     }
 
-    /// The fact that cancels a step although its function did not ask for that.
+    /// The fact with which the node cancels a step that its function did not cancel. A question is marked as
+    /// withdrawn, so that the fold does not take it for dismissed.
     pub(in crate::run) fn withdrawal(&self, step: StepIndex) -> Fact {
         let withdrawn = self.guarded_question(step).is_some();
         self.about(
@@ -73,13 +80,15 @@ impl Run {
         }
     }
 
-    /// Registers a call as a question if it waits for a person or may lead to such a wait. For each enclosing function,
-    /// the call that leads to the wait is a question too.
+    /// Records when and by which code version a question was asked. `replaced.rs` needs both to tell which results the
+    /// question was about. A call of a workflow is recorded too, because that workflow may ask somebody.
     pub(super) fn note_asked(&mut self, step: StepIndex) {
         let Some((call, record)) = self.recorded_call(step).zip(self.record_around(step)) else {
             return;
         };
         let asks = call.kind.asks(&call.target) || record.subjects.asking.contains(&call.id);
+        // The person may be shown a value that an enclosing function passed down. So in each enclosing workflow, the
+        // call that leads to the question counts as a question too.
         let calls = match (asks, call.kind) {
             (true, _) => Vec::from_iter(self.outward_steps(step)),
             (false, CallKind::Workflow) => vec![step],
@@ -93,8 +102,10 @@ impl Run {
             let Some((workflow, state)) = self.parent_of(call).zip(self.call_state(call)) else {
                 continue;
             };
-            let is_asked = call == step && self.is_wait(step);
-            let last = if is_asked { self.seq } else { state.added };
+            // The wait itself is asked now. A call that only contains a wait got its input when it was added, so it
+            // cannot be about any later result.
+            let is_the_wait = call == step && self.is_wait(step);
+            let last = if is_the_wait { self.seq } else { state.added };
             let Some(record) = self.record_mut(workflow) else {
                 continue;
             };
@@ -110,7 +121,8 @@ impl Run {
                 .questions
                 .entry(call)
                 .or_insert_with(|| asked.clone());
-            if is_asked {
+            // A wait that is asked again is about the newer results, but keeps its position among the other questions.
+            if is_the_wait {
                 *known = Asked {
                     first: known.first,
                     ..asked
@@ -119,8 +131,8 @@ impl Run {
         }
     }
 
-    /// Marks a call as a question when it asks for approval. For a call that a fork kept, only a rejection shows that
-    /// it asked.
+    /// Marks a call as a question when it asks for approval. A call that a fork copied from its source never goes
+    /// through that stage, so only a rejection shows that it asked.
     pub(super) fn track_question(&mut self, step: StepIndex, stage: Stage) {
         let is_kept_rejection = || {
             let error = self.step(step).and_then(|state| state.error.as_ref());

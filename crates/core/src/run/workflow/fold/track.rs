@@ -1,14 +1,14 @@
-//! Keeps a workflow's record of calls in sync with the steps that execute them, and tells the function about changes. A
-//! call's *stage* is its state as the function sees it. A running function is notified (it has *news*), and a suspended
-//! one is started again.
+//! Keeps a workflow's record in step with the run, and tells the function when one of its calls has changed.
+//!
+//! Each call that a function makes is carried out as an ordinary step. The function does not see that step's events,
+//! but only the call's *stage* in the record, such as open or ended. So after each event of the step, the fold derives
+//! the stage again. If it has changed, a running function has *news*, which the node sends to its worker, and a
+//! suspended function may get its next attempt.
 //!
 //! ```text
 //!   a call ends, or a local one becomes ready ──> a change in the record ─┬─ the function runs ──> news
 //!                                                                         └─ it is suspended ───> next attempt
 //! ```
-//!
-//! A recorded call is *unreached* if the function's current attempt has not made it again. A replaced call is *lifted*
-//! once the check against repeated effects (the *guard*) ignores it.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use crate::time::Timestamp;
 use crate::tool::ErrorKind;
 
 impl Run {
-    /// Folds `call_added`. A call replaces a dormant (withdrawn or reset) call with the same id in the record.
+    /// Folds `call_added`: creates the call's step, and enters the call in the record.
     pub(in crate::run) fn add_call(
         &mut self,
         workflow: StepIndex,
@@ -46,6 +46,8 @@ impl Run {
         let Some(record) = self.record_mut(workflow) else {
             return;
         };
+        // The id may belong to an older step, such as a dormant call that comes back with other options, or a question
+        // that is asked again. The new step takes its place. Proxied model calls are not found by these ids.
         if call.kind != CallKind::Model
             && let Some(Slot::Call(old)) = record.ids.insert(call.id.clone(), Slot::Call(step))
             && let Some(state) = record.calls.remove(&old)
@@ -53,28 +55,36 @@ impl Run {
             record.changes.remove(&(state.changed, Slot::Call(old)));
             record.pass_question_on((old, &state), step);
         }
+        // A fork adds the function's step only after the calls that it copies from its source. So a call that arrives
+        // before that step is such a copy.
         let state = CallState::new(call, seq, record.code.is_none());
         record.calls.insert(step, state);
+        // The function made this call after it had read the events up to `call.after`, so it has handled the failures
+        // among them, and a retry will not repeat those calls.
         record.acted_on = record.acted_on.max(call.after);
-        if let Some((words, Ok(number))) = call
+        // After `charge.2`, the next call of `charge` must get the address `charge.3`.
+        if let Some((address_prefix, Ok(number))) = call
             .step
             .rsplit_once('.')
-            .map(|(words, number)| (words, number.parse()))
+            .map(|(address_prefix, number)| (address_prefix, number.parse()))
         {
-            match record.numbers.get_mut(words) {
+            match record.numbers.get_mut(address_prefix) {
                 Some(highest) => *highest = u32::max(*highest, number),
-                None => _ = record.numbers.insert(words.into(), number),
+                None => _ = record.numbers.insert(address_prefix.into(), number),
             }
         }
-        let is_new = |id: &&Arc<str>| record.parents.insert(Arc::clone(id));
+        // The SDK has to report a local call as unreached if it has other calls inside. So the first nested call marks
+        // its parent as changed, and the function gets it again with that flag.
+        let is_new_parent = |id: &&Arc<str>| record.parents.insert(Arc::clone(id));
         if let Some((parent, _)) = call
             .parent
             .as_ref()
-            .filter(is_new)
+            .filter(is_new_parent)
             .and_then(|id| record.find(id))
         {
             record.touch(parent, seq);
         }
+        // A fork marks a copied question that no longer counts by letting it replace itself.
         let replaced = call.replaces.as_ref().and_then(|id| record.find(id));
         match replaced.map(|(step, _)| step) {
             Some(replaced) if replaced == step => self.dismiss_question(step),
@@ -89,6 +99,7 @@ impl Run {
     }
 
     /// Whether this change of stage is real progress, which a loop of lost attempts could not produce again and again.
+    /// Progress resets the counts of lost attempts that would otherwise poison the call's callers.
     fn gets_further(&self, call: StepIndex, before: Stage, stage: Stage) -> bool {
         match (before, stage) {
             (_, Stage::Ended) => true,
@@ -99,10 +110,12 @@ impl Run {
         }
     }
 
-    /// Records that the call with the id `by` replaces an unreached one. A replaced question still counts until `by`
-    /// has its answer.
+    /// Records that the new call with the id `by` takes the place of a recorded call that the function no longer
+    /// makes.
     fn replace_call(&mut self, workflow: StepIndex, replaced: StepIndex, by: &Arc<str>) {
         let (seq, is_question) = (self.seq, self.guarded_question(replaced).is_some());
+        // The guard can ignore (*lift*) an ordinary call at once. A question keeps blocking effects until its
+        // successor has ended, or code could get past a rejection merely by asking again.
         let is_lifted = !is_question || self.is_kept(replaced);
         let Some(record) = self.record_mut(workflow) else {
             return;
@@ -131,7 +144,8 @@ impl Run {
         self.restage(workflow, step, at);
     }
 
-    /// The fold of `run_resumed`: local calls that the pause has kept from starting are news again.
+    /// Folds `run_resumed`. The pause kept ready local calls from starting, and their stage does not change now, so
+    /// their functions have to be told of them again.
     pub(in crate::run) fn offer_ready_calls(&mut self, at: Timestamp) {
         for (workflow, step) in self.all_calls() {
             if self
@@ -151,6 +165,7 @@ impl Run {
         }
     }
 
+    /// All recorded calls of the run, each as a pair of its workflow and its own step.
     fn all_calls(&self) -> Vec<(StepIndex, StepIndex)> {
         let records = self.facts.workflows.all.iter();
         records
@@ -171,8 +186,9 @@ impl Run {
             return self.track_code(workflow, step);
         }
         if self.status_of(step) == Some(StepStatus::Cancelled) {
-            // A cancelled step leaves its part open for a retry, and this workflow may go on.
             let part = self.facts.graph.part_of(step);
+            // The part (the list of steps) of a cancelled step normally stays open for a retry. But this workflow goes
+            // on, and could never end while one of its parts is open.
             self.stop(part);
             self.close_part(part);
         }
@@ -182,6 +198,7 @@ impl Run {
         self.restage(workflow, step, at);
     }
 
+    /// Updates the set of running local calls after an event of one of them.
     fn track_local(&mut self, workflow: StepIndex, step: StepIndex) {
         let is_running = self.status_of(step) == Some(StepStatus::Running);
         let Some(record) = self.record_mut(workflow) else {
@@ -192,6 +209,8 @@ impl Run {
             return;
         }
         record.orphans.remove(&step);
+        // The function of a stopped workflow is kept alive only for its running local calls. After the last one, the
+        // machine must look at it again to end it.
         let was_last = record.running.remove(&step) && record.running.is_empty();
         if let Some(code) = record.code.filter(|_| was_last) {
             self.note(code);
@@ -199,8 +218,9 @@ impl Run {
         self.end_requests(workflow, step);
     }
 
-    /// Notes the stage of a call, and tells its function if that has changed.
+    /// Derives the stage of a call from its step, and tells its function if the stage has changed.
     pub(in crate::run) fn restage(&mut self, workflow: StepIndex, step: StepIndex, at: Timestamp) {
+        // A request to the model proxy gets its response from the proxy, so it is never news for the function.
         if self.is_proxied(step) {
             if let Some(stage) = self.restage_proxied(workflow, step, at) {
                 self.wake(workflow, step, stage, at);
@@ -220,6 +240,8 @@ impl Run {
         };
         let before = std::mem::replace(&mut call.stage, stage);
         record.open = record.open + u32::from(stage.is_open()) - u32::from(before.is_open());
+        // Replays get the results in the order of `ended`. A call that is reopened loses what belonged to its old
+        // result.
         if stage == Stage::Ended {
             call.ended = seq;
         } else if before == Stage::Ended {
@@ -239,7 +261,8 @@ impl Run {
         }
     }
 
-    /// Notes whether a call has failed with an unknown outcome.
+    /// Adds a call to the record's list of unknown outcomes, or removes it. The guard stops new calls of a target that
+    /// is on that list, since they might repeat the effect.
     fn track_outcome(&mut self, workflow: StepIndex, step: StepIndex) {
         let error = self.step(step).and_then(|state| state.error.as_ref());
         let is_unknown = error.is_some_and(|error| {
@@ -262,6 +285,7 @@ impl Run {
         }
     }
 
+    /// Marks a call as changed, so that the function's next answer includes it, and wakes the function if necessary.
     pub(super) fn announce(
         &mut self,
         workflow: StepIndex,
@@ -277,7 +301,7 @@ impl Run {
         self.wake(workflow, step, stage, at);
     }
 
-    /// Lets a suspended function run again, if it waits for a call to come to this stage.
+    /// Starts the next attempt of a suspended function if one of its calls has ended, or a local call can start.
     fn wake(&mut self, workflow: StepIndex, step: StepIndex, stage: Stage, at: Timestamp) {
         let code = self
             .record(workflow)
@@ -286,12 +310,14 @@ impl Run {
             self.step(*code)
                 .is_some_and(|state| state.wait_reason() == Some(WaitReason::Suspended))
         };
-        let counts = || {
+        // The suspension lists the local calls that the function did not reach, or that only wait for a nested call.
+        // Waking it for those would only make it suspend again.
+        let is_awaited = || {
             let found = self.record(workflow).zip(self.recorded_call(step));
             found.is_some_and(|(record, call)| !record.ignored.contains(&call.id))
         };
         if let Some(code) = code.filter(is_suspended)
-            && (stage == Stage::Ended || stage == Stage::Ready && counts())
+            && (stage == Stage::Ended || stage == Stage::Ready && is_awaited())
         {
             self.move_step(code, at, |run| run.resume_code(code));
         }

@@ -1,6 +1,11 @@
-//! Folds the items of a workflow's record that are not calls. *Drawn* values are those that the function recorded to
-//! get them again in a replay, such as clock readings. *Notes* are facts that the node itself adds, and that no
-//! function sees.
+//! Folds the two kinds of items in a workflow's record that are not calls.
+//!
+//! When a function reads the clock or draws a random number, it records the *value*, so that every replay gets the
+//! same one. Clock readings are forgotten again where a replay should see the present time: on the retry of a failed
+//! function, and when a question is asked anew.
+//!
+//! A *note* is a fact that the node itself adds to the record, such as that a caller went on after a provider's error.
+//! No function sees it.
 
 use std::sync::Arc;
 
@@ -13,7 +18,7 @@ use crate::time::Timestamp;
 use crate::workflow::ValueId;
 
 impl Run {
-    /// The fold of a value that the function has drawn.
+    /// Folds a value that the function has recorded, such as a time or a random number.
     pub(in crate::run) fn add_value(
         &mut self,
         workflow: StepIndex,
@@ -36,7 +41,7 @@ impl Run {
         });
     }
 
-    /// The fold of a note.
+    /// Folds a note. Notes about the results of calls are also saved for forks, and the others go to `follow_note`.
     pub(in crate::run) fn absorb_note(
         &mut self,
         workflow: StepIndex,
@@ -80,7 +85,7 @@ impl Run {
         }
     }
 
-    /// The fold of a note that concerns only this run.
+    /// Folds a note that concerns only this run, and that a fork therefore does not copy.
     fn follow_note(&mut self, workflow: StepIndex, note: Note, at: Timestamp) -> Option<()> {
         let caller = self.caller_of(workflow).cloned();
         let record = self.record_mut(workflow).filter(|it| it.code.is_some())?;
@@ -137,7 +142,8 @@ impl Run {
 }
 
 impl Workflow {
-    /// Moves the question data of the step `old` to the step `new`, which has taken over its call id.
+    /// If the step `old` is a question, moves what is known about its asking to the step `new`, which has taken over
+    /// its call id.
     pub(super) fn pass_question_on(
         &mut self,
         (old, state): (StepIndex, &CallState),
@@ -145,6 +151,8 @@ impl Workflow {
     ) {
         if let Some(asked) = self.subjects.questions.remove(&old) {
             self.subjects.questions.insert(new, asked);
+            // The function will go on only after the new answer, so the times that it read after the old one would lie
+            // in the past.
             if state.stage == Stage::Ended {
                 self.forget_times_behind(state.ended);
             }
@@ -154,6 +162,9 @@ impl Workflow {
     /// Forgets the times that the function read after an answer that no longer counts. The times that new code read on
     /// its way to that question are kept.
     fn forget_times_behind(&mut self, answered: Seq) {
+        // New code also read times after the old answer, while it made the calls that lead up to the question. Those
+        // calls may have the times in their inputs, and would look new in the next replay if the times changed. That
+        // stretch reaches from the version's first attempt to the last such call.
         let noted = self.subjects.usage.iter();
         let ahead = noted.filter(|(_, usage)| usage.ahead_of.is_some());
         let ahead = ahead.filter_map(|(id, _)| Some(self.calls.get(&self.any_call(id)?)?.added));
@@ -161,9 +172,10 @@ impl Workflow {
         self.forget_times(|seq| seq > answered && !on_the_way.contains(&seq));
     }
 
-    /// Forgets the times that the function itself read at the events that `is_meant` selects. Times read inside a step
-    /// are kept, since the step may have sent them anywhere.
-    fn forget_times(&mut self, is_meant: impl Fn(Seq) -> bool) {
+    /// Forgets the times that the function itself read at the events that `is_outdated` selects. Times that were read
+    /// inside a step stay, since the step may have sent them anywhere.
+    fn forget_times(&mut self, is_outdated: impl Fn(Seq) -> bool) {
+        // Ids are opaque to the node. It recognizes clock readings only if the SDK has told it their prefix.
         let clock_prefix = self
             .values
             .iter()
@@ -174,8 +186,9 @@ impl Workflow {
         let Some(prefix) = clock_prefix else {
             return;
         };
+        // A forgotten value stays in `values`, because other slots refer to that list by position.
         for (position, drawn) in self.values.iter().enumerate() {
-            if is_meant(drawn.seq)
+            if is_outdated(drawn.seq)
                 && drawn.id.starts_with(prefix)
                 && self.changes.remove(&(drawn.seq, Slot::Value(position)))
             {

@@ -1,6 +1,10 @@
-//! Keeps changed workflow code from skipping a recorded approval or question, and so doing what a person has refused or
-//! not allowed yet. A question is *unreached* if this attempt of the function has not asked it. It *stands* until it is
-//! granted, dismissed or settled by a replacement, and is *vacant* while no new question replaces it.
+//! Keeps changed workflow code from skipping a recorded approval or question, and so doing what a person has refused
+//! or not yet allowed.
+//!
+//! Suppose that a run waits for the approval of a refund, and a deployment deletes that approval. The replay now calls
+//! `refund` without having reached the recorded question, so the function is held until a person decides. If the
+//! deployment only rewords the approval, the function asks a new question. That one becomes the *successor* of the old
+//! one, which stops blocking calls once the successor has ended.
 //!
 //! ```text
 //!   a new call ─┬─ asks a person ───> takes the place of an unreached question, once it has ended
@@ -8,9 +12,7 @@
 //!               └─ else ────────────> passes
 //! ```
 //!
-//! To *hold* a call is to stop the function until a person decides. The `Scope` of an unreached question is the nearest
-//! local call (a step in the function's own process) around it that the attempt has reached, or else the function
-//! itself. A *dormant* call was recorded earlier, and then withdrawn or reset by a retry.
+//! `fold/questions.rs` says when a question *stands*, which means that it still blocks calls.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,8 +36,9 @@ fn within(questions: &Questions, scopes: &[Scope]) -> Vec<StepIndex> {
 }
 
 impl Run {
-    /// The reason to hold the first of these new or dormant calls that a standing question blocks, if any. Each new
-    /// question is updated with the question that it replaces.
+    /// The reason to hold the first of these calls that an unreached question blocks, if there is one. `requests` are
+    /// new calls, and dormant ones (withdrawn, or reset by a retry) that the function sends again. Each that asks a
+    /// person gets the id of the question that it succeeds in `replaces`.
     pub(super) fn guard_questions<'c>(
         &self,
         record: &Workflow,
@@ -43,12 +46,17 @@ impl Run {
         requests: impl Iterator<Item = &'c mut Request>,
     ) -> Option<Divergence> {
         let listed = BTreeMap::from_iter(unreached.iter().filter_map(|id| record.find(id)));
+        // Sort the unreached questions. The `standing` ones block effects. The `vacant` ones have no successor yet, so
+        // a new question can take their place. A granted approval is vacant too: if it is reworded, the new question
+        // must take its place, and not that of a later approval which was rejected.
         let (mut standing, mut vacant) = (Questions::new(), Questions::new());
         for step in listed.keys().copied() {
             if let Some(question) = self.guarded_question(step) {
                 let entry = (step, self.scope_of(step, &listed));
                 let mut later = self.unnoted_successors(record, step).peekable();
                 let is_vacant = question.successor.is_none() && later.peek().is_none();
+                // Records of earlier releases name no successors, so they are guessed. A guessed one settles this
+                // question if the function has reached it and it was decided, or if it has been replaced in turn.
                 let settles = |later: StepIndex| match listed.contains_key(&later) {
                     true => self.settled_by(later).is_some(),
                     false => self.is_decided(later),
@@ -64,21 +72,23 @@ impl Run {
                 continue;
             }
             let scopes = self.scopes_around(record, request);
+            // A call that asks is never held here, since a person is about to decide anyway. Each vacant question gets
+            // only one successor, or a single new question would excuse several old ones.
             if request.needs_approval || request.kind.asks(&request.site.target) {
                 let place = self.place_for(request, dormant, &within(&vacant, &scopes));
                 vacant.retain(|step, _| Some(*step) != place);
                 request.replaces =
                     place.and_then(|step| Some(self.recorded_call(step)?.id.clone()));
             } else if request.has_effect() {
-                let against = match dormant {
+                let blocking = match dormant {
                     // Earlier code already made this call, so only its own approval can be missing.
                     Some(step) => Vec::from_iter(Some(step).filter(|step| self.stands(*step))),
                     None => within(&standing, &scopes),
                 };
-                if let Some(first) = against.first() {
+                if let Some(first) = blocking.first() {
                     let reason = self.reason_against(request, *first, dormant.is_some());
-                    let recorded = self.shown_calls(against.iter());
-                    let unmet = Unmet::Questions(against);
+                    let recorded = self.shown_calls(blocking.iter());
+                    let unmet = Unmet::Questions(blocking);
                     return Some(request.held_without(unmet, reason.into(), recorded));
                 }
             }
@@ -105,7 +115,9 @@ impl Run {
         record: &Workflow,
         step: StepIndex,
     ) -> impl Iterator<Item = StepIndex> {
-        let noted = match record.ids.get(&*ValueId::Rules.pack()) {
+        // Only calls from before the value `rules` need guessing. An SDK records that value with its first new call,
+        // and calls from then on name what they replace.
+        let noted_since = match record.ids.get(&*ValueId::Rules.pack()) {
             Some(Slot::Value(position)) => record.values.get(*position).map(|value| value.seq),
             Some(Slot::Call(_)) | None => None,
         };
@@ -115,7 +127,7 @@ impl Run {
             .map(|own| own.ended);
         let caller = move |step| self.recorded_call(step).map(|call| &call.parent);
         let old = record.calls.range(step..).take_while(move |(_, call)| {
-            ended.is_some() && noted.is_none_or(|noted| call.added < noted)
+            ended.is_some() && noted_since.is_none_or(|noted_since| call.added < noted_since)
         });
         let later =
             old.filter(move |(_, call)| call.question.is_some() && Some(call.added) > ended);
@@ -126,19 +138,22 @@ impl Run {
         })
     }
 
+    /// Whether a question has ended, or is the approval of a call that has been granted.
     fn is_decided(&self, question: StepIndex) -> bool {
         let stage = self.call_state(question).map(|call| call.stage);
         stage == Some(Stage::Ended) || self.is_call_approved(question)
     }
 
-    /// Chooses which of the `vacant` questions a request replaces: the oldest of its kind, preferably with the same
-    /// target and label. A `dormant` question only takes its own place back.
+    /// Chooses which of the `vacant` questions a request replaces: the oldest of its kind (an ask or an approval),
+    /// preferably with the same target and label.
     fn place_for(
         &self,
         request: &Request,
         dormant: Option<StepIndex>,
         vacant: &[StepIndex],
     ) -> Option<StepIndex> {
+        // The code has gone back to a question that it asked before. That can only replace the last of its own
+        // successors, not an unrelated question.
         if let Some(step) = dormant {
             return self
                 .successors(step)
@@ -155,9 +170,12 @@ impl Run {
             .iter()
             .copied()
             .filter(|step| self.is_ask(*step) == is_ask);
+        // `false` sorts first, and among equals `min_by_key` returns the first, which is the oldest.
         of_kind.min_by_key(has_other_site)
     }
 
+    /// Explains to a person why the question `step` blocks the request. `is_own` means that the question is the
+    /// request's own earlier approval.
     fn reason_against(&self, request: &Request, step: StepIndex, is_own: bool) -> String {
         let (target, name) = (&request.site.target, self.name_of(step));
         let error = self.step(step).and_then(|state| state.error.as_ref());

@@ -1,19 +1,21 @@
-//! The last rule for matching a model request to a recorded call. After a deployment that edited a prompt, a request
-//! may take the answer that another code version got for the same conversation, so that it is not paid for again.
+//! Lets a model request take a recorded answer although a deployment has edited its prompt. This is the last rule of
+//! matching.
+//!
+//! Suppose that an agent has had ten answers from its model and now waits for an approval, and a deployment fixes a
+//! typo in its system prompt. In the replay, none of the ten requests equals its recorded one, and all would be paid
+//! for again. So a request may take the answer that another code version got for the same *conversation*, which is the
+//! request without its prompt.
 //!
 //! ```text
 //!   one prompt fits ──> the edit is known, or a second is quiet ──> request_received with the match
 //! ```
 //!
-//! The first match for an edit waits until the replay has been quiet for one second (`PROXY_QUIET`), since the recorded
-//! request may still come.
+//! The first match for an edit waits until the replay has been quiet for one second (`PROXY_QUIET`), since the
+//! recorded request may still come.
 //!
 //! If the same messages occur with several prompts, recorded or new, they are a *panel*, like several judges of one
 //! text. Nothing tells which answer belongs to which prompt, so none is reused. A judge that has already taken its own
 //! answer does not count, so an unedited guardrail does not block the match for its agent.
-//!
-//! *Claims* track which recorded answers the function has used in its current execution. `Keys` are the hashes of the
-//! new request, and `Divided` is that request split into its prompt and its conversation.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -67,10 +69,12 @@ impl Run {
 }
 
 impl Serving<'_, '_> {
+    /// The claims of this execution of the function, which track the recorded answers that it has used.
     pub(super) fn claims(&mut self) -> Option<&mut Claims> {
         self.run.live.requests.claims.get_mut(&self.workflow)
     }
 
+    /// The claims of the function or local call that sent this request.
     pub(super) fn claims_of(&self, input: &ProxyInput) -> Option<&CallerClaims> {
         let claims = self.run.live.requests.claims.get(&self.workflow)?;
         claims.callers.get(&input.parent)
@@ -93,6 +97,8 @@ impl Serving<'_, '_> {
         }
     }
 
+    /// Records that the request with these keys gets the answer of `step`, so that later replays find it by its hash.
+    /// `edit` is the hash of both prompts, or 0 for an adoption.
     fn record_match(&mut self, step: StepIndex, keys: &Keys, edit: u128) {
         let matched = RequestMatch {
             masked: keys.masked,
@@ -117,26 +123,33 @@ impl Serving<'_, '_> {
     ) -> Option<Found> {
         let (run, workflow) = (&*self.run, self.workflow);
         let is_other = |step: &StepIndex| run.is_of_other_version(workflow, *step);
+        // Without an unused call of another version, there is nothing to take. Checking that first spares most
+        // requests all the work below.
         let applies = !run.is_replay()
             && (self.claims_of(input)).is_some_and(|own| own.unused.iter().any(is_other));
         let new = applies.then(|| Divided::of(digest, keys)).flatten();
+        // A request is noted even while it waits behind others, so that the first in the queue can see a panel.
         let Some(new) = new.filter(|new| self.is_only_prompt(input, new) && is_first) else {
             return Some(Found::Nothing);
         };
         let fit = self.edited_call(input, &new);
+        // An answer that calls a tool which the edit has removed is of no use to the new code.
         let needs_lost_tool = match &fit {
             Fit::Call(step, edit) => self.run.needs_lost_tool(*step, &new, edit),
             Fit::Panel | Fit::Nothing => Some(false),
         };
-        // If a payload is missing, this asks for it.
+        // The comparison may have needed a payload that is not in memory. Committing asks for it, and the request
+        // waits.
         if !(self.run).commit(self.cx) {
             return None;
         }
+        // An edit that has been matched before needs no quiet second, or each request of a long conversation would
+        // wait.
         let is_known = match &fit {
             _ if needs_lost_tool? => return Some(Found::Nothing),
             Fit::Nothing => return Some(Found::Nothing),
             Fit::Call(_, edit) => self.run.proxy(workflow)?.edits.contains(&edit.hash),
-            // The other judges may be about to take their own answers.
+            // The other judges may be about to take their own answers, which would leave only one prompt.
             Fit::Panel => false,
         };
         let now = self.cx.now;
@@ -148,6 +161,7 @@ impl Serving<'_, '_> {
             *due = Some(due.map_or(at, |other| other.min(at)));
             return None;
         }
+        // It is still a panel after the quiet second. Mark the conversation, so that its requests go to the model.
         let Fit::Call(step, edit) = fit else {
             let own = claims.callers.get_mut(&input.parent)?;
             own.prompts.insert(new.conversation(), None);
@@ -161,7 +175,8 @@ impl Serving<'_, '_> {
         Some(Found::Call(step))
     }
 
-    /// Notes a new request. Returns whether all new requests with its conversation have had the same prompt so far.
+    /// Notes the prompt of a new request under its conversation. Returns whether all new requests with that
+    /// conversation have had the same prompt so far.
     fn is_only_prompt(&mut self, input: &ProxyInput, new: &Divided<'_>) -> bool {
         let prompt = Some(new.keys.clocked.unwrap_or(new.keys.exact));
         let claims = self.claims();
@@ -170,17 +185,20 @@ impl Serving<'_, '_> {
         };
         let before = own.prompts.len();
         let only = own.prompts.entry(new.conversation()).or_insert(prompt);
+        // A second prompt turns the entry into `None` for good.
         only.take_if(|only| Some(*only) != prompt);
         let is_only = only.is_some();
+        // Only a conversation that is seen for the first time restarts the quiet second. A waiting request comes
+        // through here again and again, and would otherwise wait forever.
         if own.prompts.len() > before {
             self.note_activity();
         }
         is_only
     }
 
-    /// The recorded calls that have as many messages as the request, and the same ones up to its first instruction
-    /// message. Calls without an answer count too, unless a later version asked again in their place. Inherited calls
-    /// do not count.
+    /// The recorded calls that may have the conversation of a request: they have as many messages, and the same ones
+    /// up to its first instruction message. Calls from before a fork or a retry are left out. Returns `None` if none
+    /// of them has or is getting an answer.
     fn similar_calls(&self, input: &ProxyInput, new: &Divided<'_>) -> Option<Vec<Similar<'_>>> {
         let run = &*self.run;
         let (proxy, links) = (run.proxy(self.workflow)?, &new.keys.links);
@@ -191,6 +209,8 @@ impl Serving<'_, '_> {
                 && request.messages() == links.len()
                 && new.begins_like(run, *step)
         }));
+        // Calls without an answer count too, since they may be judges of a panel. But those that come before the first
+        // answer and are of another version are dropped: a later version has asked again in their place.
         let (first, answered) = *calls.iter().find(|(step, _)| run.can_answer(*step))?;
         calls.retain(|(step, it)| {
             *step >= first || it.versions.first() == answered.versions.first()
@@ -198,8 +218,8 @@ impl Serving<'_, '_> {
         Some(calls)
     }
 
-    /// The oldest call that the request may take, if all calls with its conversation have the same prompt. Calls that
-    /// it may not take still count toward a panel, unless they have answered their own requests.
+    /// Finds the oldest call whose answer the request may take, if all recorded calls with its conversation have the
+    /// same prompt.
     fn edited_call(&self, input: &ProxyInput, new: &Divided<'_>) -> Fit {
         let run = &*self.run;
         let Some((own, mut calls)) = self.claims_of(input).zip(self.similar_calls(input, new))
@@ -217,13 +237,17 @@ impl Serving<'_, '_> {
         if occasions.is_empty() {
             return Fit::Nothing;
         }
-        // A claimed call from another attempt may have replaced a free one, whose judge then has its answer already.
+        // A call that has answered its own request belongs to another judge, and is ignored if it was sent in the same
+        // execution as the free calls. One from another execution may have replaced a free call, whose judge then has
+        // its answer already, so it still counts toward a panel.
         calls.retain(|(step, request)| {
             let is_claimed = run.can_answer(*step)
                 && !own.unused.contains(step)
                 && !own.given_away.contains(&(request.terms.masked, *step));
             !is_claimed || occasions.iter().any(|asked| *asked != request.asked)
         });
+        // Compare each distinct recorded request with the new one. Exactly one may differ from it only in its prompt;
+        // a second one makes a panel. Comparisons are costly, so give up after too many that do not fit.
         let (mut fitting, mut unfit, mut oldest) = (None, HashSet::new(), None);
         for (step, recorded) in calls {
             let (request, terms) = (recorded.identity(), &recorded.terms);

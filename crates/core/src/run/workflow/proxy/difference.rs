@@ -1,10 +1,12 @@
-//! Describes for people how a replayed model request differs from the closest recorded one. A changed request gets a
-//! new answer, whose tool calls the guard against repeated effects then stops for a person's decision. So this is
-//! usually why a function diverged from its record. If there are no such calls, only the warning `paid_again` shows the
-//! difference.
+//! Explains to people why a replayed model request did not match its recorded one.
 //!
-//! A *caller* is the function, or a step that runs in its process. Its *claims* track which recorded answers it has
-//! used. A message's *link* is the hash of that message and all before it.
+//! Suppose that a function puts a random id into its prompt. In a replay, the request matches nothing and gets a new
+//! answer. If that answer leads to other tool calls, the guard against repeated effects holds the function, but the
+//! real cause lies earlier. So when a request becomes a new call, it is compared with the closest unused recorded one,
+//! and the difference is put into words, such as "in message 2: it has ... in place of ...". That text is added to the
+//! reason of a later hold. If there is no hold, only the warning `paid_again` shows it.
+//!
+//! A *caller* is the function or a local call in it, and its *claims* track which recorded answers it has used.
 
 use std::collections::BTreeSet;
 
@@ -24,8 +26,8 @@ use crate::run::values::requests::{OMITTED_LINK, common_messages, with_times};
 use crate::warning::WarningKind;
 
 impl Serving<'_, '_> {
-    /// Notes how the new call `step` differs from the closest unused recorded call. Only a caller's first few are
-    /// noted.
+    /// Notes how the new call `step` differs from the closest unused recorded call. Only a caller's first few
+    /// differences are noted.
     pub(super) fn note_difference(
         &mut self,
         input: &ProxyInput,
@@ -46,6 +48,8 @@ impl Serving<'_, '_> {
             .iter()
             .take(PROXY_CANDIDATES)
             .map(|step| (*step, shared(step)));
+        // The closest call shares the most messages. A call that a later version has already asked again is chosen
+        // last, since it was unused before this request came.
         let nearest = candidates.min_by_key(|(step, shared)| {
             let is_superseded = self.is_superseded(&input.parent, own, *step);
             (is_superseded, std::cmp::Reverse(*shared))
@@ -53,6 +57,8 @@ impl Serving<'_, '_> {
         let difference = nearest.map(|(recorded, shared)| {
             let (new, old) = (self.run.name_of(step), self.run.name_of(recorded));
             let place = self.place_of_difference(digest, recorded, shared);
+            // If the match for an edited prompt was ruled out because these messages occur with several prompts, say
+            // so.
             let divided = (!own.prompts.is_empty()).then(|| Divided::of(digest, keys));
             let prompt = divided
                 .flatten()
@@ -64,7 +70,8 @@ impl Serving<'_, '_> {
             let text = format!("the request {new}{panel} differs from the recorded {old} {place}");
             (recorded, text)
         });
-        // The recorded text is shown only if it is in memory.
+        // The request should not wait for a payload just for this explanation, so the recorded text is shown only if
+        // it was in memory.
         self.run.live.payloads.forget_reads();
         if let Some(claims) = self.run.live.requests.claims.get_mut(&self.workflow)
             && let Some(own) = claims.callers.get_mut(&input.parent)
@@ -96,6 +103,7 @@ impl Serving<'_, '_> {
                 .run
                 .warning(self.code, WarningKind::PaidAgain, &message);
             warning.into_iter().for_each(|fact| self.apply(fact));
+            // The function's end covers all callers again, and must not repeat the warning.
             let claims = self.run.live.requests.claims.get_mut(&self.workflow);
             if let Some(own) = claims.and_then(|claims| claims.callers.get_mut(&caller)) {
                 own.passed.clear();
@@ -123,8 +131,9 @@ impl Serving<'_, '_> {
         })
     }
 
-    /// The first difference, if the caller paid for a request again. Forks and replays are exempt, since they exist to
-    /// ask something else.
+    /// The text for the warning `paid_again`, if the caller both sent a new request and left a recorded answer unused.
+    /// The answers that a fork copied and the replays of evaluations are exempt, since those runs exist to ask
+    /// something else.
     fn paid_again(&self, caller: &Caller, own: &CallerClaims) -> Option<String> {
         let (run, first) = (&*self.run, own.passed.first()?);
         let proxy = run.proxy(self.workflow).filter(|_| !run.is_replay())?;
@@ -142,7 +151,8 @@ impl Serving<'_, '_> {
         if !proxy.by_caller.get(caller)?.iter().any(is_paid) || !own.unused.iter().any(is_wasted) {
             return None;
         }
-        // Another branch of the function may have claimed a call after a new request skipped it.
+        // Prefer a difference from a call that is still unused. Another branch of the function may have claimed a call
+        // after a new request skipped it.
         let left = own
             .passed
             .iter()
@@ -156,6 +166,8 @@ impl Serving<'_, '_> {
         Some(format!("{difference}; {advice}"))
     }
 
+    /// Says where a new request first differs from the call `recorded`, with which it shares its first `shared`
+    /// messages.
     fn place_of_difference(
         &self,
         digest: &RequestDigest,
@@ -175,6 +187,7 @@ impl Serving<'_, '_> {
         if let Some((place, old, new)) = moved.filter(|_| whole.head.is_some()) {
             return format!("in {place}: {}", around_difference(old, new));
         }
+        // The pieces of a request are numbered: 0 is the head (all but the messages), and the messages follow from 1.
         let old = |at: usize| {
             at.checked_sub(1)
                 .map_or(whole.head.as_ref(), |at| whole.messages.get(at))
@@ -184,15 +197,18 @@ impl Serving<'_, '_> {
                 .chain(&digest.messages)
                 .enumerate()
         };
+        // The hashes point to the changed piece: the head, or else the first message that is not shared.
         let is_head = request.is_some_and(|request| request.terms.head != head_hash(digest));
         let differs = |(at, new): &(usize, &Piece)| old(*at).is_some_and(|old| *old != new.json);
         let mut changed = pieces().nth(if is_head { 0 } else { shared + 1 });
+        // The hashes of early messages are not always recorded, and then the texts have to be compared.
         if !is_head && self.run.request_link(recorded, shared) == Some(OMITTED_LINK) {
             changed = pieces().skip(shared + 1).find(differs);
             if changed.is_none() {
                 return "in its earlier messages".to_owned();
             }
         }
+        // The hashes ignore times. So if they show no changed piece, look for one that differs in a time.
         let with_other_time = || pieces().find(differs);
         let Some((at, new)) = changed.or_else(with_other_time) else {
             return "in its model, its length or a time".to_owned();
@@ -201,6 +217,7 @@ impl Serving<'_, '_> {
             0 => "in its system prompt, tools or settings".to_owned(),
             number => format!("in message {number}"),
         };
+        // If more than a time has changed, give the old text the new times, so that the excerpt shows the real change.
         let times = u32::try_from(at).ok().and_then(|at| whole.times.get(&at));
         let times = times
             .filter(|_| changed.is_some())
@@ -212,7 +229,8 @@ impl Serving<'_, '_> {
     }
 }
 
-/// Names the member in which two heads differ: first one that no edit of a prompt may change, then a lost tool.
+/// Names the member in which two heads differ. It prefers a change that rules out the match for an edited prompt:
+/// first a member that is not part of the prompt, then a lost tool.
 fn changed_member(old: &str, new: &str, prompts: Option<&dyn Prompts>) -> Option<String> {
     let (old, new): (Value, Value) = (
         serde_json::from_str(old).ok()?,
@@ -221,6 +239,8 @@ fn changed_member(old: &str, new: &str, prompts: Option<&dyn Prompts>) -> Option
     let names = old.as_object()?.keys().chain(new.as_object()?.keys());
     let changed = BTreeSet::from_iter(names.filter(|name| old.get(*name) != new.get(*name)));
     let read = |head: &Value| prompts.map(|prompts| prompts.head(&Json::from_value(head)));
+    // To learn whether a member is part of the prompt, parse a head that has only this member, and take the hash of
+    // what is not prompt.
     let fixed = |name: &str, head: &Value| {
         let alone = head
             .get(name)
@@ -255,6 +275,7 @@ pub(super) fn excerpts(old: &str, times: &[std::sync::Arc<str>], new: &Piece) ->
     around_difference(&with_times_of(old, times, new), new.json.as_str())
 }
 
+/// Quotes a few bytes of both texts around the first byte in which they differ.
 fn around_difference(old: &str, new: &str) -> String {
     let same = old
         .bytes()

@@ -1,11 +1,12 @@
-//! Checks whether a new model request is a recorded one with only its prompt edited. The *prompt* is the request's head
-//! (system prompt, tools and settings) and its instruction messages. The other messages are the *conversation*.
+//! Checks whether a new model request is a recorded one with only its prompt edited.
 //!
-//! Messages are compared by their *links* (the hash of a message and all before it), so only the recorded head and the
-//! changed instructions have to be read. The record needs nothing but the request itself for this.
+//! `conversation.rs` needs this after a deployment, to let such a request take the recorded answer. A request consists
+//! of *pieces*: its head (system prompt, tools and settings) and its messages. The head and the instruction messages
+//! are the *prompt*, and may differ. The other messages are the *conversation*, and must be equal.
 //!
-//! A *piece* is the head or one message, and its `masked` hash ignores the dates and times in it. `Keys` are the hashes
-//! of the new request, and `RequestTerms` those of a recorded one.
+//! Recorded messages may be large payloads, so they are compared by their *links*. A message's link is the hash of the
+//! link before it and of the message itself, with its times masked. Only the recorded head and the changed
+//! instructions have to be read, and the record needs nothing but the request itself for this.
 
 use super::difference::excerpts;
 use super::matching::{Keys, agree, data_hash, text_hash};
@@ -18,6 +19,7 @@ use crate::run::Run;
 pub(super) struct Divided<'r> {
     pub(super) digest: &'r RequestDigest,
     pub(super) keys: &'r Keys,
+    /// The reader for the provider's wire format.
     pub(super) prompts: &'r dyn Prompts,
     head: Head,
     /// For each piece, whether it belongs to the prompt. The first is the head.
@@ -71,7 +73,7 @@ pub(super) fn lost_tools(old: &Head, new: &Head) -> Vec<String> {
 }
 
 impl<'r> Divided<'r> {
-    /// `None` for a request without a conversation.
+    /// Divides a request. Returns `None` if it has no conversation.
     pub(super) fn of(digest: &'r RequestDigest, keys: &'r Keys) -> Option<Self> {
         let prompts = digest.prompts.filter(|_| !digest.messages.is_empty())?;
         let messages = digest.messages.iter();
@@ -109,19 +111,26 @@ impl<'r> Divided<'r> {
         last.is_some_and(|last| run.request_link(step, last) == self.keys.links.get(last).copied())
     }
 
-    /// The edit that turns the recorded request of `step` into this new one. Call it only for a recorded request that
-    /// has as many messages as the new one, and [begins like it](Self::begins_like).
+    /// The edit that turns the recorded request of `step` into this new one; `None` if they differ in more than the
+    /// prompt.
+    ///
+    /// Call it only for a recorded request that has as many messages as the new one, and
+    /// [begins like it](Self::begins_like).
     pub(super) fn edit_of(&self, run: &Run, step: StepIndex, terms: &RequestTerms) -> Option<Edit> {
         let links = run.request_links(step);
         let changed = self.changed_instructions(&links)?;
+        // A head is stored only with the first call that had it.
         let owner = *run.proxy_around(step)?.heads.get(&terms.head)?;
         let head = self.prompts.head(&run.stored_request(owner)?.head?);
-        // This proves that the route, the model and the continued response are the same.
+        // Rebuild the recorded hash, but with the new request's route, model and continued response. It comes out the
+        // same only if those are unchanged.
         let placed = joined(joined(self.keys.place, head.piece.masked), *links.last()?);
         if placed != terms.masked || head.fixed != self.head.fixed {
             return None;
         }
         let lost_tools = lost_tools(&head, &self.head);
+        // Collect the recorded pieces that may differ. With the new request's other pieces, they make up the recorded
+        // request.
         let mut old = vec![(0, head.piece)];
         if !changed.is_empty() {
             let messages = run.whole_request(step)?.messages;
@@ -133,9 +142,12 @@ impl<'r> Divided<'r> {
             let found = old.iter().find(|(position, _)| *position == at);
             found.map_or(new, |(_, piece)| piece)
         }));
+        // The hashes ignore times, so split the recorded times by piece. Those of the prompt belong to the edit, and
+        // those of the conversation must agree with the new ones.
         let counts = recorded.iter().map(|piece| piece.times.len());
         let marks = self.is_prompt.iter().copied();
         let times = Times::of(run.request_times(step), counts.zip(marks.clone()));
+        // The edit's hash covers only the prompts, so that the later requests of the conversation get the same one.
         let pairs = recorded.iter().zip(pieces(self.digest)).zip(marks);
         let pairs = pairs.filter(|((old, new), is_prompt)| *is_prompt && old.masked != new.masked);
         let hashes = pairs.map(|((old, new), _)| joined(old.masked, new.masked));
@@ -150,9 +162,11 @@ impl<'r> Divided<'r> {
     /// The positions of the messages that differ from the recorded `links`; `None` if one of them is not an
     /// instruction.
     fn changed_instructions(&self, links: &[u128]) -> Option<Vec<usize>> {
+        // One changed message changes all later links. So each new message is hashed onto the recorded link before it,
+        // which tests that message alone.
         let before = std::iter::once(text_hash(Some(&self.digest.route)));
-        let steps = before.chain(links.iter().copied()).zip(links);
-        let numbered = steps.zip(&self.digest.messages).enumerate();
+        let link_pairs = before.chain(links.iter().copied()).zip(links);
+        let numbered = link_pairs.zip(&self.digest.messages).enumerate();
         let changed = numbered
             .skip(self.leading())
             .filter(|(_, ((before, link), message))| joined(*before, message.masked) != **link);

@@ -1,11 +1,17 @@
-//! Makes a replay take the same fallback path as the original attempt. If a caller went on after a provider's error,
-//! for example by asking another model, the error is recorded as *followed*. A replay then gets that error again
-//! instead of sending the request anew. A *stand-in* is a later call that asked the same thing as the failed one.
+//! Makes a replay take the same fallback path as the original attempt.
+//!
+//! Suppose that model A returns a 503, the function asks model B, and then acts on B's answer. If a replay sent the
+//! first request anew and A answered this time, the function would pay again and leave its recorded path. So once a
+//! caller has gone on after a provider's error, the error is recorded as *followed*, and a replay gets it again. Until
+//! then it is *open*, and a replay sends the request anew.
 //!
 //! ```text
 //!   the caller gets the answer to another request ─┬─> a note with the error ──> a replay gets it, once for each try
 //!   it makes an at-most-once call, or `ctx.llm` ───┘
 //! ```
+//!
+//! The request to B is a *stand-in*: a later call that asked the same thing as the failed one. It proves that the
+//! caller handled the error, so some rules are stronger if there is one.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,8 +32,7 @@ use crate::run::{Phase, Run, StepStatus};
 use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
-    /// Takes the names of the configured models that the run's functions have fallen back from since this was last
-    /// called.
+    /// Returns and clears the names of the configured models that the run's functions have fallen back from.
     #[doc(hidden)]
     pub fn take_replaced_models(&mut self) -> BTreeSet<Arc<str>> {
         std::mem::take(&mut self.live.requests.replaced_models)
@@ -40,6 +45,7 @@ impl Run {
     /// Whether `step` asked the same as the earlier call `failed`: it has the same messages, or it went to another
     /// model with the same first text. Messages in different wire formats can only be compared by their text.
     fn stands_in_for(&self, step: StepIndex, failed: StepIndex) -> bool {
+        // The link of the last message is a hash of all the messages.
         let messages =
             |step| self.request_link(step, self.request_of(step)?.messages().checked_sub(1)?);
         let model = |step| Some(&self.facts.models.request(step)?.model);
@@ -47,8 +53,8 @@ impl Run {
             let message = self.live.requests.sent.get(&step)?.first_message.as_ref()?;
             longest_text(&message.to_value()).map(str::to_owned)
         };
-        let times = self.request_of(step).zip(self.call_state(failed));
-        times.is_some_and(|(request, failed)| request.sent > failed.ended)
+        let both_calls = self.request_of(step).zip(self.call_state(failed));
+        both_calls.is_some_and(|(request, failed)| request.sent > failed.ended)
             && (messages(step).is_some_and(|own| Some(own) == messages(failed))
                 || model(step) != model(failed)
                     && first_words(step).is_some_and(|own| Some(own) == first_words(failed)))
@@ -72,12 +78,11 @@ impl Run {
         })
     }
 
-    /// The error of a failed call as a note keeps it.
+    /// Builds the content of the note that makes the error of a failed call followed.
     fn error_to_follow(&self, step: StepIndex, has_stand_in: bool) -> Option<FollowedError> {
-        let (sent, error) = (
-            self.live.requests.sent.get(&step),
-            self.step(step)?.error.as_ref()?,
-        );
+        let sent = self.live.requests.sent.get(&step);
+        let error = self.step(step)?.error.as_ref()?;
+        // The provider's response is only in memory, and only if it was short. Without it, one is made up.
         let response = sent.and_then(|sent| sent.response.clone());
         Some(FollowedError {
             call: self.recorded_call(step)?.id.clone(),
@@ -139,6 +144,7 @@ impl Serving<'_, '_> {
         self.run.live.requests.sent.insert(step, sent);
     }
 
+    /// How many times the request's caller has got the followed error of `step` in its current execution.
     fn replayed_tries(&self, input: &ProxyInput, step: StepIndex) -> u32 {
         let claims = self.claims_of(input);
         claims.map_or(0, |own| {
@@ -170,15 +176,18 @@ impl Serving<'_, '_> {
             run.provider_errors(self.workflow, caller)?,
             run.request_of(step)?.asked,
         );
-        let is_got = asked == run.occasion(self.workflow, caller.as_deref())
+        // The caller gets this answer only if the execution that sent the request is still running.
+        let reaches_caller = asked == run.occasion(self.workflow, caller.as_deref())
             && (run.callers(step).next())
                 .is_none_or(|it| run.status_of(it) == Some(StepStatus::Running));
         let open = errors
             .open_on(asked)
             .filter_map(|it| run.error_to_follow(it, run.stands_in_for(step, it)));
-        // The answer of a fallback counts also if it came too late for its caller, or a replay would pay for another.
-        let open = open.filter(|error| is_got || error.has_stand_in);
-        // The answer of another branch may have come before that of the fallback.
+        // The answer of a stand-in counts even if it came too late for its caller. Otherwise a replay would ask the
+        // first model again, and pay for a second answer.
+        let open = open.filter(|error| reaches_caller || error.has_stand_in);
+        // An error may be followed already, because another branch got its answer before the fallback did. Note it
+        // again, now with its stand-in.
         let recent = errors.followed.iter().rev().take(PROXY_CANDIDATES);
         let replaced = recent.filter(|(failed, followed)| {
             !followed.error.has_stand_in && run.stands_in_for(step, **failed)
@@ -191,8 +200,8 @@ impl Serving<'_, '_> {
         Some(())
     }
 
-    /// Marks as followed the errors that preceded the local calls around this answered call. Such a step is a fallback
-    /// too.
+    /// Marks errors as followed if their caller then started a local call, inside which `step` has now got its answer.
+    /// A fallback may be wrapped in a step of its own.
     pub(super) fn follow_errors_around(&mut self, step: StepIndex) {
         let (run, mut followed) = (&*self.run, Vec::new());
         for local in run.callers(step) {
@@ -211,8 +220,9 @@ impl Serving<'_, '_> {
         self.note_followed(followed, true);
     }
 
-    /// Marks errors as followed when a new call is at most once or asks one of the node's models. This covers the
-    /// errors of the function and of the local calls around the new call.
+    /// Marks the open errors as followed, because the new call `step` is at most once or asks one of the node's
+    /// models, and a replay must come to it again. This covers the errors of the function and of the local calls
+    /// around the new call.
     pub(in crate::run::workflow) fn follow_errors_by_call(&mut self, step: StepIndex) {
         let run = &*self.run;
         let callers = run.callers(step).map(|it| run.as_caller(it)).chain([None]);
@@ -245,6 +255,7 @@ impl Serving<'_, '_> {
         let fits = |step: &StepIndex| {
             !is_equal(step) && agree(&run.request_times(*step), &keys.times, is_exact)
         };
+        // Equal requests come first, and then those that differ only in the present time.
         let alike = || under(&errors.by_hash, keys.masked);
         let fitting = alike()
             .filter(is_equal)
@@ -252,8 +263,9 @@ impl Serving<'_, '_> {
         self.error_among(input, fitting.collect())
     }
 
-    /// Finds the error that another code version got for this request with another prompt. The fallback's answer is
-    /// kept across the edit, so the replay must reach it. `None` if the request has to wait.
+    /// Finds the error that another code version got for this request with another prompt. The fallback's recorded
+    /// answer can be reused across the edit, but only if the replay gets the error that leads to it. Returns `None` if
+    /// the request has to wait.
     pub(super) fn find_edited_error(
         &mut self,
         input: &ProxyInput,
@@ -276,17 +288,23 @@ impl Serving<'_, '_> {
             new.begins_like(run, *step) && new.edit_of(run, *step, &request.terms).is_some()
         });
         let edited = edited.map(|(step, _)| *step).collect();
-        // If a payload is missing, this asks for it.
+        // The comparison may have needed a payload that is not in memory. Committing asks for it, and the request
+        // waits.
         let is_loaded = (self.run).commit(self.cx);
         is_loaded.then(|| self.error_among(input, edited))?
     }
 
-    /// The error that a request gets from the failed calls that fit it; `None` while the fallback of one still runs.
+    /// Chooses the error that a request gets from the `failed` calls that match it; `None` while the fallback of one
+    /// of them still runs.
     fn error_among(&mut self, input: &ProxyInput, mut failed: Vec<StepIndex>) -> Option<Found> {
         let run = &*self.run;
         let present = run.occasion(self.workflow, input.parent.as_deref());
+        // Only the errors of earlier executions are replayed. If the request failed in this one, the client is
+        // retrying it, and should reach the provider.
         failed.retain(|step| run.request_of(*step).is_some_and(|it| it.asked != present));
-        // A fallback has no note if it was answered after the workflow had stopped, or under an earlier release.
+        // An error may have a stand-in but no note yet. If the stand-in still runs, its end decides which path the
+        // replay takes. If it was answered after the workflow had stopped, or under an earlier release, the note is
+        // written now.
         let mut unnoted = Vec::new();
         for step in &failed {
             let followed = self.followed_error(&input.parent, *step);
@@ -301,7 +319,8 @@ impl Serving<'_, '_> {
         Some(self.next_error(input, &failed))
     }
 
-    /// The first of these followed errors whose recorded tries this attempt has not used up.
+    /// Chooses the first of these followed errors that the caller has not yet got as often as it did originally. A
+    /// client retries a few times before it falls back, and each of those tries needs the error.
     fn next_error(&self, input: &ProxyInput, steps: &[StepIndex]) -> Found {
         let error = |step: StepIndex| self.followed_error(&input.parent, step);
         let has_tries_left = |step: &&StepIndex| {
@@ -312,6 +331,7 @@ impl Serving<'_, '_> {
             |step: &&StepIndex| input.is_retry && error(**step).is_some_and(|it| it.has_stand_in);
         let claims = self.run.live.requests.claims.get(&self.workflow);
         match (steps.iter().find(has_tries_left)).or_else(|| steps.iter().find(is_retried)) {
+            // The counts of replayed errors are only in memory, and were lost if the run was reloaded.
             Some(_) if !claims.is_some_and(|claims| claims.is_complete) => Found::PerhapsUsed,
             Some(step) => Found::Error(*step),
             None => Found::Nothing,
@@ -329,6 +349,7 @@ impl Serving<'_, '_> {
         self.with_claims(input, |_, claims, _| {
             *claims.replayed_errors.entry(step).or_default() += 1
         });
+        // No event has that count, so the actor must stay in memory.
         if let Some(claims) = self.claims() {
             claims.is_needed = true;
         }

@@ -1,15 +1,15 @@
-//! The *fence* closes the model proxy for the rest of a function's attempt when a request cannot be served in that
-//! attempt, for example because of a budget or a pause. A framework may hand the refusal to its model, record it as the
-//! error of a step, or return something else in place of the answer. So the run accepts nothing from that attempt that
-//! could be a result of the refusal.
+//! Closes the model proxy for the rest of a function's attempt when a request cannot be served in that attempt, for
+//! example because of a budget or a pause. This is called the *fence*.
+//!
+//! The refusal reaches the agent framework as an HTTP error. The framework may hand it to its model, record it as the
+//! error of a step, or return something else in place of the answer. If the run recorded such a result, it would stay
+//! in the record even after a person raised the budget. So the run accepts nothing from that attempt that could be a
+//! result of the refusal, and ends the attempt as soon as it safely can.
 //!
 //! ```text
 //!   proxy_closed ──> the local calls around the request end without a result
 //!                ──> other local calls that are at most once report theirs ──> code_suspended
 //! ```
-//!
-//! A *local call* is a step that runs in the function's own process. A function that has *diverged* from its recorded
-//! calls is *held*, which means stopped until a person decides.
 
 use super::{ENDED, Serving};
 use crate::event::Event;
@@ -24,6 +24,7 @@ impl Serving<'_, '_> {
     pub(super) fn fence(&mut self, input: &ProxyInput) -> ProxyAnswer {
         let proxy = self.run.proxy(self.workflow);
         let mut owners = self.run.budget_owners(self.code);
+        // If a budget has closed the proxy already, later requests are told that reason too.
         let is_exhausted = proxy.is_some_and(|proxy| proxy.is_closed)
             && owners.any(|owner| self.run.facts.ledger.account(owner).exhausted.is_some());
         drop(owners);
@@ -54,14 +55,14 @@ impl Serving<'_, '_> {
         proxy.is_some_and(|proxy| proxy.is_closed)
     }
 
+    /// Whether the step is an at-most-once call that is running.
     pub(super) fn is_running_once(&self, step: StepIndex) -> bool {
         self.run.status_of(step) == Some(StepStatus::Running)
             && self.run.delivery(step) == Delivery::AtMostOnce
     }
 
-    /// Suspends a fenced attempt, unless that would make the outcome of a local call unknown and the function has not
-    /// `given_up` itself. The next attempt starts at once, or when a person has raised the budget. An attempt
-    /// that has diverged is held instead.
+    /// Ends the attempt of a fenced function, if that is safe by now. `given_up` means that the function has itself
+    /// asked to suspend or to end.
     pub(in crate::run::workflow) fn end_closed(&mut self, given_up: bool) {
         let found = self
             .run
@@ -70,6 +71,8 @@ impl Serving<'_, '_> {
         let Some((record, proxy)) = found.filter(|(_, proxy)| proxy.is_closed) else {
             return;
         };
+        // Ending the attempt would make the outcome of a running at-most-once call unknown. So wait for the entry with
+        // its result, which comes here again.
         if !given_up
             && record
                 .running
@@ -78,10 +81,12 @@ impl Serving<'_, '_> {
         {
             return;
         }
+        // If the proxy was closed because an answer went to the wrong request, a person has to decide.
         let claims = self.run.live.requests.claims.get(&self.workflow);
         if let Some(divergence) = claims.and_then(|claims| claims.divergence.clone()) {
             return self.apply(self.run.about(self.code, Event::CodeDiverged(divergence)));
         }
+        // The next attempt starts at once, unless a call waits for a person to raise a budget.
         let resumes = proxy.held == 0;
         // Ignore the interrupted local calls, which would wake the function only to be interrupted again.
         let idle = record.calls.iter().filter(|(step, call)| {

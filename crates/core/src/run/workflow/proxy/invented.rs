@@ -1,11 +1,9 @@
 //! Lets a replayed model request match its recorded call although a framework invented the ids of its tool calls.
-//! Frameworks do that when the provider gave no id, or gave one twice.
 //!
-//! Invented ids differ in each replay. So if a request's messages differ from an unused call's only in such ids, the
-//! recorded ids are substituted before matching. The formats of what is stored and what is forwarded do not change.
-//!
-//! A message's *link* is the hash of that message and all before it. The *claims* track which recorded calls are still
-//! unused.
+//! If a provider gives a tool call no id, or the same id twice, frameworks make one up, and send it back in the
+//! messages of the next request. It differs in each replay, so that request would never match and would be paid for
+//! again. Therefore, if a request's messages differ from an unused call's only in such ids, the recorded ids are
+//! substituted before matching. The formats of what is stored and what is forwarded do not change.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -19,7 +17,8 @@ use crate::run::Run;
 use crate::run::values::requests::{OMITTED_LINK, common_messages};
 
 impl Serving<'_, '_> {
-    /// The request with the ids of the recorded one that it repeats, if any; `None` if it has to wait for a payload.
+    /// Returns the request with the tool call ids of the recorded request that it repeats, or unchanged if there is
+    /// none. Returns `None` if it has to wait for a payload.
     pub(super) fn with_recorded_ids<'d>(
         &mut self,
         input: &ProxyInput,
@@ -29,6 +28,8 @@ impl Serving<'_, '_> {
         let workflow = self.workflow;
         let messages = self.with_claims(input, |run, claims, _| {
             let proxy = run.proxy(workflow)?;
+            // The last link is a hash of all the messages. If the record has it, the ids are already the recorded
+            // ones.
             keys.links
                 .last()
                 .filter(|last| !proxy.links.contains_key(last))?;
@@ -66,6 +67,8 @@ impl Run {
         keys: &Keys,
     ) -> Option<Vec<Piece>> {
         let (prompts, route, links) = (digest.prompts?, &*digest.route, self.request_links(step));
+        // Rule out most calls without reading them: the first message that differs must have tool call ids. That test
+        // is impossible if the hash of that message was not recorded.
         let first = common_messages(&links, &keys.links);
         if *links.get(first)? != OMITTED_LINK
             && prompts
@@ -75,15 +78,17 @@ impl Run {
             return None;
         }
         let recorded = self.whole_request(step)?.messages;
-        let mut others = BTreeMap::new();
+        // Map each new id to the recorded id at the same position. If the messages then hash to the recorded value,
+        // nothing else differs.
+        let mut recorded_ids = BTreeMap::new();
         for (new, old) in digest.messages.iter().zip(&recorded).skip(first) {
             let pairs = std::iter::zip(
                 prompts.call_ids(route, &new.json),
                 prompts.call_ids(route, old),
             );
-            others.extend(pairs.filter(|(new, old)| new != old));
+            recorded_ids.extend(pairs.filter(|(new, old)| new != old));
         }
-        let messages = prompts.with_ids(route, &digest.messages, &others);
+        let messages = prompts.with_ids(route, &digest.messages, &recorded_ids);
         if links_of(route, &messages).last() != links.last() {
             return None;
         }
@@ -93,7 +98,7 @@ impl Run {
             .iter()
             .flat_map(|answer| prompts.given_ids(route, answer));
         given
-            .all(|id| !others.contains_key(&id))
+            .all(|id| !recorded_ids.contains_key(&id))
             .then_some(messages)
     }
 

@@ -1,13 +1,19 @@
-//! Matches a replayed model request to a recorded call, so that its answer is not paid for again. The request takes an
-//! unused call of the same caller (the function, or a local call in it):
+//! Matches a replayed model request to a recorded call, so that its answer is not paid for again.
+//!
+//! A replayed function sends its requests again, but not always with the same bytes: a prompt may say "it is now
+//! 09:00" in one execution and "it is now 09:05" in the next. So each request is hashed in three ways (see `Keys`),
+//! and takes an unused call of the same caller, which is the function or a local call in it:
 //!
 //! 1. the oldest equal one;
-//! 2. else the oldest that differs only in times, each of which was "now" in its own run of the function;
+//! 2. else the oldest that differs only in times, each of which was "now" in its own execution of the function;
 //! 3. unless the call found so far is older, the oldest whose answer such a request took before, by its
 //!    [conversation](super::conversation).
 //!
-//! A request that the client retries gets the call of its first try instead. A caller's *claims* track which calls it
-//! has used on this *occasion*, which is one proxy session and one attempt of the caller.
+//! A request that the client retries gets the call of its first try instead.
+//!
+//! A function may ask the same thing twice to get two answers, so each call is used only once on each *occasion*,
+//! which is one execution of the caller. The caller's *claims* track that. They are only in memory, since storing them
+//! would make the journal grow with each replay.
 
 use std::collections::BTreeSet;
 
@@ -24,8 +30,11 @@ use crate::time::Timestamp;
 pub(super) struct Keys {
     /// The hash of its caller, its route, its model and the response that it continues.
     pub(super) place: u128,
+    /// The hash of the whole request.
     pub(super) exact: u128,
+    /// The hash of the request with all dates and times masked.
     pub(super) masked: u128,
+    /// The hash with only the times masked that were "now"; `None` if the request has no such time.
     pub(super) clocked: Option<u128>,
     /// For each message, the hash of that message and all before it.
     pub(super) links: Vec<u128>,
@@ -36,13 +45,15 @@ pub(super) struct Keys {
 
 /// What the record has for a request.
 pub(super) enum Found {
+    /// This call has the answer, or is getting it.
     Call(StepIndex),
     /// This call has failed, and its caller went on after that.
     Error(StepIndex),
-    /// A call fits, but another actor may have given it to an earlier request of this run of the function.
+    /// A call fits, but the run was reloaded during this execution of the function, and the previous actor may already
+    /// have given that call to another request.
     PerhapsUsed,
-    /// The request is, or may stand for, that of this call, but the answer already went to a request with another
-    /// prompt.
+    /// The request may be the rightful owner of this call's answer, but that has already gone to a request with an
+    /// edited prompt.
     GivenAway(StepIndex),
     Nothing,
 }
@@ -51,7 +62,7 @@ pub(super) fn text_hash(text: Option<&str>) -> u128 {
     text.map_or(0, |text| fingerprint(text.as_bytes()))
 }
 
-/// A hash joined with the times that were not "now".
+/// Extends the hash `start` with the times that were not "now". Those are data, such as the date of an order.
 pub(super) fn data_hash(start: u128, times: &[Stamp]) -> u128 {
     let data = |stamp: &Stamp| text_hash((!stamp.is_now).then_some(&*stamp.text));
     times.iter().map(data).fold(start, joined)
@@ -63,7 +74,8 @@ pub(super) fn agree(recorded: &[Stamp], new: &[Stamp], is_exact: bool) -> bool {
     recorded.len() == new.len() && recorded.iter().zip(new).all(agree)
 }
 
-/// For each message, the hash of that and all before it.
+/// The *link* of each message, which is the hash of that message and all before it. Two requests with the same link at
+/// some position have the same messages up to there.
 pub(super) fn links_of(route: &str, messages: &[Piece]) -> Vec<u128> {
     let link = |before: &mut u128, message: &Piece| {
         *before = joined(*before, message.masked);
@@ -112,6 +124,8 @@ impl Keys {
 fn is_now(time: &WrittenTime, session: &ProxySession, now: Timestamp) -> bool {
     let latest = (now.0 / 1_000).saturating_add(session.clock_offset_ms);
     let latest = latest.saturating_add(PROXY_CLOCK_SLACK_MS);
+    // A written time is an interval, such as a whole day for a date. Without a zone, it may be UTC or the worker's
+    // local time.
     let overlaps =
         |from: i64| from <= latest && from.saturating_add(time.width_ms) >= session.started_ms;
     let zone = i64::from(session.utc_offset_s) * 1_000;
@@ -134,7 +148,8 @@ pub(super) fn under(
 }
 
 impl CallerClaims {
-    /// Rebuilds the claims from the events: calls that were started on this occasion are used, and all others are not.
+    /// Builds the claims of a request's caller from the folded events: the calls that were sent on this occasion are
+    /// used, and all others that can answer are unused.
     fn from_events(run: &Run, workflow: StepIndex, input: &ProxyInput) -> Self {
         let mut claims = Self {
             occasion: run.occasion(workflow, input.parent.as_deref()),
@@ -158,11 +173,13 @@ impl CallerClaims {
         claims
     }
 
+    /// Remembers which call has answered a request, in case the client retries it.
     fn note(&mut self, id: Option<u128>, exact: u128, step: StepIndex) {
         self.by_id.extend(id.map(|id| (id, step)));
         self.latest.insert(exact, step);
     }
 
+    /// Marks a call as used, and takes it out of the indexes.
     fn remove(&mut self, proxy: &Proxy, step: StepIndex) {
         if let Some(request) = proxy
             .requests
@@ -178,16 +195,18 @@ impl CallerClaims {
         }
     }
 
+    /// Remembers that a call has answered a request with an edited prompt, in case its own request still comes.
     fn give_away(&mut self, proxy: &Proxy, step: StepIndex) {
         let request = proxy.requests.get(&step);
         let entry = request.map(|request| (request.terms.masked, step));
         self.given_away.extend(entry);
     }
 
-    /// The call of the first try of a request that is sent again.
+    /// If the request is a client's retry, returns the call that its first try got.
     fn first_try(&self, proxy: &Proxy, input: &ProxyInput, keys: &Keys) -> Option<StepIndex> {
         let by_id = keys.id.and_then(|id| self.by_id.get(&id));
-        // Among equal requests, a retry belongs to the one that failed.
+        // Without a known id, a retry is taken to repeat the latest equal request. But if one of several equal
+        // requests has failed on this occasion, the retry belongs to that one, and must not get the answer of another.
         let has_failed_here = |step: StepIndex| {
             let request = proxy.requests.get(&step);
             request.is_some_and(|request| request.asked == self.occasion)
@@ -200,19 +219,20 @@ impl CallerClaims {
         by_id.or_else(latest).copied()
     }
 
-    /// The unused call that fits.
+    /// The oldest unused call with an equal request, or else with one that differs only in the present time.
     fn fitting(&self, run: &Run, keys: &Keys, is_exact: bool) -> Option<StepIndex> {
         let oldest = |hash| under(&self.by_hash, hash).next();
         let fits = |step: &StepIndex| agree(&run.request_times(*step), &keys.times, false);
         oldest(keys.exact).or_else(|| {
             let clocked = keys.clocked.filter(|_| !is_exact)?;
-            // A time that both have in common may have been "now" for only one of them.
+            // A time that both requests have in common may have been "now" for only one of them, such as a recorded
+            // `ctx.now()`. Their `clocked` hashes then differ, so the times are compared one by one.
             let mut others = under(&self.by_hash, keys.masked).take(PROXY_CANDIDATES);
             oldest(clocked).or_else(|| others.find(fits))
         })
     }
 
-    /// The unused call whose answer such a request has taken in an earlier run of the function.
+    /// The oldest unused call whose answer such a request took in an earlier execution, although its prompt differed.
     fn matched(&self, run: &Run, keys: &Keys, is_exact: bool) -> Option<StepIndex> {
         let mut calls = under(&self.by_match, keys.masked).take(PROXY_CANDIDATES);
         calls.find(|step| {
@@ -231,13 +251,16 @@ impl CallerClaims {
 }
 
 impl Serving<'_, '_> {
-    /// Lets `act` use the claims of the request's caller.
+    /// Calls `act` with the claims of the request's caller, and with whether they are complete, which means that this
+    /// actor has seen all requests of the function's execution.
     pub(super) fn with_claims<T>(
         &mut self,
         input: &ProxyInput,
         act: impl FnOnce(&Run, &mut CallerClaims, bool) -> T,
     ) -> T {
         let occasion = self.run.occasion(self.workflow, input.parent.as_deref());
+        // The claims are taken out of the run for the moment, so that `act` can read the run while it changes them. If
+        // there are none for this session, the run was reloaded, and the new ones are not complete.
         let known = self.run.live.requests.claims.remove(&self.workflow);
         let known = known.filter(|claims| claims.opened == occasion.0);
         let mut all = known.unwrap_or_else(|| Claims {
@@ -245,6 +268,7 @@ impl Serving<'_, '_> {
             ..Claims::default()
         });
         let own = all.callers.entry(input.parent.clone()).or_default();
+        // Each attempt of a local call is a new occasion, on which the recorded answers can be used again.
         if own.occasion != occasion {
             *own = CallerClaims::from_events(self.run, self.workflow, input);
             all.is_needed |= all.is_complete && !own.unused.is_empty();
@@ -262,13 +286,14 @@ impl Serving<'_, '_> {
                 return Found::Nothing;
             };
             let mut found = claims.first_try(proxy, input, keys);
-            // A call that was running may have failed since.
+            // A call that was running when the claims were built may have failed since. Such a call is dropped, and
+            // the search goes on.
             let step = loop {
                 if let Some(step) = found.filter(|step| run.can_answer(*step)) {
                     break step;
                 }
-                let own = claims.fitting(run, keys, is_exact);
-                found = own
+                let same_prompt = claims.fitting(run, keys, is_exact);
+                found = same_prompt
                     .into_iter()
                     .chain(claims.matched(run, keys, is_exact))
                     .min();
@@ -279,7 +304,10 @@ impl Serving<'_, '_> {
                     Some(step) => claims.remove(proxy, step),
                     None => return claims.missed(run, keys, is_exact),
                 }
-                if let Some(step) = found.filter(|step| own != found && run.can_answer(*step)) {
+                // The call was found by a recorded match, so its answer goes to another prompt than its own.
+                if let Some(step) =
+                    found.filter(|step| same_prompt != found && run.can_answer(*step))
+                {
                     claims.give_away(proxy, step);
                 }
             };
@@ -288,7 +316,7 @@ impl Serving<'_, '_> {
         })
     }
 
-    /// Notes that this call answers a request with another prompt.
+    /// Marks this call as used by a request with an edited prompt.
     pub(super) fn claim_for_other(&mut self, input: &ProxyInput, keys: &Keys, step: StepIndex) {
         let workflow = self.workflow;
         self.claim(input, keys, step);
@@ -299,7 +327,7 @@ impl Serving<'_, '_> {
         });
     }
 
-    /// Notes that a request has started this call.
+    /// Marks this call as used by the request.
     pub(super) fn claim(&mut self, input: &ProxyInput, keys: &Keys, step: StepIndex) {
         let workflow = self.workflow;
         self.with_claims(input, |run, claims, _| {

@@ -1,6 +1,10 @@
-//! Finds or adds the step for a model request that no recorded call can answer. An equal call without an answer is
-//! reused. Otherwise a new call is added, which stores only the messages and the *head* (all but the messages) that no
-//! earlier call has. Shared messages are found by their *links*, the hash of a message and all before it.
+//! Finds or adds the step for a model request that the record cannot answer.
+//!
+//! If an equal request has failed before, its step gets another attempt. Otherwise a new call is added. Each request
+//! of an agent repeats the whole conversation, so storing requests whole would make the journal grow quadratically. A
+//! new call therefore stores only the messages that no earlier call has, and names the call with the rest. Its *head*
+//! (all but the messages) is shared in the same way. Shared messages are found by their *links*: a link is the hash of
+//! a message and all before it.
 
 use std::sync::Arc;
 
@@ -64,7 +68,8 @@ pub(super) fn continued(proxy: &Proxy, digest: &RequestDigest) -> Option<(StepIn
 }
 
 impl Serving<'_, '_> {
-    /// The step that makes a request. It may start, unless it is held for a budget.
+    /// Returns the step that will send this request, after adding or reopening it and recording the request. The step
+    /// may start, unless it waits for a person to raise a budget. An error is the response that refuses the request.
     pub(super) fn step_for(
         &mut self,
         input: &ProxyInput,
@@ -74,6 +79,7 @@ impl Serving<'_, '_> {
         let proxy = self.run.proxy(self.workflow).ok_or(ENDED)?;
         let equal = under(&proxy.unanswered, keys.exact).next();
         let (step, terms) = match equal {
+            // An equal request got no answer. Its step is reused, so the request is not stored twice.
             Some(step) => {
                 let stage = self.run.call_state(step).map(|call| call.stage);
                 if matches!(stage, Some(Stage::Ended | Stage::Dormant)) {
@@ -83,6 +89,7 @@ impl Serving<'_, '_> {
                 (step, None)
             }
             None => {
+                // Both are computed before the call is added, since they compare the request with the earlier calls.
                 let (stored, terms) = self.stored(proxy, digest, keys);
                 let unrecorded = self.unrecorded(proxy, digest, keys);
                 let step = self.add(input, stored.to_json())?;
@@ -98,6 +105,8 @@ impl Serving<'_, '_> {
         Ok(step)
     }
 
+    /// Builds what is recorded of a new request: its content, without what earlier calls have stored, and the hashes
+    /// and times (`RequestTerms`) by which it is matched without reading that content.
     fn stored(
         &self,
         proxy: &Proxy,
@@ -105,9 +114,11 @@ impl Serving<'_, '_> {
         keys: &Keys,
     ) -> (StoredRequest, RequestTerms) {
         let id_of = |step: StepIndex| Some(self.run.recorded_call(step)?.id.clone());
+        // Find the earlier calls that have this head and the longest prefix of these messages.
         let (head, base) = (head_hash(digest), base_of(proxy, &keys.links));
         let head_of = proxy.heads.get(&head).copied().and_then(id_of);
         let shared = base.map_or(0, |(_, shared)| shared);
+        // The rest is stored with this call. The head has the position 0, and the messages count from 1.
         let own_head = Some(&digest.head).filter(|_| head_of.is_none());
         let own_messages = (1..).zip(&digest.messages).skip(shared as usize);
         let own = own_head.map(|head| (0, head)).into_iter();
@@ -115,6 +126,8 @@ impl Serving<'_, '_> {
         let times = own
             .chain(own_messages.clone())
             .filter(|(_, piece)| !piece.times.is_empty());
+        // Links ignore times, so a shared message may have other times in this request. Record those that differ from
+        // the times of the call that it continues.
         let before = base.map(|(step, _)| self.run.request_times(step));
         let before = before.unwrap_or_default();
         let changed = (0u32..).zip(keys.times.iter().cloned());
@@ -144,7 +157,8 @@ impl Serving<'_, '_> {
         (stored, terms)
     }
 
-    /// Adds a call to the record. A call that exceeds a limit of the run fails the workflow.
+    /// Adds a call with the stored request `input` to the record. A request that is too large or nested too deeply is
+    /// only refused, but one that exceeds a limit of the whole run fails the workflow.
     fn add(&mut self, request: &ProxyInput, input: Json) -> Result<StepIndex, ProxyAnswer> {
         let callers = self.callers(request);
         if callers.len() >= WORKFLOW_LEVELS {
@@ -179,8 +193,8 @@ impl Serving<'_, '_> {
             input,
             undo: None,
             replaces: None,
-            // The model may have read any error so far. If a retry repeated such a failed call, all later answers would
-            // be paid again.
+            // The request may tell the model of any error so far, so all of them count as handled. If a retry repeated
+            // such a failed call, the later requests would change, and their answers would be paid for again.
             after: self.run.seq,
         };
         self.note_position(&call);
@@ -192,7 +206,7 @@ impl Serving<'_, '_> {
         Ok(step)
     }
 
-    /// Notes a new call whose answer may replace one that a question was about.
+    /// Writes a note if the answer of this new call may replace one that a person was asked about. See `replaced.rs`.
     fn note_position(&mut self, call: &RecordedCall) {
         let site = CallSite {
             target: call.target.clone(),
@@ -205,7 +219,7 @@ impl Serving<'_, '_> {
         }
     }
 
-    /// The number of the form of proxied calls, which is added if it is new.
+    /// The number of the form (the one-step plan) that all proxied calls share. It is added to the run on first use.
     fn form(&mut self) -> Option<u32> {
         let form = Json::from_trusted(FORM);
         if self.run.plan.as_ref()?.form_number(&form).is_none() {

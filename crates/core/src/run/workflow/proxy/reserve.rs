@@ -1,5 +1,10 @@
-//! Applies budgets to a proxied model call: how much it reserves, how long its answer may be, and what happens if it
-//! does not fit.
+//! Applies budgets to a proxied model call before it is sent.
+//!
+//! The cost of a call is known only afterwards. To keep a run within its budget, the call therefore reserves the most
+//! that it can cost: its estimated input and the longest answer that it may get. If that does not fit, the request
+//! waits for running calls, which may cost less than they reserved. If there are none, its answer is limited to what
+//! the budget can still pay. If not even a short answer fits, the request is refused, and the budget asks a person for
+//! more or fails the workflow.
 
 use super::Serving;
 use super::request::continued;
@@ -21,8 +26,9 @@ use crate::tool::ToolError;
 pub(super) struct Allowance {
     estimate: TokenUsage,
     reserved_usd: Option<Usd>,
-    /// As [`Forwarding::limit`].
+    /// The limit of the answer that is put into the request, as [`Forwarding::limit`] describes it.
     pub(super) limit: Option<u64>,
+    /// Whether the budget has lowered that limit.
     is_shortened: bool,
 }
 
@@ -52,7 +58,8 @@ impl Serving<'_, '_> {
         })
     }
 
-    /// What the budgets allow a request; `None` if that depends on calls that have not settled.
+    /// Decides how much a request may use, or why it does not fit. Returns `None` if that depends on the cost of calls
+    /// that are still running.
     pub(super) fn allowance(
         &self,
         request: &ProxyInput,
@@ -62,30 +69,34 @@ impl Serving<'_, '_> {
         let catalog = self.run.live.catalog.get();
         let price = catalog.and_then(|catalog| catalog.price(entry_of(&request.model)));
         let at_most = |usage: TokenUsage| price.as_ref().map(|price| price.at_most(&usage));
-        let of_usd = self.limiting(BudgetKind::Usd);
-        if let Some(owner) = of_usd.filter(|_| price.is_none()) {
+        let usd_budget = self.limiting(BudgetKind::Usd);
+        if let Some(owner) = usd_budget.filter(|_| price.is_none()) {
             return Some(Err(Lack::Price(owner)));
         }
-        let earlier = digest.previous_response.as_ref().map_or(0, |_| {
+        // A request that continues a response at the provider is also billed for that earlier conversation, which it
+        // does not contain. If the run does not know its size, assume the model's whole context, or else a default.
+        let earlier_tokens = digest.previous_response.as_ref().map_or(0, |_| {
             let known = proxy.and_then(|proxy| continued(proxy, digest));
             let known = known.map(|(_, tokens)| tokens);
             known
                 .or(spec.and_then(|spec| spec.context))
                 .unwrap_or(limits::PROXY_EARLIER_TOKENS)
         });
-        let estimate = |each: u64| TokenUsage {
-            input: digest.input_tokens.saturating_add(earlier),
-            output: each.saturating_mul(digest.answers),
+        let estimate = |answer_tokens: u64| TokenUsage {
+            input: digest.input_tokens.saturating_add(earlier_tokens),
+            output: answer_tokens.saturating_mul(digest.answers),
             ..TokenUsage::default()
         };
-        let check = |each| {
-            let usage = estimate(each);
+        // This tests whether the budgets have room for answers of this many tokens each, and any time left.
+        let check = |answer_tokens| {
+            let usage = estimate(answer_tokens);
             let cost = Amounts::of_call(usage.total(), at_most(usage));
             let need = cost.plus(Amounts::of(BudgetKind::Time, 1));
             self.run
                 .shortfall(self.code, need, self.cx.now)
-                .map_or(Ok(each), Err)
+                .map_or(Ok(answer_tokens), Err)
         };
+        // The limit that is wanted is the client's, or else the model's, or else a default.
         let configured = spec.and_then(|spec| spec.max_output);
         let default =
             configured.unwrap_or(limits::PROXY_ANSWER_TOKENS.saturating_add(digest.least_output));
@@ -93,21 +104,25 @@ impl Serving<'_, '_> {
             .max_output
             .unwrap_or(default.max(digest.least_output));
         let least = limits::SHORTEST_ANSWER_TOKENS.max(digest.least_output);
-        let each = match check(wanted) {
+        let answer_tokens = match check(wanted) {
             Err(short) if short.may_pass => return None,
-            // A second answer that is cut off would only use up what is left.
+            // Try a shorter answer, unless the budget has cut the last one off: a second answer that is cut off would
+            // only use up what is left.
             Err(_) if !proxy.is_some_and(|proxy| proxy.is_cut_off) => longest(least, wanted, check),
             decided => decided,
         };
+        // The reservation is an upper bound only if the provider is told the limit. So the request gets one if it was
+        // shortened, or if it names none although a budget or the model's settings need one.
         let is_bounded =
-            configured.is_some() || of_usd.or(self.limiting(BudgetKind::Tokens)).is_some();
+            configured.is_some() || usd_budget.or(self.limiting(BudgetKind::Tokens)).is_some();
         let needs_limit = is_bounded && digest.max_output.is_none();
-        match each {
-            Ok(each) => Some(Ok(Allowance {
-                estimate: estimate(each),
-                reserved_usd: at_most(estimate(each)),
-                limit: (digest.answers > 0 && (each < wanted || needs_limit)).then_some(each),
-                is_shortened: each < wanted,
+        match answer_tokens {
+            Ok(answer_tokens) => Some(Ok(Allowance {
+                estimate: estimate(answer_tokens),
+                reserved_usd: at_most(estimate(answer_tokens)),
+                limit: (digest.answers > 0 && (answer_tokens < wanted || needs_limit))
+                    .then_some(answer_tokens),
+                is_shortened: answer_tokens < wanted,
             })),
             Err(short) => (!short.may_pass).then_some(Err(Lack::Room(short))),
         }
@@ -143,8 +158,8 @@ impl Serving<'_, '_> {
         self.commit();
     }
 
-    /// Ends the attempt of the function for a call that does not fit, or that is held already. The call asks for more or
-    /// fails, as the budget says.
+    /// Refuses a request that does not fit into a budget, or whose call already waits for a person to raise one, and
+    /// fences the function. The call asks for more or fails, as the budget says.
     pub(super) fn refuse(
         &mut self,
         step: StepIndex,
@@ -177,7 +192,8 @@ impl Serving<'_, '_> {
             .run
             .step(step)
             .filter(|state| state.status == StepStatus::Failed);
-        // The budget of an agent further out keeps room for its last answer, and fails nothing but the call.
+        // A budget that fails the call normally stops the workflow too. But the budget of an enclosing agent keeps
+        // room for that agent's last answer, and fails only the call. The function then has to be failed here.
         match failed.and_then(|state| state.error.clone()) {
             Some(error) if !self.run.part_of(self.code).is_stopped => {
                 self.apply(self.run.failure(self.code, error));

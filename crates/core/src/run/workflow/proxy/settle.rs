@@ -1,5 +1,8 @@
-//! Decides the end of an attempt of a proxied model call: records its cost, and whether its response is kept for
-//! replays. A *fenced* function has its proxy closed for the rest of its attempt.
+//! Decides the end of an attempt of a proxied model call: records its cost, and whether replays get its response.
+//!
+//! An error that is about the request, such as a 400 for a prompt that is too long, would come again, and the function
+//! may have reacted to it. So it is recorded like an answer. Other errors, such as a 503, may be gone at the next try,
+//! so a replay sends the request anew.
 //!
 //! | response | the step | an equal request later |
 //! |---|---|---|
@@ -7,6 +10,8 @@
 //! | an error that is about the request | fails, with the response as the data of its error | gets it |
 //! | an answer that a budget has cut off | fails, and the function is fenced | starts the next attempt |
 //! | any other, or none | fails | starts the next attempt, unless the caller [went on](super::fallback) |
+//!
+//! A *fenced* function has its proxy closed for the rest of its attempt.
 
 use crate::budget::{BudgetKind, OnExhausted};
 use crate::event::{ErrorDetail, Event, Settlement};
@@ -36,17 +41,20 @@ impl Run {
             };
             (Some(end), Err((failure.error.clone(), None)))
         };
+        // `end` is the settlement, which replaces the call's reservation with its real cost.
         let (end, result) = match outcome {
             Outcome::Forwarded(forwarded) => self.read_response(step, &forwarded),
             Outcome::Unanswered(failure) => failed(&failure),
             Outcome::Refused(error) | Outcome::Withdrawn(error) => {
                 (Some(Settlement::default()), Err((error, None)))
             }
-            // Without a settlement these cost their reservation.
+            // Nobody knows what the provider has billed. Without a settlement, these cost their reservation.
             Outcome::Failed(error) | Outcome::Raised(error, _) => (None, Err((error, None))),
             other if self.phase == Phase::Cancelling => return Some(other),
             _ => (None, Err((unanswered(), None))),
         };
+        // A budget error for which nothing was billed comes from the daily budget of a label, which is checked outside
+        // of the run. The run still has to record that a budget was exhausted.
         let is_over_label = matches!((&end, &result), (Some(end), Err((error, _)))
             if !end.is_billed && error.kind == ErrorKind::Budget);
         if let Some(mut end) = end {
@@ -68,12 +76,15 @@ impl Run {
         if is_over_label {
             cx.note(self.exhaustion(step, None, BudgetKind::Usd, OnExhausted::Fail));
         }
+        // The call fails without a retry, since no event has the request's exact bytes. Only the client can send it
+        // again.
         let raised = detail.map(|detail| self.about(step, Event::ErrorRaised(Box::new(detail))));
         cx.decision.events.extend(raised);
         cx.note(self.about(step, Event::StepFailed { error, duration_us }));
         None
     }
 
+    /// Turns a provider's response into the call's settlement, and its output or failure.
     fn read_response(
         &self,
         step: StepIndex,
@@ -96,6 +107,8 @@ impl Run {
         let known = self.live.catalog.get().zip(request);
         let price = known.and_then(|(catalog, request)| catalog.price(entry_of(&request.model)));
         let end = Settlement::at_price(completion, price.as_ref());
+        // An answer that ran into a limit which the budget had lowered must not be recorded. Replays would get the
+        // truncated text even after the budget was raised.
         let is_shortened = request.is_some_and(|request| request.is_shortened);
         if is_shortened && completion.stop == StopReason::Length {
             let problem = "the answer is longer than the budget had room for";
@@ -144,14 +157,15 @@ impl Run {
         }
     }
 
-    /// Follows up on the end of a call. An answer marks the caller's earlier errors as followed. If a budget failed the
-    /// call, the function is fenced, and its next attempt meets that budget before a request.
+    /// Runs after the end of a proxied call is committed. If it has an answer, its caller's earlier errors become
+    /// followed, so that replays get them again. If a budget failed it, the function is fenced, and its next attempt
+    /// runs into that budget before the request is sent.
     pub(in crate::run) fn after_proxied(&mut self, cx: &mut Context<'_>, step: StepIndex) {
         let state = self
             .step(step)
             .filter(|state| state.status == StepStatus::Failed);
         let error = state.and_then(|state| state.error.as_ref());
-        let is_meant = error.is_some_and(|error| error.kind == ErrorKind::Budget)
+        let must_fence = error.is_some_and(|error| error.kind == ErrorKind::Budget)
             && self
                 .proxy_around(step)
                 .is_some_and(|proxy| proxy.session.is_some());
@@ -164,7 +178,7 @@ impl Run {
                 serving.follow_errors_around(step);
             }
             self.live.requests.sent.remove(&step);
-        } else if is_meant {
+        } else if must_fence {
             let callers = Vec::from_iter(self.callers(step));
             if let Some(mut serving) = self.serving(cx, code) {
                 serving.close(&callers);
@@ -177,8 +191,8 @@ impl Run {
 /// Why a call has no answer, with the provider's response if equal requests should get it again.
 type Failure = (ToolError, Option<ErrorDetail>);
 
-/// The provider's error response, if it is about the request and so is kept. An error about an account without money
-/// never is, whatever its status.
+/// The provider's error response, if it is about the request and should therefore be recorded for replays. An error
+/// about an account without money never is, whatever its status.
 fn refusal(answer: &StoredAnswer, failure: &ModelFailure) -> Option<ErrorDetail> {
     let is_kept = answer.status >= 400
         && StoredAnswer::is_recorded(answer.status)

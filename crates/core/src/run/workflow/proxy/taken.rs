@@ -1,11 +1,17 @@
-//! Detects that a recorded model answer may have gone to the wrong request, and stops (*holds*) the function for a
-//! person. After a prompt was edited, a replayed request may *take* the recorded answer for the same messages (its
-//! *conversation*) under the old prompt. There are two signs that such a match was wrong:
+//! Detects that a recorded model answer may have gone to the wrong request, and holds the function for a person.
+//!
+//! After a deployment, a request with a new prompt may take the recorded answer for the same messages
+//! (`conversation.rs`). That is a guess. Suppose that the deployment added a classifier that is given the same
+//! messages before the agent: the classifier may then take the agent's answer. The mistake shows when the agent's own
+//! request arrives, in one of two ways:
 //!
 //! ```text
 //!   the recorded request comes after all ─────────────────────────┬─> proxy_closed ──> code_diverged
 //!   the same messages come with a third prompt, before the wait ──┘
 //! ```
+//!
+//! In the second case, the agent's prompt was edited as well. That counts only if a wait follows the recorded call,
+//! and the replay has not passed one yet. Otherwise a third prompt is simply a new request.
 
 use std::sync::Arc;
 
@@ -47,8 +53,8 @@ impl Serving<'_, '_> {
         }
     }
 
-    /// Finds a call whose answer went to an edited request, although this new request fits it just as well; `None` if
-    /// the request has to wait.
+    /// Finds a call whose answer went to a request with an edited prompt, although this request, with yet another
+    /// prompt, fits it just as well. Returns `None` if the request has to wait.
     pub(super) fn find_taken(
         &mut self,
         input: &ProxyInput,
@@ -64,6 +70,8 @@ impl Serving<'_, '_> {
         let Some((conversation, taken)) = found.filter(is_third) else {
             return Some(Found::Nothing);
         };
+        // The recorded request came before the waits that follow it in the record. So once the replay has passed one
+        // of them, this request cannot be the recorded one.
         let Some(waits) = self.ended_waits_behind(taken.call) else {
             return Some(Found::Nothing);
         };
@@ -75,7 +83,8 @@ impl Serving<'_, '_> {
         {
             return Some(Found::Nothing);
         }
-        // A request that bypasses the SDK can arrive before the SDK's report of passed waits.
+        // A request that bypasses the SDK can overtake the SDK's report of a passed wait. So give that report a
+        // second, unless no wait has ended and there can be none.
         let until = taken
             .doubted_until
             .unwrap_or(self.cx.now.after(PROXY_QUIET));

@@ -1,7 +1,8 @@
 //! Warns when a workflow's function returns and leaves a model's tool call without a result.
 //!
-//! Many calls rightly get none: they are the structured answer, a hand-off, or the tool at which an agent stops. So a call
-//! counts only where it does harm:
+//! This happens, for example, when a framework stops its agent to wait for an approval of its own, and the function
+//! takes that for the end. But many calls rightly get no result: they are the structured answer, a hand-off, or the
+//! tool at which an agent stops. So a call counts only where it does harm:
 //!
 //! * the new state of the thread has it without a result, and providers refuse such a conversation;
 //! * or the function has made no further call, and returns an empty text.
@@ -34,12 +35,13 @@ impl Serving<'_, '_> {
             if run.parent_of(*step) != Some(self.workflow) {
                 continue;
             }
+            // The thread's state may be large, so it is parsed only if there is a tool call to look for.
             let state = state
                 .get_or_insert_with(|| end.state.as_ref().map(Json::to_value).unwrap_or_default());
             let last = run
                 .record(self.workflow)
                 .and_then(|it| it.calls.keys().next_back());
-            let is_mute =
+            let ends_with_empty_text =
                 last == Some(step) && end.output.as_ref().is_some_and(|it| it.as_str() == r#""""#);
             for call in calls {
                 let is_answer = || {
@@ -51,7 +53,9 @@ impl Serving<'_, '_> {
                     Some(false) => {
                         "the thread's state keeps it so, and providers will refuse that conversation"
                     }
-                    None if is_mute && !is_answer() => "the workflow returns an empty answer",
+                    None if ends_with_empty_text && !is_answer() => {
+                        "the workflow returns an empty answer"
+                    }
                     Some(true) | None => continue,
                 };
                 let message = format!(
@@ -70,7 +74,8 @@ impl Serving<'_, '_> {
     }
 }
 
-/// Whether a result follows the last mention of a call in a value; `None` if the value has neither.
+/// Searches a thread's state for a tool call. Returns whether its last mention is a result, or `None` if it is not
+/// mentioned. `is_of_tool` says that `value` lies inside a message with the role `tool`.
 fn has_result(value: &Value, call: &ToolCall, is_of_tool: bool) -> Option<bool> {
     let Value::Object(members) = value else {
         return value
@@ -81,6 +86,8 @@ fn has_result(value: &Value, call: &ToolCall, is_of_tool: bool) -> Option<bool> 
     };
     let is_of_tool = is_of_tool || value["role"] == "tool";
     let has = |text: &str| !text.is_empty() && members.values().any(|member| member == text);
+    // Each framework stores its history differently, so go by shape. An object with the call's id is a result if it is
+    // in a tool's message or has a typical member. Otherwise it is the call itself if it has the tool's name.
     if has(&call.id) {
         if is_of_tool || RESULTS.iter().any(|name| members.contains_key(*name)) {
             return Some(true);
@@ -88,6 +95,7 @@ fn has_result(value: &Value, call: &ToolCall, is_of_tool: bool) -> Option<bool> 
             return Some(false);
         }
     }
+    // Members have no order, so a result in any of them wins: `Some(true)` is the maximum.
     members
         .values()
         .filter_map(|member| has_result(member, call, is_of_tool))

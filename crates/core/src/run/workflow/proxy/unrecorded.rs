@@ -1,12 +1,18 @@
-//! Detects tools that an agent framework runs outside of any step, by the tool results in its model requests. Such
-//! tools run again in each attempt, and the guard against repeated effects does not know of them.
+//! Detects tools that an agent framework runs outside of any step. Such tools run again in each attempt, and the guard
+//! against repeated effects does not know of them, so the user is warned.
 //!
-//! Only results behind an answer of this workflow count, so a stored chat is left alone. A result is accounted for by:
+//! The node never sees such a tool run, but it sees the traces: a model's answer calls `send_email`, and the next
+//! request has the result, although the record has no step for it in between. Only results that follow an answer of
+//! this workflow count, so a stored chat is left alone. A result is accounted for by:
 //!
 //! * a step with the name of its tool, whatever the namespace and the spelling;
-//! * another step since that answer that was given one of its arguments, or that has none either;
-//! * a conversation with a model that has begun since that answer: the tool is an agent;
+//! * another step since that answer that was given one of its arguments, or any such step if the tool has no
+//!   arguments;
+//! * a conversation with a model that has begun since that answer and quotes one of the arguments: the tool is an
+//!   agent;
 //! * the framework itself: a hand-off, after which the tool is not offered any more, or the check of a final answer.
+//!
+//! This is a heuristic, and in doubt it stays silent.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -52,7 +58,8 @@ fn scalars(value: &Value, found: &mut BTreeSet<String>) {
     }
 }
 
-/// Whether a step with this input may have been called for a tool with these arguments.
+/// Whether a step with this input may have been called for a tool with these arguments. An input that is stored as a
+/// payload is not read, and gets the benefit of the doubt.
 fn may_serve(input: &Json, arguments: &Json) -> bool {
     let [given, asked] = [input, arguments].map(|json| {
         let mut found = BTreeSet::new();
@@ -78,15 +85,17 @@ impl Serving<'_, '_> {
             return Vec::new();
         };
         let mut results = self.new_results(digest, earlier, first_new);
-        let asked = BTreeSet::from_iter(results.iter().map(|(name, _)| plain_name(name)));
-        let before = proxy
+        let called_tools = BTreeSet::from_iter(results.iter().map(|(name, _)| plain_name(name)));
+        let earlier_head = proxy
             .requests
             .get(&earlier)
             .map(|request| request.terms.head);
+        // Drop the results that the tool's name accounts for, and the tools that are listed already.
         results.retain(|(name, _)| {
             let plain = plain_name(name);
-            // In LlamaIndex, the next agent has a tool of that name too.
-            let is_handed_over = before != Some(head_hash(digest))
+            // After a hand-off, the request has the next agent's head, which no longer offers the tool. In LlamaIndex,
+            // the next agent has a tool named `handoff` too.
+            let is_handed_over = earlier_head != Some(head_hash(digest))
                 && (plain == "handoff"
                     || !digest.head.json.as_str().contains(&format!("\"{name}\"")));
             !proxy.step_names.contains(&plain)
@@ -101,6 +110,8 @@ impl Serving<'_, '_> {
         else {
             return Vec::new();
         };
+        // Each call since the earlier answer can account for one of the remaining results. If there are too many calls
+        // to check, report nothing.
         for (count, step) in record
             .calls
             .range(earlier..)
@@ -112,15 +123,20 @@ impl Serving<'_, '_> {
                 return Vec::new();
             }
             let served = match (proxy.requests.get(&step), self.run.recorded_call(step)) {
+                // This request continues a known conversation under a known head, so it is not the start of a
+                // sub-agent.
                 (Some(request), _) if request.terms.base.is_some() && !request.terms.has_head => {
                     None
                 }
                 (Some(_), _) => results
                     .iter()
                     .position(|(_, arguments)| self.may_be_asked(step, arguments)),
-                (None, Some(call)) if !asked.contains(&plain_name(call.target.as_str())) => results
-                    .iter()
-                    .position(|(_, arguments)| may_serve(&call.input, arguments)),
+                // A step that is named after one of the called tools has accounted for that tool already.
+                (None, Some(call)) if !called_tools.contains(&plain_name(call.target.as_str())) => {
+                    results
+                        .iter()
+                        .position(|(_, arguments)| may_serve(&call.input, arguments))
+                }
                 (None, _) => None,
             };
             if let Some(position) = served {
@@ -145,7 +161,7 @@ impl Serving<'_, '_> {
         input.reference().is_some() || asked.is_empty() || asked.iter().any(is_quoted)
     }
 
-    /// The name and the arguments of each tool with a result from this message on.
+    /// The name and the arguments of each tool that has a result in the messages from position `first` on.
     fn new_results(
         &self,
         digest: &RequestDigest,
@@ -156,6 +172,8 @@ impl Serving<'_, '_> {
             .tool_results
             .iter()
             .filter(|result| result.message >= first);
+        // A request that continues a response at the provider may have only the ids of the calls. Use the calls that
+        // were remembered from the answer of `earlier` instead.
         if results.clone().any(|result| result.name.is_empty()) {
             let calls = self
                 .run
@@ -180,6 +198,8 @@ impl Serving<'_, '_> {
             .collect()
     }
 
+    /// Forgets the tool calls in the answer that this request continues. Those that remain at the function's end are
+    /// the ones that `unanswered.rs` checks.
     pub(super) fn forget_tool_calls(&mut self, digest: &RequestDigest, keys: &Keys) {
         let proxy = self.run.proxy(self.workflow);
         if let Some((earlier, _)) = proxy.and_then(|proxy| earlier_turn(proxy, digest, keys)) {
@@ -206,6 +226,7 @@ impl Serving<'_, '_> {
                 self.run
                     .about(self.code, Event::ToolsUnrecorded { names, quiet }),
             );
+            // The replay of an evaluation must have no effects, and cannot keep such a tool from running.
             if let Some(problem) = self
                 .run
                 .unrecorded_problem()

@@ -1,6 +1,9 @@
-//! Computes the verdict of a rehearsal, which runs new code against a copy of an open run to predict what a deployment
-//! would do. It reads the copy once the function gets no further. A recorded call is *left* if the function could have
-//! used it and did not. The first row that applies counts:
+//! Computes the verdict of a rehearsal, which runs new code against a copy of an open run to predict a deployment.
+//!
+//! No new call is carried out in the copy, so the function soon gets no further. The verdict comes from comparing two
+//! lists at that point: the calls that it has added, and the recorded calls that are *left* over, because it could
+//! have used them and did not. For example, if a recorded model answer is left and a new request resembles its
+//! request, the deployment would pay for that answer again. The first row that applies counts:
 //!
 //! | in the copy | verdict |
 //! |---|---|
@@ -11,10 +14,6 @@
 //! | a call or an answer is left, and the function may still come to it or not | cannot tell |
 //! | a new call has passed an open approval | would be held, if that is not granted |
 //! | else | continues |
-//!
-//! The *guard* is the check that stops (*holds*) a changed function for a person before it repeats an effect. A
-//! recorded call is *unreached* if the function has not made it again. *Claims* track which recorded model answers it
-//! has used.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -36,7 +35,7 @@ struct Stop<'r> {
     record: &'r Workflow,
     /// The calls that its SDK lists as unreached.
     unreached: BTreeSet<StepIndex>,
-    /// The recorded calls and answers that the function could have used, but did not.
+    /// The recorded calls and model answers that the function could have used, but did not.
     left: Vec<StepIndex>,
     /// The calls that it has added.
     new: Vec<StepIndex>,
@@ -87,6 +86,8 @@ impl Run {
             new,
         };
         stop.left = Vec::from_iter(recorded.into_iter().filter(|step| stop.is_left(*step)));
+        // Of several repeats, report the one with the worst verdict. `max_by_key` returns the last of equals, so
+        // reversing makes that the earliest call.
         let repeats = stop.new.iter().filter_map(|step| stop.repeat(*step));
         let worst = repeats
             .chain(replaced)
@@ -113,8 +114,11 @@ impl Stop<'_> {
             .filter(|caller| !self.unreached.contains(caller))
     }
 
+    /// Whether the function could have used this recorded call, and did not.
     fn is_left(&self, step: StepIndex) -> bool {
         let (run, mut callers) = (self.run, self.reached_callers(step));
+        // The SDK does not list proxied requests as unreached. Instead, the proxy's claims say which answers are
+        // unused, and a caller without claims has used none.
         let is_unused = || {
             let claims = run
                 .live
@@ -134,9 +138,10 @@ impl Stop<'_> {
             }
     }
 
-    /// The costs of the model calls in this step, including nested ones.
+    /// The cost of each answered model call in this step, including nested ones. It is `None` where it is not known.
     fn model_calls(&self, call: StepIndex) -> impl Iterator<Item = Option<Usd>> {
         let run = self.run;
+        // Steps that were added inside a call come after it in the run, but not necessarily right after it.
         let last = if run.is_dynamic(call) {
             run.steps.len()
         } else {
@@ -148,18 +153,21 @@ impl Stop<'_> {
         inside.filter_map(|step| Some(run.answer_of_model(step)?.cost_usd))
     }
 
+    /// Whether a model has answered in this call. An inner workflow does not count.
     fn is_paid(&self, step: StepIndex) -> bool {
         !self.run.is_workflow(step) && self.model_calls(step).next().is_some()
     }
 
-    /// Whether the new code defines the step of a local call, if its SDK has told.
+    /// Whether the new code defines the step that this local call runs. It is `None` for other kinds of calls, and if
+    /// the SDK has not listed its steps.
     fn defines(&self, call: &RecordedCall) -> Option<bool> {
         let names = self.run.live.new_code.as_ref()?.steps.as_ref()?;
         let is_named = |name: &Arc<str>| **name == *call.target.as_str();
         (call.kind == CallKind::Step).then(|| names.iter().any(is_named))
     }
 
-    /// Whether a new call has the place and the input of a repeatable one whose step is gone.
+    /// Whether `new` looks like the repeatable call `old` under another name: it has the same caller and input, and
+    /// the new code defines only the new step.
     fn is_renamed(&self, old: &RecordedCall, new: &RecordedCall) -> bool {
         old.guard != Guard::AtMostOnce
             && old.parent == new.parent
@@ -167,7 +175,8 @@ impl Stop<'_> {
             && (self.defines(old), self.defines(new)) == (Some(false), Some(true))
     }
 
-    /// The recorded call that a new one stands for.
+    /// The recorded call that the new call in `step` stands for: the one that it says it replaces, or else the oldest
+    /// similar one that is left.
     fn earlier(&self, step: StepIndex, new: &RecordedCall) -> Option<StepIndex> {
         let (run, proxy) = (self.run, self.record.proxy.as_deref());
         let head = |step| Some(proxy?.requests.get(&step)?.terms.head);
@@ -179,6 +188,8 @@ impl Stop<'_> {
                 return false;
             };
             match run.is_proxied(step) {
+                // All proxied requests have the same target. So they must share their head (system prompt, tools and
+                // settings) or their first message.
                 true => head(*old) == head(step) || opening(*old) == opening(step),
                 false => {
                     call.name
@@ -220,7 +231,8 @@ impl Stop<'_> {
             });
         let mut forecast = Forecast::new(verdict, reason);
         if verdict == Verdict::PaysAgain {
-            // The calls that follow from a new answer will differ as well.
+            // The calls that follow from a new answer will differ as well. So the run may be held at a later call with
+            // an effect, and all model answers that are left may be paid for again.
             let is_guarded = |step: &&StepIndex| {
                 let call = self.record.calls.get(*step);
                 call.is_some_and(|call| run.is_guarded(**step, call)) && **step != old
@@ -243,7 +255,8 @@ impl Stop<'_> {
         Some(forecast)
     }
 
-    /// The verdict on a new call with an effect that the guard has let pass only because an open approval is taken as granted.
+    /// The verdict on a new call with an effect that the guard has let pass only because an open approval is taken as
+    /// granted.
     fn unless_granted(&self, step: StepIndex) -> Option<Forecast> {
         let (run, new) = (self.run, self.run.recorded_call(step)?);
         let is_model =
@@ -252,6 +265,7 @@ impl Stop<'_> {
         {
             return None;
         }
+        // Look for an open approval that the function has skipped in the same code that makes the new call.
         let is_passed = |old: &&StepIndex| {
             let scope = self.reached_callers(**old).next();
             run.stands(**old)
@@ -303,8 +317,8 @@ impl Stop<'_> {
         })
     }
 
-    /// Whether the function has used another answer at the same point of the same conversation, as it does in a fork that
-    /// has asked again with another prompt.
+    /// Whether the function has used another answer at the same point of the same conversation as `step`. A fork that
+    /// asked again with another prompt has two such answers, and rightly leaves one of them unused.
     fn has_used_twin(&self, step: StepIndex) -> bool {
         let point = |step| {
             let links = self.run.request_links(step);
@@ -317,15 +331,17 @@ impl Stop<'_> {
         own.is_some() && others.any(|other| is_used(other) && point(*other) == own)
     }
 
-    /// Whether a call that is left can hold the function later, or be made again.
+    /// Whether a call that is left could still cause a hold or be made again, so that the verdict cannot be
+    /// `Continues`.
     fn matters(&self, step: StepIndex) -> bool {
         let (run, Some(call)) = (self.run, self.record.calls.get(&step)) else {
             return false;
         };
-        let is_asked = run
+        let is_unreplaced_question = run
             .guarded_question(step)
             .is_some_and(|it| it.successor.is_none());
-        // The answers that earlier code has left unused stay in the record.
+        // Answers that earlier code already left unused stay in the record, and are not the fault of the new code. The
+        // warning `paid_again` or a used twin shows that the record has such answers.
         let may_be_paid_again = || {
             (run.is_proxied(step) || self.is_paid(step))
                 && !run.has_warning(WarningKind::PaidAgain)
@@ -333,12 +349,12 @@ impl Stop<'_> {
         };
         let is_done = call.stage == Stage::Ended && !call.is_kept && !call.is_lifted();
         run.is_guarded(step, call)
-            || is_asked
+            || is_unreplaced_question
             || is_done && (!self.new.is_empty() || may_be_paid_again())
     }
 
-    /// The verdict `CannotTell` with its reason, if it is uncertain that the function continues. With
-    /// `passes_approval`, open approvals have a verdict already.
+    /// The verdict `CannotTell` with its reason, if it is uncertain that the function continues. `passes_approval`
+    /// says that `unless_granted` has a verdict, so that an open approval which is left is no reason for doubt.
     fn doubt(&self, code: StepIndex, passes_approval: bool) -> Option<Forecast> {
         let (run, state) = (self.run, self.run.step(code)?);
         let unable = |reason: String| Some(Forecast::new(Verdict::CannotTell, reason));
@@ -356,9 +372,12 @@ impl Stop<'_> {
         } else if state.status == StepStatus::Completed {
             return None;
         }
-        let is_told = |step| passes_approval && run.is_wait(step) && run.is_taken_as_granted(step);
+        // The function has not ended, so it may or may not come to the calls that are left. Name the first one that
+        // matters, and what keeps the rehearsal from seeing further.
+        let has_own_verdict =
+            |step| passes_approval && run.is_wait(step) && run.is_taken_as_granted(step);
         let mut left = self.left.iter().copied();
-        let left = left.find(|step| self.matters(*step) && !is_told(*step))?;
+        let left = left.find(|step| self.matters(*step) && !has_own_verdict(*step))?;
         let is_once = run.guard_of(left) == Guard::AtMostOnce;
         let name = run.name_of(left);
         let forecast = unable(

@@ -1,5 +1,8 @@
-//! Prepares a rehearsal, which tries new code on a copy of an open run: lists the run's functions that a deployment
-//! would execute and the code that they need, or says why the run cannot be rehearsed.
+//! Inspects an open run before a rehearsal, which tries new code on a copy of that run.
+//!
+//! A deployment affects each function of the run that will execute again, so each gets a rehearsal of its own. This
+//! file lists those functions with their inputs, and the undos and inner workflows that the new code must still have.
+//! It also says when a run cannot be rehearsed at all, because executing its function would have real effects.
 
 use std::collections::BTreeMap;
 
@@ -34,8 +37,8 @@ impl Run {
         }
     }
 
-    /// The tools of the undos that its functions have recorded, and the workflows of their open calls. Each has the
-    /// address of the first call that needs it.
+    /// The tools and workflows that new code must still have: the tools of the undos that may yet run, and the
+    /// workflows of the open calls. Each maps to the address of the first call that needs it.
     pub fn needed_code(&self) -> BTreeMap<ToolName, String> {
         let records = self.facts.workflows.all.values();
         let mut needed = BTreeMap::new();
@@ -75,6 +78,8 @@ impl Run {
                 .is_none_or(|call| call.stage != Stage::Dormant)
     }
 
+    /// Describes the function of a workflow for its rehearsal. Returns `None` if its input is not known yet, for
+    /// example because it depends on a step that has not ended.
     fn open_function(&self, workflow: StepIndex) -> Option<OpenFunction> {
         let state = self.step(workflow).filter(|state| state.blocked_by == 0)?;
         let input = match &state.input {
@@ -83,6 +88,7 @@ impl Run {
                 .resolve_input(workflow, self.definition(workflow)?)
                 .ok()?,
         };
+        // A workflow that has not begun has no step for its function yet, so use the address that this step will get.
         let code = self.code_of(workflow);
         let unbegun = || {
             Address::new(format!(

@@ -1,10 +1,18 @@
-//! Computes a replay's *position*: which recorded results it has used, and which questions to people it has reached.
-//! From that it finds the results that a question was about and that the replay has replaced with different ones. A
-//! question is *about* every result that existed when it was asked, unless a note in the record says otherwise.
+//! Finds the results that a person was asked about, and that a replay has replaced with different ones.
 //!
-//! A recorded call is *unreached* if this attempt has not made it again, and an *entry* is a function's message to the
-//! node. Requests to the model proxy have no call ids, so *claims* track which recorded answers were used on each
-//! *occasion*, which is one execution of the function or of a step in its process.
+//! The node cannot see which values went into a question. So it assumes that a question is *about* every result that
+//! existed when it was asked, unless a note in the record says that the function had not used that result. In this
+//! example, new code has changed the input of `draft`:
+//!
+//! ```text
+//!   draft.1      ended before the question, and the replay does not make it: the old result
+//!   approval.1   the question, which the replay has reached
+//!   draft.2      made by the replay on its way to the question, and noted as `Ahead`: the new result
+//! ```
+//!
+//! If the two results differ, `draft.2` has replaced `draft.1`. To see that, one must know which calls the attempt has
+//! made so far, which is its *position*. For ordinary calls, the SDK lists the *unreached* ones in its messages. It
+//! does not see requests to the model proxy, so for those the proxy's *claims* say which recorded answers were used.
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -25,7 +33,9 @@ pub(in crate::run::workflow) struct Position<'r> {
     pub(super) run: &'r Run,
     pub(super) record: &'r Workflow,
     workflow: StepIndex,
+    /// The recorded calls that the attempt has not made.
     unreached: BTreeSet<StepIndex>,
+    /// The cache of the method `unused`.
     unused: OnceCell<BTreeSet<StepIndex>>,
     /// The questions for which no replaced result was found.
     clean: RefCell<Vec<StepIndex>>,
@@ -54,15 +64,19 @@ impl<'r> Position<'r> {
         })
     }
 
-    /// The position of a function when it sends a request to a model, if a recorded question may still be ahead. Only
-    /// the waits that the function has passed are known to be reached.
+    /// The position of a function when it sends a request to a model. Returns `None` if no recorded question can still
+    /// be ahead of it.
     pub(in crate::run::workflow) fn of_request(run: &'r Run, workflow: StepIndex) -> Option<Self> {
         let mut position = Self::of(run, workflow, &[])?;
         let (record, passed) = (position.record, run.live.functions.passed.get(&workflow));
+        // A request brings no list of unreached calls. So every question from an earlier attempt counts as unreached,
+        // unless the SDK has reported that the replay passed it.
         let ahead = record.subjects.questions.iter().filter(|(step, asked)| {
             asked.last < record.versions.own.0 && passed.is_none_or(|all| !all.contains(step))
         });
         position.unreached.extend(ahead.map(|(step, _)| step));
+        // For the same reason, every result before the last of those questions counts as unused, except for the model
+        // answers that this attempt has claimed.
         let earlier = record.calls.range(..*position.unreached.last()?);
         let earlier = earlier
             .map(|(step, _)| *step)
@@ -83,7 +97,8 @@ impl<'r> Position<'r> {
         (self.record.calls.get(&step)).is_some_and(|call| call.stage == Stage::Ended)
     }
 
-    /// Whether a call has a result that a question can be about. Of the waits, only answers are such results.
+    /// Whether a call has a result that a question can be about. Of the waits, only an `ask` has one: the person's
+    /// answer.
     fn is_result(&self, step: StepIndex) -> bool {
         match self.run.is_proxied(step) {
             true => self.run.status_of(step) == Some(StepStatus::Completed),
@@ -91,7 +106,7 @@ impl<'r> Position<'r> {
         }
     }
 
-    /// Whether a request of this attempt has got the answer of a call.
+    /// Whether a model request of this attempt has got the answer of this proxied call.
     fn is_claimed(&self, step: StepIndex) -> bool {
         let (run, proxy) = (self.run, self.record.proxy.as_deref());
         let request = proxy.and_then(|proxy| proxy.requests.get(&step));
@@ -101,13 +116,15 @@ impl<'r> Position<'r> {
                 let occasion = run.occasion(self.workflow, call.parent.as_deref());
                 let claims = run.live.requests.claims.get(&self.workflow);
                 let own = claims.and_then(|claims| claims.callers.get(&call.parent));
+                // Either this execution of the caller sent the request itself, or it took the recorded answer.
                 occasion.0 != Seq(0) && request.asked == occasion
                     || own
                         .is_some_and(|own| own.occasion == occasion && !own.unused.contains(&step))
             })
     }
 
-    /// Whether the attempt has made a call. A local call that has ended stands for all calls inside of it.
+    /// Whether the attempt has made a call. A local call that has ended returns its recorded result, so reaching it
+    /// counts as reaching all calls inside it.
     fn is_reached(&self, step: StepIndex) -> bool {
         let callers = || self.run.callers(step);
         let is_made = || {
@@ -132,15 +149,17 @@ impl<'r> Position<'r> {
         })
     }
 
-    /// The calls that have a usage note, and whose results the attempt has used.
+    /// The calls that have a note in the record, and whose results the attempt has used. Only these can be new
+    /// results.
     fn noted(&self) -> impl Iterator<Item = StepIndex> {
         let noted = self.record.subjects.usage.keys();
         let noted = noted.filter_map(|id| self.record.any_call(id));
         noted.filter(|step| self.is_result(*step) && self.is_reached(*step))
     }
 
-    /// The questions that the function has reached, and that a person has answered or may answer. An expired approval
-    /// counts if its default is yes. A question is left out if an earlier entry found nothing replaced in it.
+    /// The questions that the function has reached, and that a person has answered or may still answer. An expired
+    /// approval counts if its default is yes. A question is left out if an earlier entry found none of its results
+    /// replaced.
     pub(super) fn questions(&self) -> impl Iterator<Item = StepIndex> {
         let run = self.run;
         let counts = move |step: &StepIndex| match run.status_of(*step) {
@@ -172,11 +191,12 @@ impl<'r> Position<'r> {
                 && (self.run.child(step).is_some() || self.run.is_kept(step))
     }
 
-    /// The checked questions without a replaced result, which need no further check in this attempt.
+    /// The questions that were checked and had no replaced result, so that they need no further check in this attempt.
     pub(super) fn into_unreplaced(self) -> Vec<StepIndex> {
         let clean = self.clean.take();
         let mut noted =
             (self.record.subjects.usage.keys()).filter_map(|id| self.record.any_call(id));
+        // A noted call that is still open may yet end with a different result, so no question is safe until then.
         let is_open = |step| self.run.status_of(step).is_some_and(|it| !it.is_ended());
         if clean.is_empty() || noted.any(is_open) {
             Vec::new()
@@ -189,21 +209,22 @@ impl<'r> Position<'r> {
         self.record.subjects.questions.get(&question)
     }
 
+    /// Whether the question was last asked by another code version than the present one, or in the source of a fork.
     pub(super) fn is_of_other_code(&self, question: StepIndex) -> bool {
         let by = self.asked(question).and_then(|asked| asked.by.as_ref());
         by != Some(&self.record.versions.latest)
     }
 
-    /// Whether a question was asked with the result of a call; `None` if there was none yet.
+    /// Whether a question was about the result of the call `step`; `None` if the call ended only after the question
+    /// was asked.
     fn was_about(&self, question: StepIndex, step: StepIndex) -> Option<bool> {
-        let (at, id) = (
-            self.asked(question)?.last,
-            &self.run.recorded_call(step)?.id,
-        );
+        let at = self.asked(question)?.last;
+        let id = &self.run.recorded_call(step)?.id;
         (self.record.calls.get(&step)?.ended < at).then(|| !self.record.subjects.was_unused(id, at))
     }
 
-    /// Whether a replay has made a call on its way to a recorded question.
+    /// Whether a replay made the call `step` on its way to `question` or to an earlier question. Such a call is later
+    /// in the record than the question, but comes before it in the code.
     pub(super) fn is_ahead(&self, step: StepIndex, question: StepIndex) -> bool {
         let is_ahead = || {
             let usage = self
@@ -217,9 +238,12 @@ impl<'r> Position<'r> {
         is_ahead() == Some(true)
     }
 
-    /// What the attempt has replaced of the results that a question was about, the oldest first.
+    /// The results that a question was about and that the attempt has replaced, in groups by target and label, with
+    /// the oldest group first.
     pub(super) fn replacements(&self, question: StepIndex) -> Vec<Replacement> {
         let (run, kept) = (self.run, &self.record.subjects.kept);
+        // A result is new if the function has it at the question, but the question was not about it. Nothing is new
+        // inside a local call that returns its old result because a person answered `keep`.
         let is_new = |step: &StepIndex| match self.was_about(question, *step) {
             _ if run.callers(*step).any(|caller| kept.contains_key(&caller)) => false,
             Some(was_about) => !was_about,
@@ -229,6 +253,8 @@ impl<'r> Position<'r> {
             run.recorded_call(step)
                 .map(|call| (&call.target, &call.name))
         };
+        // Each target and label gets a pair of lists, the old results and the new ones. Collect the new ones first:
+        // without any, there is no need to compute the unused results.
         let mut sites = BTreeMap::<_, (Vec<_>, Vec<_>)>::new();
         for step in BTreeSet::from_iter(self.noted().filter(is_new)) {
             sites.entry(site(step)).or_default().1.push(step);
@@ -241,12 +267,14 @@ impl<'r> Position<'r> {
             if let Some((old, new)) = sites.get_mut(&site(*step))
                 && self.was_about(question, *step) == Some(true)
             {
+                // After `keep`, a new call returns this very result, so the two cancel out.
                 match new.iter().position(|new| kept.get(new) == Some(step)) {
                     Some(at) => _ = new.remove(at),
                     None => old.push(*step),
                 }
             }
         }
+        // A new call that got the same result as the old one has changed nothing that the person saw.
         let found = sites
             .into_values()
             .filter(|(old, new)| self.differ(old, new));
@@ -258,7 +286,8 @@ impl<'r> Position<'r> {
         found
     }
 
-    /// Whether some new results differ from the old ones. They are paired in their order, unless there are more or fewer.
+    /// Whether the new results differ from the old ones. Lists of equal length are compared pair by pair. Otherwise
+    /// there is no telling which belong together, so the results count as unchanged only if all of them are equal.
     fn differ(&self, old: &[StepIndex], new: &[StepIndex]) -> bool {
         let differ =
             |(one, other): (&StepIndex, &StepIndex)| self.content(*one) != self.content(*other);
@@ -269,8 +298,9 @@ impl<'r> Position<'r> {
         }
     }
 
-    /// What the function gets from a call, without the ids and the usage of a model. A value that is stored apart is
-    /// known only by its hash.
+    /// What the function gets from a call, in a form that can be compared. A proxied answer is reduced to its text and
+    /// tool calls, since its ids and token counts differ each time. A value that is stored as a payload is known only
+    /// by its hash.
     fn content(&self, step: StepIndex) -> Value {
         let (run, step) = (self.run, self.record.answering(step));
         let read = |value: &Json| match value.reference() {
@@ -303,12 +333,13 @@ impl<'r> Position<'r> {
         Some(json!([reply.text, Vec::from_iter(calls)]))
     }
 
-    /// The old calls whose results `keep` would give to the first new ones, and all new calls. No old calls are
-    /// returned if the pairing is ambiguous, if a step has already returned with a new result, or if a person was asked
-    /// about one. The later requests of a conversation follow from its first answer, and are paired when their turn
-    /// comes.
+    /// Pairs the calls of a replacement for the answer `keep`. Returns the old calls and all new calls; each old call
+    /// would give its result to the new call at the same index. The list of old calls is empty if `keep` is
+    /// impossible.
     pub(super) fn pairs(&self, found: &Replacement) -> (Vec<StepIndex>, Vec<StepIndex>) {
         let proxy = self.record.proxy.as_deref();
+        // Of model requests, only those with the fewest messages are paired. The later requests of a conversation
+        // follow from its first answer, and are paired when a replay comes to them.
         let length = |step: &StepIndex| Some(proxy?.requests.get(step)?.messages());
         let [(mut old, _), (mut new, later)] = [&found.old, &found.new].map(|calls| {
             let least = calls.iter().map(length).min();
@@ -323,13 +354,17 @@ impl<'r> Position<'r> {
                     .iter()
                     .any(|it| self.was_about(*question, *it) == Some(true))
         };
-        let is_sealed = |step: &StepIndex| self.run.callers(*step).any(|it| self.is_ended(it));
+        let is_inside_ended_call =
+            |step: &StepIndex| self.run.callers(*step).any(|it| self.is_ended(it));
+        // `keep` is impossible if the pairing is ambiguous, because the lists do not correspond or their order depends
+        // on timing. It is also too late if a local call has already returned with a new result, or if a person was
+        // asked about one.
         if kinds(&old) != kinds(&new)
             || old.len() > 1
                 && [&old, &new]
                     .into_iter()
                     .any(|calls| self.had_branches(calls))
-            || new.iter().any(is_sealed)
+            || new.iter().any(is_inside_ended_call)
             || self.record.subjects.questions.keys().any(was_asked)
         {
             old.clear();
@@ -354,13 +389,15 @@ impl<'r> Position<'r> {
         })
     }
 
-    /// Notes for the new calls that may replace a result: an unused result has their target and label, and a question
-    /// that is still ahead was about it.
+    /// The `Ahead` notes for these new calls, which are given by id, target and label. A call gets one if it may
+    /// replace a result: an unused result has its target and label, and a question that is still ahead was about that
+    /// result.
     pub(in crate::run::workflow) fn notes_ahead<'c>(
         &self,
         calls: impl Iterator<Item = (&'c Arc<str>, &'c CallSite)>,
     ) -> Vec<Note> {
         let run = self.run;
+        // A question that has a successor will not be asked again, so it is not ahead.
         let ahead = self.unreached.iter().copied();
         let ahead = ahead.filter(|step| run.successors(*step).next().is_none());
         let ahead = BTreeSet::from_iter(ahead.filter_map(|it| Some((self.asked(it)?.first, it))));
@@ -378,9 +415,10 @@ impl<'r> Position<'r> {
             })?;
             Some(run.recorded_call(*question)?.id.clone())
         };
-        let mut known = HashMap::new();
+        // The question depends only on the target and label, so the calls of a loop share one search.
+        let mut question_by_site = HashMap::new();
         let note = |(call, site): (&Arc<str>, &'c CallSite)| {
-            let question = known
+            let question = question_by_site
                 .entry(site)
                 .or_insert_with(|| first_about(site))
                 .clone()?;
@@ -390,7 +428,8 @@ impl<'r> Position<'r> {
         calls.filter_map(note).collect()
     }
 
-    /// Notes that say which results a question asked now is about, where that differs from earlier notes.
+    /// The notes that say which results a question is about if it is asked now. Only changes are noted: results that
+    /// have become unused, and unused ones that are used again.
     pub(super) fn notes_of_usage(&self) -> Vec<Note> {
         let id = |step| self.run.recorded_call(step).map(|call| call.id.clone());
         let was_unused = |id: &Arc<str>| self.record.subjects.was_unused(id, self.run.seq);
