@@ -1,6 +1,10 @@
-//! Forks. A fork is a new run that reuses the results of an earlier run, its *source*. When it is created, it copies
-//! the source's finished steps (the `Inheritance`) into its own journal, where they form its `Memory`. A step that the
-//! source finished with the same input is *kept*: it takes that output and does not run.
+//! Forks. A fork is a new run that reuses the results of an earlier run, its *source*. Suppose that a run has fetched
+//! 200 pages, and a user forks it with one more URL. The fork goes through its plan from the start like any run, but
+//! 200 of its fetches find an equal call in the source. They are *kept*: they take that output and do not run.
+//!
+//! The source may be deleted later, so the fork does not refer to it for these results. When the fork is created, the
+//! source's finished steps (the `Inheritance`) are copied into the fork's own journal, one event for each. The fold
+//! collects these events in the `Memory`, where a copied step is identified by the sequence number of its event.
 //!
 //! ```text
 //!   source ── inheritance ──> run_accepted, run_forked, run_remembered ...      one batch
@@ -8,8 +12,9 @@
 //!                                                                  └── no ──> it runs as in any run
 //! ```
 //!
-//! A step's *place* is its address without the numbers. This file has the fold. [`source`] reads a source, [`keep`]
-//! decides, and both use the same [`key`].
+//! The key is a hash. It covers the step's address without the numbers (its *place*, such as `page.fetch`), so a loop
+//! item that has moved in its list is still found. This file has the fold. [`source`] reads a source, [`keep`] decides,
+//! and both use the same [`key`].
 
 mod children;
 mod from;
@@ -49,12 +54,13 @@ pub use unsettled::Unsettled;
 #[derive(Clone, Debug)]
 pub struct Inheritance {
     source: RunId,
-    /// The steps of each source.
+    /// The finished steps, in one list for each source. Only a child run can have several sources: see `join`.
     steps: Vec<Vec<Done>>,
     /// The recorded calls and values of the sources' workflows, one workflow after the other.
     records: Vec<Inherited>,
     /// The addresses of the source's calls with an unknown outcome. Only a [`Preview`] uses them.
     unknown_outcomes: Vec<String>,
+    /// The source's calls with `reconcile` that are still running, or whose outcome nobody knows.
     unsettled: Unsettled,
     /// The source's calls of inner workflows whose results are not reused as a whole.
     left: Vec<Left>,
@@ -75,6 +81,7 @@ struct Done {
 }
 
 impl Done {
+    /// Adds the events that copy this step. The fold relies on the changes following their step directly.
     fn note(self, cx: &mut Context<'_>) {
         cx.note(Event::RunRemembered(Box::new(self.step)));
         if let Some(Changes {
@@ -115,6 +122,7 @@ impl Inheritance {
         if let Some((terms, obstacle)) = self.replay {
             cx.note(Event::RunReplayed(Arc::new(terms)));
             cx.decision.events.extend(self.rehearsed.map(Into::into));
+            // The source cannot be replayed, so the replay fails at once and needs none of its results.
             if let Some(miss) = obstacle {
                 return cx.note(Event::ReplayDiverged(Arc::new(miss)));
             }
@@ -140,10 +148,12 @@ impl Inheritance {
     }
 }
 
-/// The source's steps, keyed by the fork's events that store them, and which of them the fork has used.
+/// A fork's copy of its source's results, with the indexes for finding them. A copied step is *unused* until a step of
+/// the fork takes it. It then leaves the indexes, so that two equal calls of the fork cannot share one result.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Memory {
     source: RunId,
+    /// All copied steps, used or not, by the fork's event that stores each.
     steps: BTreeMap<Seq, Remembered>,
     /// What local calls changed in their arguments, with the same keys as `steps`.
     changes: BTreeMap<Seq, Changes>,
@@ -151,22 +161,26 @@ pub(super) struct Memory {
     by_key: BTreeSet<(u128, Seq)>,
     /// The source's steps that are not used yet, by their addresses in the source.
     by_address: BTreeMap<Arc<str>, Seq>,
-    /// The items of slices, by the key of their loop.
+    /// For each loop that ran in child runs, by the loop's key: the items that these children had.
     pools: BTreeMap<u128, ItemPool>,
-    /// The calls and values in the records of workflows, by their events.
+    /// The calls and values that the functions of the source's workflows recorded, by the events that store them.
     calls: BTreeMap<Seq, RememberedCall>,
-    /// The records that are not used yet: the key and the first event of each.
+    /// The workflow records that no workflow of the fork has taken yet: the key of each, and its first event in
+    /// `calls`.
     records: BTreeSet<(u128, Seq)>,
-    /// The inner workflows that are not kept as a whole, by the key of their caller.
+    /// The calls of inner workflows whose results are not reused as a whole, by the key of their caller. `left.rs`
+    /// explains why the fork must know them.
     left: BTreeMap<u128, Vec<RecordedCall>>,
+    /// For each step that the fork has kept, the event in `steps` whose result it took.
     kept: BTreeMap<StepIndex, Seq>,
-    /// The steps that the fork has begun anew, and those around them.
+    /// The steps that the fork has run itself instead of keeping them, and the steps that enclose those.
     fresh: BTreeSet<StepIndex>,
     /// Whether the run exists only for a [`Preview`].
     is_preview: bool,
 }
 
 impl Memory {
+    /// Enters a step of the source into the indexes, so that a step of the fork can find it.
     fn mark_unused(&mut self, step: &Remembered, event: Seq) {
         self.by_key.extend(keys(step, event));
         self.by_address.insert(step.source_step.clone(), event);
@@ -191,7 +205,8 @@ impl Memory {
     }
 }
 
-/// The entries of a step in [`Memory::by_key`].
+/// The entries of a step in [`Memory::by_key`]: one under which its result is found, and one under which its child run
+/// is found. A child that executed loop items is found through `pools` instead.
 fn keys(step: &Remembered, event: Seq) -> impl Iterator<Item = (u128, Seq)> {
     let child = step.child.filter(|_| step.items.is_none());
     step.key
@@ -206,6 +221,7 @@ impl Run {
         Some(self.facts.memory.as_ref()?.source)
     }
 
+    /// The step of the source whose result this step has taken, if there is one.
     pub(in crate::run) fn kept(&self, step: StepIndex) -> Option<&Remembered> {
         let memory = self.facts.memory.as_ref()?;
         memory.steps.get(memory.kept.get(&step)?)
@@ -225,7 +241,8 @@ impl Run {
             .is_some_and(|memory| memory.is_preview)
     }
 
-    /// Whether the run has begun this step anew, or one inside of it. Always true unless it is a fork.
+    /// Whether the run has itself run this step, or one inside it, instead of keeping it. In a run that is not a fork,
+    /// this is true of every step.
     pub(super) fn is_fresh(&self, step: StepIndex) -> bool {
         self.facts
             .memory
@@ -233,19 +250,22 @@ impl Run {
             .is_none_or(|memory| memory.fresh.contains(&step))
     }
 
-    /// Whether a step is kept as a whole. The others only bring steps into the run.
+    /// Whether a step has a result that a fork can take as a whole. A group, a loop or an agent of the plan has none:
+    /// it begins as usual, and the steps inside it are kept one by one. Whatever an agent or a function calls counts as
+    /// one call, even if it has steps inside.
     fn is_keepable(&self, step: StepIndex) -> bool {
         self.definition(step).and_then(Step::body).is_none()
             || self.facts.graph.call(step).is_some()
             || self.recorded_call(step).is_some()
     }
 
-    /// The part of a step, and those around it.
+    /// The part (group, item or iteration) that contains a step, and the parts around that one, from the inside out.
     fn outward_parts(&self, step: StepIndex) -> impl Iterator<Item = &Part> {
         self.outward_steps(step)
             .filter_map(|step| self.facts.graph.part(self.facts.graph.part_of(step)))
     }
 
+    /// Folds `run_forked`.
     pub(super) fn begin_memory(&mut self, source: RunId) {
         self.facts.memory = Some(Box::new(Memory {
             source,
@@ -263,6 +283,7 @@ impl Run {
         }));
     }
 
+    /// Folds `run_remembered`, which copies one step of the source.
     pub(super) fn remember(&mut self, event: Seq, step: &Remembered) {
         let Some(memory) = &mut self.facts.memory else {
             return;
@@ -286,6 +307,7 @@ impl Run {
         }
     }
 
+    /// Folds `step_kept`: the step ends with the output or error of the source's step that is stored in `event`.
     pub(super) fn keep(&mut self, step: StepIndex, input: &Json, event: Seq, at: Timestamp) {
         let Some(memory) = &mut self.facts.memory else {
             return;
@@ -295,6 +317,7 @@ impl Run {
         };
         memory.mark_used(&done, event, None);
         memory.kept.insert(step, event);
+        // `remember` and `remember_changes` left these bytes out of the run's size. From now on they count.
         self.facts.bytes += done.output.as_str().len();
         let changes = memory.changes.get(&event).cloned();
         self.facts.bytes += changes
@@ -305,6 +328,7 @@ impl Run {
         if let Some(edited) = done.edited {
             self.facts.approvals.inherit_edit(step, edited);
         }
+        // A wait has no input, so the `null` in its event is not stored as one.
         let input = self.wait(step).is_none().then(|| input.clone());
         self.finish(step, at, |state| {
             state.input = input;
@@ -316,8 +340,8 @@ impl Run {
         });
     }
 
-    /// Returns a kept step to the memory when a retry reopens it, so that it can be kept again, unless the undo of a
-    /// group took it back.
+    /// Returns a kept step's result to the memory when a retry reopens the step, so that it can be kept again. If the
+    /// undo of an enclosing group has taken its effect back, the result stays used, and the step has to run.
     pub(super) fn release_kept(&mut self, step: StepIndex, is_undone: bool) {
         let Some(memory) = &mut self.facts.memory else {
             return;
@@ -334,7 +358,8 @@ impl Run {
     /// Marks a step, and those around it, as run anew by the fork. This is called when the step moves for any reason
     /// other than being kept or skipped.
     pub(super) fn note_fresh(&mut self, step: StepIndex) {
-        // A replay begins the agent that a function calls, only to follow the turns of its source.
+        // A replay begins an agent that a function calls even if nothing has changed, and then keeps its model calls
+        // one by one. If that counted as running anew, the agent would stop following its source (see `find_turn`).
         let is_followed = || self.is_replay() && self.is_dynamic(step);
         if !self.is_keepable(step) || is_followed() {
             return;

@@ -1,15 +1,18 @@
-//! The tree of a run's steps: which group, loop item or turn each step belongs to. A *driver* is the logic of an agent
-//! or a workflow, which adds steps while the run goes on. Such steps are *dynamic*. A *turn* here is one iteration of
-//! an `until` loop or an agent.
+//! The tree of a run's steps: which group, loop item or iteration each step belongs to.
 //!
-//! A run begins with the steps of its plan. Groups, loops and calls of other plans add theirs as *parts*:
-//! one for each item, turn or call. A step keeps its index for ever; people see its address.
+//! A plan defines the steps of a loop once, but a run needs them once for each item. So a run begins with only the
+//! top-level steps of its plan, and grows. Each group, item, iteration (*turn*) or call of another plan appends its
+//! list of steps as a *part*. The steps form one flat list, and the graph maps an index in it back to the part, the
+//! enclosing step and the definition in the plan. A step keeps its index forever; people see its address.
 //!
 //! ```text
 //!   part 0   the run itself        approval, page, report          index 0, 1, 2
 //!   part 1   item 0 of page        page.0.fetch, page.0.summary    index 3, 4
 //!   part 2   item 1 of page        page.1.fetch, page.1.summary    index 5, 6
 //! ```
+//!
+//! Agents and workflows are *dynamic* steps. Their logic, the *driver*, adds steps that the plan does not list, each as
+//! a part of its own.
 
 mod address;
 pub(super) mod dynamic;
@@ -39,9 +42,9 @@ pub struct Part {
     pub number: u32,
     /// Which call in a turn of a dynamic step it is, from 1; 0 for the driver's own step, and for all other parts.
     pub call: u32,
-    /// The steps in the plan.
+    /// The list in the plan that defines its steps.
     pub body: BodyIndex,
-    /// The first of them in the run; the others follow.
+    /// The index of its first step in the run. The others follow without a gap.
     pub first: StepIndex,
     /// The step that it takes back, if it is an undo.
     pub undoes: Option<StepIndex>,
@@ -54,15 +57,16 @@ struct Added {
     by: StepIndex,
     /// As [`NewStep::name`].
     name: Arc<str>,
+    /// What the step calls, if it is a tool call of an agent.
     call: Option<AddedCall>,
-    /// What a function has asked for.
+    /// What the step calls, if it is a call of a workflow's function.
     recorded: Option<Arc<RecordedCall>>,
 }
 
 /// The parts of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Graph {
-    /// In the order of their first steps; empty before there is a plan.
+    /// All parts, in the order of their first steps. The list is empty before there is a plan.
     parts: Vec<Part>,
     /// The parts of each step that has some, by number.
     inside: HashMap<StepIndex, Vec<PartIndex>>,
@@ -73,11 +77,12 @@ pub struct Graph {
     named: BTreeMap<(StepIndex, Arc<str>), StepIndex>,
     /// The undo of each step, once it is in the run.
     undos: BTreeMap<StepIndex, StepIndex>,
-    /// For each step that began again after undos: how many of its parts have begun again too.
+    /// For each group or loop that began again after undos: how many of its old parts it has added again. The others
+    /// are hidden from `inside`, so that the loop goes through its items from the start, but reuses their steps.
     reached: BTreeMap<StepIndex, usize>,
     /// The executor of each step, up to the last one that is not the node. For most runs it is empty.
     executors: Vec<Executor>,
-    /// Steps in all.
+    /// The total number of steps, which is also the index of the next one.
     steps: u32,
 }
 
@@ -89,6 +94,7 @@ impl Graph {
         graph
     }
 
+    /// Appends a part with the steps of `body`.
     fn push(
         &mut self,
         plan: &Plan,
@@ -118,7 +124,7 @@ impl Graph {
             .saturating_add(StepIndex::from_position(steps.len()).0);
     }
 
-    /// Sets the executor of the newest step.
+    /// Sets the executor of the newest step. `Node` is the default, and is stored only to fill gaps.
     fn assign(&mut self, step: StepIndex, executor: Executor) {
         if executor != Executor::Node {
             self.executors.resize(step.position(), Executor::Node);
@@ -134,6 +140,7 @@ impl Graph {
             .unwrap_or(Executor::Node)
     }
 
+    /// Appends a part with one step, which the driver of `by` has added.
     fn push_added(
         &mut self,
         plan: &Plan,
@@ -183,7 +190,7 @@ impl Graph {
         Some(added)
     }
 
-    /// What a function has asked for in a step.
+    /// The recorded call, if the step is a call of a workflow's function.
     pub fn recorded(&self, step: StepIndex) -> Option<&RecordedCall> {
         self.added.get(&step)?.recorded.as_deref()
     }
@@ -192,8 +199,8 @@ impl Graph {
         u32::try_from(self.parts.len()).unwrap_or(u32::MAX)
     }
 
-    /// Adds the steps of `parent` once for each of these items or turns, or those that its driver has asked for. Returns the
-    /// parts, of which some may be those of an earlier round.
+    /// Adds the steps of `parent` once for each of these items or turns, or those that its driver has asked for.
+    /// Returns the parts, of which some may be from before undos.
     pub fn add(
         &mut self,
         plan: &Plan,
@@ -209,6 +216,7 @@ impl Graph {
             }
         } else if let Some(body) = definition.and_then(Step::body) {
             for number in numbers.iter() {
+                // A loop that began again after undos may have a hidden part for this number, which is used again.
                 match self.numbered(parent, number) {
                     Some(part) => again.push(part),
                     None => self.push(plan, Some(parent), (number, 0), body),
@@ -340,7 +348,8 @@ impl Graph {
         }
     }
 
-    /// Lets a group or loop begin again. Its parts are hidden until it adds them once more.
+    /// Lets a group or loop begin again after undos. Its parts are hidden until it adds them once more. This has
+    /// nothing to do with the rewind of a store.
     pub(super) fn rewind(&mut self, step: StepIndex) {
         if self.inside.contains_key(&step) {
             self.reached.insert(step, 0);
@@ -352,18 +361,20 @@ impl Graph {
         self.inside.get(&step).map_or(&[], Vec::as_slice)
     }
 
-    /// The place of an item or turn among those of its loop, from 0.
+    /// The position of an item or turn among those of its loop, from 0. It differs from `number` because turns count
+    /// from 1, and a child run that executes a slice of a loop begins at that slice's first item.
     pub(super) fn position(&self, step: StepIndex, number: u32) -> Option<u32> {
         number.checked_sub(self.part(*self.ever_inside(step).first()?)?.number)
     }
 
+    /// The part of this item or turn, even if it is hidden.
     fn numbered(&self, step: StepIndex, number: u32) -> Option<PartIndex> {
         self.ever_inside(step)
             .get(self.position(step, number)? as usize)
             .copied()
     }
 
-    /// What a step calls, if a driver has asked for it.
+    /// What the step calls, if it is a tool call of an agent.
     pub fn call(&self, step: StepIndex) -> Option<&AddedCall> {
         self.added.get(&step)?.call.as_ref()
     }
@@ -395,7 +406,8 @@ impl Graph {
         if self.parts.get(1).is_none_or(|second| step < second.first) {
             return PartIndex(0);
         }
-        // The parts that drivers add have one step each, so theirs are found without a search.
+        // The parts that drivers add have one step each. If all later parts are such, a step is as far from the end of
+        // the steps as its part is from the end of the parts. Try that before a binary search.
         let guess = self
             .parts
             .len()
@@ -410,7 +422,7 @@ impl Graph {
         PartIndex(u32::try_from(position).unwrap_or(u32::MAX))
     }
 
-    /// A part.
+    /// The part with this index.
     pub fn part(&self, index: PartIndex) -> Option<&Part> {
         self.parts.get(index.0 as usize)
     }
@@ -433,7 +445,7 @@ impl Graph {
         false
     }
 
-    /// The parts of a step, by number.
+    /// The parts of a step, by number, without those that are hidden since it began again.
     pub fn inside(&self, step: StepIndex) -> &[PartIndex] {
         let parts = self.ever_inside(step);
         self.reached

@@ -7,6 +7,10 @@
 //!                 └──> effects
 //!   turn: all of the above for a batch of commands, numbered and ready to be appended
 //! ```
+//!
+//! For example, a call reports its output. `decide` turns that command into `step_completed`. The fold applies the
+//! event, and queues the steps that waited for it. `start` then starts the next call, `advance` moves groups, loops and
+//! waits on, and `ending` ends the run if nothing is left. The loop around all this is in `turn.rs`.
 
 mod additions;
 pub(super) mod advance;

@@ -1,9 +1,10 @@
-//! Forks child runs along with their parent. If a fork cannot reuse (*keep*) the whole result of a child run, its new
-//! child becomes a fork of the children that the source run had for the same step and loop items. The child can then
-//! still reuse single steps.
+//! Forks child runs along with their parent. Suppose that a step of the source started a child run, and the fork starts
+//! that child with another input. The child's result cannot be reused, but many of its steps may be the same. So the
+//! new child becomes a fork of the source's child.
 //!
-//! A fork *remembers* the source's steps by copying each into an event of its own. These copies are its *memory*, in
-//! which it finds a step by a hash, the *key*. A *slice* is a range of a loop's items that one child run executes.
+//! For this, the fork's copy of the source's step names the child, under a key that leaves out the child's plan and
+//! input. A loop can also be divided into *slices*, ranges of items that each run in a child. A new slice is forked
+//! from all children of the source that had its items, which `items.rs` finds.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,14 +15,16 @@ use crate::json::Json;
 use crate::run::{ChildSource, Run};
 
 impl Run {
-    /// In the source: the child of a step, with its key.
+    /// In the source: the child run of a step, and the key under which a fork finds it.
     pub(super) fn remembered_child(&self, step: StepIndex) -> Option<(RunId, u128)> {
         let own = self.facts.children.forkable(step);
+        // If this run is a fork that kept the step, it started no child, and passes on the child of its own source.
         let child = own.or_else(|| Some(self.kept(step)?.child?.0))?;
         Some((child, self.child_key(step)?))
     }
 
-    /// What a fork remembers of a source's step that has a child run but no output to keep.
+    /// In the source: a copy of a step that names only its child run. It has no `key`, so the fork cannot keep the
+    /// step, but it can fork that child. `from` names the steps that must run again in the child.
     pub(super) fn remembered_for_child(
         &self,
         step: StepIndex,
@@ -63,6 +66,8 @@ impl Run {
         if let Some(items) = self.find_items(step, key) {
             return (None, items);
         }
+        // No items of this loop were copied. An earlier version of Crane stored slices without their items, under
+        // another key.
         let whole = self
             .key_without_items(step)
             .and_then(|key| self.find_unused(step, key));

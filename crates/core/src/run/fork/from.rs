@@ -1,10 +1,10 @@
-//! Resolves a fork's option `from`, which names steps of the source run that must run again. The fork *forgets* their
-//! results, and those of all steps that follow from them. A step has the same name whether or not it runs in a child
-//! run.
+//! Resolves a fork's option `from`, which names steps of the source run that must run again. Their results are not
+//! copied into the fork (they are *forgotten*), and neither are those of the steps that follow from them.
 //!
-//! The *words* of an address are its pieces between dots, and its *place* is the address without its numbers. A *turn*
-//! is one iteration of an `until` loop or an agent, and a *slice* is a range of a loop's items that one child run
-//! executes.
+//! In a loop `page`, the name `page.3.fetch` selects one step, `page.3` a whole item, and `page.fetch` that step in
+//! every item. The names are the same if the loop is divided into *slices*, ranges of items that each run in a child
+//! run. The source then has no step `fetch` of its own, so the name is translated into the one that the child uses, and
+//! is passed on when that child is forked.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ use crate::run::Run;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Forgotten {
     pub(super) step: StepIndex,
-    /// The name in the child run.
+    /// The name to forget in the step's child run. With `None`, the step is forgotten as a whole.
     pub(super) inside: Option<String>,
 }
 
@@ -26,13 +26,16 @@ fn behind_prefix<'a>(name: &'a str, prefix: &str) -> Option<&'a str> {
     name.strip_prefix(prefix)?.strip_prefix('.')
 }
 
-/// The planned step that these words of an address lead to from `step`, also in child runs.
+/// Follows the rest of an address, such as `3.fetch`, from `step` through the plan, also into the plans of child runs.
+/// Returns `None` if the plan has no such step.
 fn planned_inside<'a>(plan: &'a Plan, step: &'a Step, words: &str) -> Option<&'a Step> {
     words.split('.').try_fold(step, |step, word| {
+        // A number selects an item or iteration, and all of those have the same definition.
         if word.parse::<u32>().is_ok() {
             return (step.repeat.is_some() || step.driver().is_some()).then_some(step);
         }
         let mut body = plan.body(step.carried_out()?);
+        // A step that a loop repeats as a whole has the loop's name, and so adds nothing to the address.
         while matches!(body.kind, BodyKind::Single) {
             body = plan.body(body.steps.first()?.carried_out()?);
         }
@@ -41,8 +44,8 @@ fn planned_inside<'a>(plan: &'a Plan, step: &'a Step, words: &str) -> Option<&'a
 }
 
 impl Run {
-    /// The steps that one name in `from` selects, for a fork with this plan. The name can be an address, an item or
-    /// turn, or an address without its numbers. Returns `None` if the name is unknown.
+    /// The steps that one name in `from` selects, for a fork with this plan. The name can be the address of a step,
+    /// that of a loop's item or iteration, or an address without its numbers. Returns `None` if the name is unknown.
     pub fn steps_named(&self, name: &str, plan: Option<&Plan>) -> Option<Vec<Forgotten>> {
         let steps = (0..self.steps.len()).map(StepIndex::from_position);
         let mut named = Vec::from_iter(steps.filter_map(|step| self.named_at(step, name)));
@@ -50,9 +53,12 @@ impl Run {
         let Some((root, first)) =
             plan.and_then(|plan| Some((&plan.root, *plan.root.index.get(name)?)))
         else {
+            // A name without numbers is valid even if the source never reached its step, as long as its plan has that
+            // step.
             let is_planned = place(name) == name && self.planned_step(name).is_some();
             return (!named.is_empty() || is_planned).then_some(named);
         };
+        // `behind` follows only the dependencies of the source's plan, so those of the new plan are followed here.
         let (mut open, mut seen) = (vec![first], BTreeSet::new());
         while let Some(step) = open.pop().and_then(|step| root.steps.get(step.position())) {
             let found = self.find(step.id.as_str());
@@ -62,15 +68,17 @@ impl Run {
         Some(named)
     }
 
+    /// Whether `name` selects this step, either as a whole or by naming a step in its child run.
     fn named_at(&self, step: StepIndex, name: &str) -> Option<Forgotten> {
         let address = self.name_of(step);
-        // The number in the address of a slice is not that of an item.
-        let has_many = self
+        // The slice `page.1` is the second range of items. If it has several, the name `page.1` means an item instead.
+        let has_several_items = self
             .slice_of(step)
             .is_some_and(|(_, slices, _)| slices.size > 1);
+        // For the step `page.3.fetch`, these are the names `page.fetch`, `page.3` and `page.3.fetch`.
         let is_whole = place(&address) == name
             || behind_prefix(&address, name).is_some()
-            || address == name && !has_many;
+            || address == name && !has_several_items;
         let inside = match is_whole {
             true => None,
             false => Some(self.name_in_child(step, &address, name)?),
@@ -85,17 +93,21 @@ impl Run {
             let plan = self.plan.as_deref();
             plan.is_some_and(|plan| planned_inside(plan, definition, words).is_some())
         };
-        let in_all = behind_prefix(name, &place(address)).filter(|_| place(name) == name);
+        // A name without numbers applies to the children of all items. This is its rest after the step's own name.
+        let rest_in_all_items =
+            behind_prefix(name, &place(address)).filter(|_| place(name) == name);
         let Some((around, _, first)) = self.slice_of(step) else {
-            let words = in_all.or_else(|| behind_prefix(name, address));
+            let words = rest_in_all_items.or_else(|| behind_prefix(name, address));
             return words.filter(is_planned).map(str::to_owned);
         };
+        // The child of a slice runs the same loop over fewer items, so its names begin with the loop's id.
         let id = definition.id.as_str();
-        if in_all.is_some() {
-            return in_all
+        if rest_in_all_items.is_some() {
+            return rest_in_all_items
                 .filter(is_planned)
                 .map(|words| format!("{id}.{words}"));
         }
+        // The name has the index of an item. It concerns this child only if that item lies in this slice.
         let words = behind_prefix(name, &self.name_of(around))?;
         let (index, inside) = words.split_at(words.find('.').unwrap_or(words.len()));
         let offset = index.parse::<u32>().ok()?.checked_sub(first)?;
@@ -108,8 +120,9 @@ impl Run {
             .then(|| format!("{id}.{}{inside}", first + offset))
     }
 
-    /// Returns two sets: the steps that are forgotten as a whole, including all that follow from them; and those same
-    /// steps together with the steps around them.
+    /// Follows the dependencies from the steps in `from`, and returns two sets. The first has the steps that are
+    /// forgotten as a whole: the named ones, and all that follow from them. The second has every step whose result may
+    /// change, which also includes the enclosing steps, and those in whose child run something is forgotten.
     pub(super) fn behind(&self, from: &[Forgotten]) -> (BTreeSet<StepIndex>, BTreeSet<StepIndex>) {
         let whole = from.iter().filter(|named| named.inside.is_none());
         let (mut forgotten, mut changed) = (
@@ -124,6 +137,8 @@ impl Run {
             let Some((definition, part)) = found.filter(|_| changed.insert(step)) else {
                 continue;
             };
+            // No `depends_on` links the iterations (turns) of an `until` loop or an agent, but each follows from the
+            // one before. Within an agent's turn, the tool calls also follow from the model's answer, which is call 0.
             let turns = part
                 .parent
                 .filter(|around| self.has_turns(*around))
@@ -141,6 +156,8 @@ impl Run {
                     .map_or(0, |plan| plan.body(turn.body).steps.len());
                 (0..count).map(move |offset| turn.first.plus(StepIndex::from_position(offset)))
             });
+            // The enclosing step is visited but not forgotten. Its other items can still be reused, but its output may
+            // change, so the steps that depend on it are forgotten in turn.
             let next = self.siblings(step, &definition.dependents).chain(later);
             open.extend(
                 next.filter(|step| forgotten.insert(*step))

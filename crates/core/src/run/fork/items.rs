@@ -20,15 +20,16 @@ use crate::run::Run;
 /// An item of the source: its hash, its `index`, and the event with which the fork copied (*remembered*) its slice.
 type SourceItem = (u64, u32, Seq);
 
-/// The items that the child runs of one loop had in the source.
+/// The items that the child runs of one loop had in the source, from which the fork's slices take theirs.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct ItemPool {
     /// The source's items that no slice of the fork has taken.
     unused: BTreeSet<SourceItem>,
-    /// The slices, by the index behind their last item.
+    /// The source's slices, ordered by their end (the last index plus one), so that `at` can find those in a range.
     slices: BTreeMap<(u32, Seq), Arc<RememberedItems>>,
 }
 
+/// The items of one slice of the source, which the fork has copied in `event`.
 fn items_of(slice: &RememberedItems, event: Seq) -> impl Iterator<Item = SourceItem> {
     let numbered = slice.digests.iter().zip(slice.first..);
     numbered.map(move |(digest, index)| (*digest, index, event))
@@ -42,7 +43,7 @@ impl ItemPool {
         }
     }
 
-    /// Removes the items at these indexes, or all.
+    /// Marks the items of a slice as taken: those at these indexes, or all with `None`.
     pub(super) fn remove(
         &mut self,
         slice: &RememberedItems,
@@ -64,6 +65,8 @@ impl ItemPool {
             self.unused
                 .range((digest, first, Seq(0))..=(digest, last, Seq(u64::MAX)))
         };
+        // A list may have equal items. Those that have stayed at their index choose first, so that an item that has
+        // moved cannot take their match.
         for (digest, index) in slice.digests.iter().zip(slice.first..) {
             match between(*digest, index, index).next() {
                 Some(item) => _ = found.insert(*item),
@@ -101,7 +104,7 @@ impl Run {
         Some(Arc::new(RememberedItems { first, digests }))
     }
 
-    /// The hashes of a loop's items at these indexes; `None` while the list is not in memory.
+    /// The hashes of a loop's items at these indexes; `None` while the list is a payload that is not loaded.
     fn item_digests(&self, around: StepIndex, indexes: Range<u32>) -> Option<Vec<u64>> {
         let list = self.payload(self.step(around)?.input.as_ref()?)?;
         let all = self.items_of(around)?;
@@ -114,20 +117,22 @@ impl Run {
             .collect()
     }
 
-    /// The items of the source whose steps the child of this slice may keep; `key` is that of its loop. `None`
-    /// if no items of that loop are remembered.
+    /// Chooses the items of the source whose steps the child of this slice may reuse, grouped by the source's slice.
+    /// `key` is that of the loop. Returns `None` if the fork has copied no items of that loop.
     pub(super) fn find_items(&self, step: StepIndex, key: u128) -> Option<Box<[TakenItems]>> {
         let pool = self.facts.memory.as_ref()?.pools.get(&key)?;
         let ((around, slices, first), own) = (self.slice_of(step)?, self.remembered_items(step)?);
         let mut found = pool.equal_to(&own);
         if found.len() < own.digests.len() {
-            // An item may be an edit of one that is gone from the list, and have steps with the same input.
+            // An item without a match may be an edit of an old one, and still have steps with the same input. So the
+            // slice also takes the source's items at its own indexes, but only those that are gone from the whole list.
+            // Any other item is the exact match of some slice, which must still find it.
             let listed = self.items_of(around)?.digests.get_or_init(|| {
                 let all = self.item_digests(around, 0..u32::MAX);
                 Arc::new(all.into_iter().flatten().collect())
             });
-            let near = pool.at(first..first.saturating_add(slices.size));
-            found.extend(near.filter(|(digest, ..)| !listed.contains(digest)));
+            let at_same_indexes = pool.at(first..first.saturating_add(slices.size));
+            found.extend(at_same_indexes.filter(|(digest, ..)| !listed.contains(digest)));
         }
         let mut by_slice: BTreeMap<Seq, BTreeSet<u32>> = BTreeMap::new();
         for (_, index, event) in found {

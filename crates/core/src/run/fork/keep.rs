@@ -1,9 +1,12 @@
 //! Decides whether a fork *keeps* a step, that is, takes the step's result from the source run instead of running it.
-//! The fork looks the step up by its key in its *memory*, the copy of the source's finished steps. If the match is not
-//! certain, the step runs or fails as in any other run.
+//! The machine asks this whenever a step of a fork is about to start. The step's input is resolved as usual, and its
+//! key is looked up in the `Memory`, the fork's copy of the source's finished steps. If the match is not certain, the
+//! step runs or fails as in any other run.
 //!
-//! Each copied step is identified by the event that holds it, and is *unused* until the fork has taken it. A step is
-//! *fresh* if the fork has begun it, or a step inside it, anew.
+//! An edit therefore spreads by itself: a step that runs again and returns something else changes the inputs, and so
+//! the keys, of the steps that read it. Signals, pauses and the later model calls of an agent have no input that would
+//! show such a change. They are kept only while nothing before them is *fresh*, that is, has been run by the fork
+//! itself.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +31,7 @@ impl Run {
         true
     }
 
-    /// The input of a step, and the event that holds the source's result for it.
+    /// Finds the source's result for a step. Returns the step's input, and the event that stores that result.
     fn find_done(&self, step: StepIndex) -> Option<(Json, Seq)> {
         let is_new = self.step(step)?.status == StepStatus::Pending
             && !self.is_fresh(step)
@@ -40,7 +43,8 @@ impl Run {
         if let Some(around) = self.added_by(step) {
             return self.find_added(around, step);
         }
-        // A replay does not use keys for the other steps. It matches them by what they call, in `replay/serve.rs`.
+        // A replay does not use keys for the other steps. It matches them by what they call, in `replay/serve.rs`. A
+        // step whose `when` is false is skipped, even if the source ran it.
         let definition = self.definition(step).filter(|_| {
             !self.is_replay() && self.is_wanted(step).is_ok_and(|is_wanted| is_wanted)
         })?;
@@ -52,6 +56,8 @@ impl Run {
         }
         let input = self.resolve(step, "input", &definition.input).ok()?;
         let event = self.find_by_key(step, &input)?;
+        // The key of a poll does not cover its condition, and the fork's plan may have another one. The source's last
+        // output is of use only if it ends the poll here too.
         if let Some(Repeat::Until { condition, .. }) = definition.repeat.as_deref() {
             let output = self.payload(&self.facts.memory.as_ref()?.steps.get(&event)?.output)?;
             self.is_poll_done(step, condition, output)
@@ -68,7 +74,8 @@ impl Run {
         is_answered.then_some((input, event))
     }
 
-    /// A child run is kept as a whole, if the loop still tolerates its failed items.
+    /// Finds the source's result for a child run as a whole. A child in which loop items failed is reused only if the
+    /// fork's loop tolerates those failures too.
     fn find_child(&self, step: StepIndex) -> Option<(Json, Seq)> {
         let input = self.input_of_child(step).ok()?;
         let event = self.find_by_key(step, &input)?;
@@ -105,8 +112,9 @@ impl Run {
         Some(*event)
     }
 
-    /// The source's result for a wait. A signal or a pause has no input, so it is kept only if no step before it ran
-    /// anew. An answer that the fork received takes precedence over the source's.
+    /// Finds the source's result for a wait. An approval or a question is identified by its text. A signal or a pause
+    /// has no such input, so it is kept only if no step before it ran anew. An answer that the fork received takes
+    /// precedence over the source's, and a wait with named approvers always asks again.
     fn find_wait(&self, step: StepIndex) -> Option<Seq> {
         let wait = self.wait(step).filter(|wait| wait.approvers.is_none())?;
         let is_question = matches!(wait.kind(), WaitKind::Approval | WaitKind::Ask);
@@ -115,14 +123,18 @@ impl Run {
         may_keep.then(|| self.find_by_key(step, &Json::null()))?
     }
 
+    /// Whether the fork may itself have run a step that comes before this one.
     fn is_behind_fresh(&self, step: StepIndex) -> bool {
         let mut open: Vec<StepIndex> = self.outward_steps(step).collect();
+        // In an `until` loop or an agent, whatever ran anew may belong to an earlier iteration, which no `depends_on`
+        // would lead to.
         if open
             .iter()
             .any(|around| self.has_turns(*around) && self.is_fresh(*around))
         {
             return true;
         }
+        // Collect all that the step and its enclosing steps depend on, directly or not.
         let mut before = BTreeSet::new();
         while let Some(step) = open.pop() {
             let offsets = self
@@ -136,7 +148,7 @@ impl Run {
         before.into_iter().any(|step| self.is_fresh(step))
     }
 
-    /// Whether the waits that a link leads to will be kept, as far as that is known yet.
+    /// Whether the waits that an answer link leads to will be kept, as far as that is known yet.
     fn remembers_answers(&self, link: &LinkPlace) -> bool {
         let steps = (0..self.steps.len()).map(StepIndex::from_position);
         let mut waits = steps.filter(|step| self.is_at(*step, link)).peekable();
@@ -145,7 +157,8 @@ impl Run {
                 self.is_kept(wait) || !self.is_fresh(wait) && self.find_wait(wait).is_some()
             });
         }
-        // They are in a group or loop that has not begun.
+        // The waits are in a group or loop that has not begun, so their keys cannot be computed yet. It is then enough
+        // that the source finished a step that the link covers, at an address that the plan has for this name.
         let planned = self.planned_addresses(&link.name);
         let places: BTreeSet<String> = planned.iter().map(|address| place(address)).collect();
         let mut unused = self
@@ -156,54 +169,66 @@ impl Run {
         unused.any(|address| link.overlaps(address) && places.contains(&place(address)))
     }
 
-    /// The source's result for a step that a dynamic step, such as an agent, added. With the same input, the dynamic
-    /// step follows the source turn by turn for as long as the turns are the same. After that, its calls are matched by
-    /// their inputs.
+    /// Finds the source's result for a step that the agent `around` has added: a model call, which begins a turn, or
+    /// one of the tool calls of that turn. With the same input, the agent follows the source turn by turn for as long
+    /// as the turns are the same. After that, its tool calls are matched by their inputs.
     fn find_added(&self, around: StepIndex, step: StepIndex) -> Option<(Json, Seq)> {
         let (graph, driver) = (&self.facts.graph, self.driver(around)?);
         let (part, input) = (
             graph.part(graph.part_of(step))?,
             driver.asked_input(self, step)?,
         );
+        // Only the first model call has a key. The later ones are found by counting on from it.
         if self.begins_turn(step) {
             let event = self
                 .find_by_key(step, &input)
                 .or_else(|| self.find_turn(around, part.number))?;
             return Some((input, event));
         }
-        let Some(turn) = self.kept(graph.added_at(around, part.number, 0)?) else {
-            // The dynamic step may no longer be allowed to use this tool.
+        let Some(kept_turn) = self.kept(graph.added_at(around, part.number, 0)?) else {
+            // The model was asked anew, so the position of this call means nothing, and it is matched by its input. The
+            // agent may no longer be allowed to use this tool, in which case it must not get the old result either.
             let event = driver
                 .allows(self, step)
                 .then(|| self.find_by_key(step, &input))??;
             return Some((input, event));
         };
         let memory = self.facts.memory.as_ref()?;
+        // The model's answer was kept, so it asked for the same calls in the same order: `solve.2.1` takes the first
+        // call of the source's turn. If a person edited the arguments there, the result belongs to the edited ones.
         let name = self.name_of(step);
         let (_, call) = name.rsplit_once('.')?;
         let event = *memory
             .by_address
-            .get(&*format!("{}.{call}", turn.source_step))?;
+            .get(&*format!("{}.{call}", kept_turn.source_step))?;
         Some((
             memory.steps.get(&event)?.edited.clone().unwrap_or(input),
             event,
         ))
     }
 
+    /// Finds the source's model call for this turn of the agent `step`. Once anything in the agent has run anew, its
+    /// conversation may differ from the source's, and no further turn is taken.
     fn find_turn(&self, step: StepIndex, turn: u32) -> Option<Seq> {
         let memory = self
             .facts
             .memory
             .as_ref()
             .filter(|_| !self.is_fresh(step))?;
-        let (source, _) = self
+        // The agent may have had another address in the source, as in a loop item that has moved. Its first turn shows
+        // which.
+        let (agent_in_source, _) = self
             .kept(self.facts.graph.added_at(step, 1, 0)?)?
             .source_step
             .rsplit_once('.')?;
-        memory.by_address.get(&*format!("{source}.{turn}")).copied()
+        memory
+            .by_address
+            .get(&*format!("{agent_in_source}.{turn}"))
+            .copied()
     }
 
-    /// Whether a dynamic step will keep this turn. Its source may have had more turns than one round allows.
+    /// Whether an agent will keep this turn. Such a turn is exempt from the agent's limits, since a source that was
+    /// retried may have had more turns than one execution allows.
     pub(in crate::run) fn remembers_turn(&self, step: StepIndex, turn: u32) -> bool {
         self.find_turn(step, turn).is_some()
     }

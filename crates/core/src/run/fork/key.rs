@@ -1,9 +1,9 @@
-//! Computes the *key* by which a fork recognizes a step of its source run, and so can reuse its result. The key is a
-//! hash of the step's *place* (its address without numbers) and its *terms* (what the result depends on, such as the
-//! tool and the input). Keys are stored, so what goes into them must not change.
+//! Computes the *key* by which a fork recognizes a step of its source run, and so can reuse its result. The source
+//! computes the key when its steps are copied, and the fork when a step is about to start.
 //!
-//! A *turn* here is one iteration of an `until` loop or an agent. A *slice* is a range of a loop's items that one child
-//! run executes.
+//! A key is a hash of two things. One is the step's address without numbers (its *place*), so `page.3.fetch` can take
+//! the result of `page.2.fetch` after an item was inserted into the list. The other is what the result depends on (its
+//! *terms*), such as the tool and the input. Keys are stored, so what goes into them must not change.
 
 use serde_json::{Value, json};
 
@@ -25,7 +25,8 @@ pub(super) fn place(address: &str) -> String {
 }
 
 impl Run {
-    /// The key of a step with this resolved input; `None` if that does not identify it.
+    /// The key under which the result of a step with this resolved input is found. It is `None` for a step that has no
+    /// result of its own, such as a group, and for the later model calls of an agent.
     pub(super) fn memory_key(&self, step: StepIndex, input: &Json) -> Option<u128> {
         let work = match &self.definition(step)?.action {
             _ if self.begins_turn(step) => self.terms_of_first_turn(step)?,
@@ -41,7 +42,9 @@ impl Run {
         self.key_at(step, work)
     }
 
-    /// The key of a child run, without its plan and input. The slices of a loop share theirs.
+    /// The key under which a step finds the source's child run to fork. It leaves out the plan and the input, since it
+    /// is needed just when those have changed. If a loop is divided into slices (ranges of items that each run in a
+    /// child), they share one key, and are told apart by their items. A call of an agent has no such key.
     pub(super) fn child_key(&self, step: StepIndex) -> Option<u128> {
         let work = match self.slice_of(step) {
             _ if self.facts.graph.call(step).is_some() => return None,
@@ -55,7 +58,8 @@ impl Run {
         self.key_at(step, work)
     }
 
-    /// The key under which earlier versions have stored a slice, without its items: its number, or its only item.
+    /// The key under which earlier versions stored the child of a slice. They did not list its items, and identified it
+    /// by its number, or by its item if it had only one.
     pub(super) fn key_without_items(&self, step: StepIndex) -> Option<u128> {
         let (around, slices, first) = self.slice_of(step)?;
         let work = match slices.size {
@@ -65,6 +69,7 @@ impl Run {
         self.key_at(step, work)
     }
 
+    /// The numbers of the iterations of `until` loops and agents that enclose a step, from the inside out.
     pub(super) fn turns_around(&self, step: StepIndex) -> Vec<u32> {
         self.outward_parts(step)
             .filter(|part| part.parent.is_some_and(|around| self.has_turns(around)))
@@ -89,6 +94,7 @@ impl Run {
             .collect()
     }
 
+    /// Hashes the step's address without numbers together with `work`, which describes what the step does.
     pub(super) fn key_at(&self, step: StepIndex, mut work: Value) -> Option<u128> {
         work.sort_all_objects();
         let text = json!([place(self.address(step)?.as_str()), work]).to_string();
@@ -97,7 +103,7 @@ impl Run {
         ))
     }
 
-    /// What the first turn of a dynamic step depends on. Later turns have no key: they follow from the first.
+    /// What the first model call of an agent depends on. Later ones have no key: they follow from the first.
     fn terms_of_first_turn(&self, turn: StepIndex) -> Option<Value> {
         let is_first = |step: &StepIndex| self.facts.graph.added_at(*step, 1, 0) == Some(turn);
         let step = self.added_by(turn).filter(is_first)?;
@@ -105,14 +111,17 @@ impl Run {
         self.driver(step)?.fork_terms(self, step, &digest)
     }
 
-    /// The plan of a child run. A single item may have moved in its list, unless the plan may read its `index`.
+    /// What the result of a child run depends on besides its input: its plan, with the plans that this one uses.
     fn terms_of_child(&self, step: StepIndex) -> Option<Value> {
         let (plan, definition) = (self.plan.as_deref()?, self.definition(step)?);
         let Some(slices) = definition.slices() else {
             return Some(plan.with_used_plans(definition, plan.written_plan(definition)?));
         };
+        // The plan is built with fixed numbers, so that it is the same for every slice. A child with a single item can
+        // then be reused when the item has moved in its list. The position counts only if the slice has several items,
+        // or if the plan may read `index`.
         let child = slices.plan(0, 1, 0);
-        let is_fixed = slices.size > 1 || child["steps"].to_string().contains("index");
+        let depends_on_position = slices.size > 1 || child["steps"].to_string().contains("index");
         let first = self
             .facts
             .graph
@@ -121,11 +130,11 @@ impl Run {
             .saturating_mul(slices.size);
         Some(json!([
             plan.with_used_plans(definition, child),
-            is_fixed.then_some(first)
+            depends_on_position.then_some(first)
         ]))
     }
 
-    /// The terms of a child run with the labels that it inherits, if it reads them.
+    /// Adds the run's labels, which a child inherits, to the child's `terms` if its plan may read them.
     fn with_labels(&self, terms: Value) -> Value {
         match self
             .accepted
@@ -137,9 +146,10 @@ impl Run {
         }
     }
 
-    /// The terms of a wait. They include the enclosing items, or a new item could take the approval of another one that
-    /// asks in the same words.
+    /// What identifies a wait: its kind, text, schema and default, and the enclosing loop items. Without the items, a
+    /// new item could take the approval of another one that asks in the same words.
     pub(super) fn terms_of_wait(&self, step: StepIndex, wait: &Wait) -> Option<Value> {
+        // A wait that has begun, as in the source, has its text. One that is about to begin resolves it from the plan.
         let asked = self.step(step)?.question.as_deref();
         let text = match (&wait.on, asked) {
             (_, Some(asked)) => asked.to_owned(),
@@ -173,7 +183,8 @@ impl Run {
         Some(self.hash(value)?.to_string())
     }
 
-    /// The hash of a value. A large payload is not loaded for this, since its reference has a hash.
+    /// The hash of a value. In a small value, the order of an object's members does not matter. A large one is hashed
+    /// as it is, and a large payload is not loaded for this, since its reference has a hash.
     pub(super) fn hash(&self, value: &Json) -> Option<PayloadHash> {
         Some(if value.size() <= SORTED_INPUT_BYTES {
             let mut sorted = self.payload(value)?.to_value();

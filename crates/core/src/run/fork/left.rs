@@ -1,10 +1,11 @@
-//! Protects a fork from repeating the effects of an inner workflow whose result it does not reuse as a whole. Such
-//! calls of the source run are *left*.
+//! Protects a fork from repeating the effects of an inner workflow whose result it does not reuse as a whole.
 //!
-//! A workflow's *record* is the log of its function's calls and recorded values. The record of an inner workflow is
-//! found by the id of the call that started it. If the fork calls it with another input, it would start with an empty
-//! record and have its effects again. So the fork remembers the left calls, and the workflow's check against repeated
-//! effects (its *guard*) makes such a call wait for a person.
+//! Suppose that the function of `order` called the workflow `pay`, which charged a card and then failed. A fork of
+//! `order` calls `pay` again. With the same input, the call has the same id, and by that id `pay` finds its *record*,
+//! the log of its calls, and does not charge again. With another input it would start with an empty record, and charge
+//! twice. So the fork also copies a list of such calls of the source, which are *left*. The workflow's check against
+//! repeated effects (its *guard*, in `workflow/guard/forks.rs`) makes a new call that resembles one of them wait for a
+//! person.
 //!
 //! Each left call is stored like a recorded value, but with the kind of its call. Its lookup key is one that no
 //! workflow takes a record from.
@@ -22,6 +23,7 @@ use crate::run::machine::context::Context;
 /// A call of an inner workflow or child run in the source, which the fork makes again.
 #[derive(Clone, Debug)]
 pub(super) struct Left {
+    /// The `left_key` of the workflow that made the call.
     key: u128,
     /// The call. Its `guard` says whether an at-most-once call completed inside it.
     call: RecordedCall,
@@ -31,6 +33,7 @@ pub(super) struct Left {
 
 /// Adds the events that copy the left calls into a new fork, but only for functions in which one of them had an effect.
 pub(super) fn note_left(cx: &mut Context<'_>, all: Vec<Left>) {
+    // The harmless calls of such a function are copied too. The guard needs their ids to see that they are not new.
     let guarded = all.iter().filter(|it| it.call.guard == Guard::AtMostOnce);
     let keys = BTreeSet::from_iter(guarded.map(|left| left.key));
     for left in all.into_iter().filter(|left| keys.contains(&left.key)) {
@@ -46,7 +49,8 @@ pub(super) fn note_left(cx: &mut Context<'_>, all: Vec<Left>) {
 }
 
 impl Inheritance {
-    /// The child runs whose steps the fork keeps only if a function calls them with the same input.
+    /// The child runs inside left calls that have no known effect so far. The core cannot load them, so the caller
+    /// finds out which had effects, and passes those to `guard_children`.
     pub fn left_children(&self) -> Vec<RunId> {
         Vec::from_iter(self.left.iter().flat_map(|left| &left.children).copied())
     }
@@ -68,19 +72,21 @@ impl Run {
         let is_forgotten = |step: StepIndex| {
             (self.outward_steps(step)).any(|it| selection.forgotten.contains(&it))
         };
-        let is_whole = |step: StepIndex| {
+        let is_reused_whole = |step: StepIndex| {
             self.is_inherited(step)
                 && !selection.changed.contains(&step)
                 && !selection.repeated.contains(&step)
                 && !is_forgotten(step)
         };
+        // First find the calls. One that is reused as a whole, or lies inside such a call, is not made again. Each
+        // begins as harmless, and without its input, which the guard does not need.
         let mut all = BTreeMap::new();
         for (workflow, record) in &self.facts.workflows.all {
             for (step, state) in &record.calls {
                 if let Some(call) = self.recorded_call(*step)
                     && (call.kind == CallKind::Workflow || self.child(*step).is_some())
                     && !state.is_lifted()
-                    && !self.outward_steps(*step).any(is_whole)
+                    && !self.outward_steps(*step).any(is_reused_whole)
                     && let Some(key) = self.left_key(*workflow)
                 {
                     let call = RecordedCall {
@@ -103,6 +109,8 @@ impl Run {
                 }
             }
         }
+        // Then see what happened inside each. One completed at-most-once call is enough to guard it. Failing that, its
+        // child runs have to be examined. Forgotten steps do not count: they were undone, or are meant to run again.
         let steps = (0..self.steps.len()).map(StepIndex::from_position);
         for step in steps.filter(|step| !is_forgotten(*step)) {
             for around in self.outward_steps(step) {
@@ -149,6 +157,8 @@ impl Run {
         all
     }
 
+    /// The key of a workflow's left calls. It is the complement of the key of its record, so that the workflow does not
+    /// take them for that record.
     fn left_key(&self, workflow: StepIndex) -> Option<u128> {
         self.record_key(workflow).map(|key| !key)
     }

@@ -14,16 +14,17 @@ use crate::tool::ToolCatalog;
 /// The steps of a fork that is not created, by address.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Preview {
-    /// Taken over from the source.
+    /// The steps whose results are taken from the source.
     pub kept: Vec<String>,
-    /// Called or asked anew. A group or loop that begins later stands for its steps.
+    /// The steps that are called or asked anew. A group or loop that begins later stands for its steps.
     pub called: Vec<String>,
     /// The steps in `called` that may still be kept or skipped. They depend on a new output, or are child runs that
     /// keep steps.
     pub uncertain: Vec<String>,
     /// Why the fork would fail, if that is known without a call.
     pub error: Option<String>,
-    /// The calls of the source with an unknown outcome that the fork would or may make again, by their addresses in the source.
+    /// The calls of the source with an unknown outcome that the fork would or may make again, by their addresses in the
+    /// source.
     pub unknown_outcomes: Vec<String>,
 }
 
@@ -36,6 +37,7 @@ impl Preview {
         now: Timestamp,
         limits: &Limits,
     ) -> Self {
+        // No call ever ends here, so a call that had to wait for a free slot would never be decided.
         let limits = Limits {
             parallel_steps: usize::MAX,
             // No value is stored as a separate payload, so none has to be loaded.
@@ -55,14 +57,18 @@ impl Preview {
             .memory
             .iter_mut()
             .for_each(|memory| memory.is_preview = true);
+        // Take turns until nothing more can be decided. Calls are started in the run's state, but no effect is
+        // performed.
         let mut command = Command::Start;
         loop {
             run.use_catalog(catalog.clone());
             let (turn, _) = run.take_turn([(None, command)], now, &limits);
+            // The run stops while an agent waits for an earlier conversation from the store, so it gets an empty one.
             let recalled = turn.effects.iter().find_map(|effect| match effect {
                 Effect::Recall(agent, _) => Some(Command::Recalled(*agent, Ok(Arc::default()))),
                 _ => None,
             });
+            // `TimerFired` only serves to take another turn: the last one was full, or more steps have been kept.
             command = match recalled {
                 Some(recalled) => recalled,
                 None if turn.is_full() || run.keep_ahead(now, &limits) => Command::TimerFired,
@@ -93,7 +99,8 @@ impl Preview {
 }
 
 impl Run {
-    /// Keeps the calls and questions that wait for a new call and do not use its output. Returns whether there was one.
+    /// Keeps the calls and questions that wait for a new call but do not use its output. A real fork would keep them
+    /// once that call has ended, which never happens in a preview. Returns whether a step was kept.
     fn keep_ahead(&mut self, now: Timestamp, limits: &Limits) -> bool {
         let before = self.seq;
         let mut cx = Context::new(now, limits);
@@ -101,6 +108,7 @@ impl Run {
             if self.phase == Phase::Running && !self.part_of(step).is_stopped {
                 self.try_keep(&mut cx, step);
             }
+            // This bypasses the check, which would refuse an event for a step whose dependencies have not ended.
             for fact in cx.decision.events.drain(..) {
                 self.absorb(&fact.record(self.seq.next(), now));
             }
@@ -108,6 +116,7 @@ impl Run {
         self.seq > before
     }
 
+    /// Reads the preview from a dry run that can go no further.
     fn preview(&self) -> Preview {
         let failure = self
             .first_failure()
@@ -126,10 +135,11 @@ impl Run {
             if self.is_kept(step) {
                 preview.kept.push(name);
             } else if state.status == StepStatus::Pending && !self.part_of(step).is_stopped {
+                // The step waits for a new call, whose output decides whether it is kept, skipped or called.
                 preview.called.push(name.clone());
                 preview.uncertain.push(name);
             } else if state.is_active() && !self.facts.groups.contains_key(&step) {
-                // Its own memory decides what a child run calls, and its code what a function does.
+                // The preview executes neither child runs nor functions, and both may reuse results instead of calling.
                 if self.facts.children.is_forked(step) || self.executor(step).always_runs_again() {
                     preview.uncertain.push(name.clone());
                 }

@@ -1,10 +1,13 @@
 //! Copies the *record* of a workflow (the calls that its function made, their outcomes, and its recorded values) from a
 //! source run into its fork, before the function runs. The function then replays it like any other record: it gets the
-//! outcomes in their original order, and a changed call that must not be repeated is held for a person. A *form* is the
-//! step definition that a call refers to.
+//! outcomes in their original order, and a changed call that must not be repeated is held for a person.
+//!
+//! The copy has two stages, because the workflow may be a step that the fork reaches much later, or never. The fork's
+//! first batch stores the record, along with the step definitions (*forms*) that its calls refer to. When a workflow
+//! with the same key begins, the stored calls become its steps, one after the other.
 //!
 //! ```text
-//!   first batch           form_added ..., then call_remembered, run_remembered and any changes_remembered for each call
+//!   first batch           form_added ..., then call_remembered, run_remembered and any changes_remembered per call
 //!   the workflow begins   record_inherited, then call_added and step_kept for each call, then the function
 //! ```
 //!
@@ -51,6 +54,8 @@ pub(super) fn note_records(cx: &mut Context<'_>, records: Vec<Inherited>) {
             cx.note(Event::CallRemembered(Box::new(call)));
             continue;
         };
+        // A form is added before the first call that uses it. It must not come between a call and its outcome, which
+        // `inherit_next` expects in the very next event.
         let next = u32::try_from(forms.len()).unwrap_or(u32::MAX);
         call.call.form = *forms.entry(form.fingerprint()).or_insert_with(|| {
             cx.note(Event::FormAdded { form });
@@ -62,8 +67,9 @@ pub(super) fn note_records(cx: &mut Context<'_>, records: Vec<Inherited>) {
 }
 
 impl Run {
-    /// In the source: forgets the calls that a function made after the end of a call in `changed`. Returns the event of
-    /// that end for each workflow.
+    /// In the source: forgets the calls that a function made after the end of a call in `changed`. Nothing tells which
+    /// of them used that call's result, so all count as following from it. Returns the event of the first such end for
+    /// each workflow, which is where its recorded values are cut off too.
     pub(super) fn forget_later_calls(
         &self,
         changed: &BTreeSet<StepIndex>,
@@ -89,8 +95,9 @@ impl Run {
         cuts
     }
 
-    /// In the source: a forgotten local call takes all calls inside it along, and a local call runs again if any call
-    /// inside it does.
+    /// In the source: extends both sets along nested local calls. All calls inside a forgotten local call are forgotten
+    /// with it. A local call counts as changed if any call inside it runs again, since only its body can make that
+    /// call.
     pub(super) fn spread_over_callers(
         &self,
         changed: &mut BTreeSet<StepIndex>,
@@ -105,7 +112,8 @@ impl Run {
         changed.extend(callers);
     }
 
-    /// In the source: whether a fork takes the outcome of this call.
+    /// In the source: whether this is a function's call with an outcome that a fork can take. That is a result that was
+    /// not undone in a child run, or a failure that the function has handled. Other failed calls are made again.
     pub(super) fn is_inherited(&self, step: StepIndex) -> bool {
         let has_completed = self.status_of(step) == Some(StepStatus::Completed)
             && !self.facts.children.has_undone_itself(step);
@@ -120,6 +128,8 @@ impl Run {
         kept: &BTreeSet<StepIndex>,
         cut: Option<Seq>,
     ) -> Vec<Inherited> {
+        // If an enclosing agent began anew after undos, its old steps remain in the run, but no address leads to them.
+        // Their records are obsolete.
         let is_attached = self
             .address(workflow)
             .is_some_and(|address| self.find(address.as_str()) == Some(workflow));
@@ -140,17 +150,20 @@ impl Run {
             calls.chain(values.map(|drawn| (drawn.seq, self.inherited_value(drawn)))),
         );
         let mut all = Vec::from_iter(all.into_values());
+        // The records of all workflows are stored in one sequence, in which a key marks where the next one begins.
         if let Some(first) = all.first_mut() {
             first.call.key = Some(key);
         }
         all
     }
 
+    /// The content of a value that may be a reference to a payload. If the payload is not loaded, this returns `null`,
+    /// and the run notes it as missing, so that the caller can load it and try again.
     pub(super) fn whole_value(&self, value: &Json) -> Json {
         self.payload(value).cloned().unwrap_or_else(Json::null)
     }
 
-    /// The outcome of a call with its changes.
+    /// Pairs the outcome of a call with what the call changed in its arguments.
     pub(super) fn with_changes(&self, call: StepIndex, step: Remembered) -> Done {
         let changes = self.changes(call).map(|changes| Changes {
             paths: changes.paths.clone(),
@@ -159,8 +172,8 @@ impl Run {
         Done { step, changes }
     }
 
-    /// Whether the step is a question that no longer holds any call back here, but would in a fork that knew only its
-    /// outcome.
+    /// Whether the step is an approval or a question that no longer counts in this run: it was dismissed, or a copied
+    /// question has replaced it and ended. A fork that knew only its outcome would let it hold calls back again.
     fn is_settled_question(&self, step: StepIndex, kept: &BTreeSet<StepIndex>) -> bool {
         let question = self
             .call_state(step)
@@ -171,6 +184,7 @@ impl Run {
                 .is_some_and(|other| kept.contains(&other))
     }
 
+    /// In the source: the copy of one call of a function, with its form and its outcome.
     fn inherited_call(&self, step: StepIndex, kept: &BTreeSet<StepIndex>) -> Option<Inherited> {
         let (recorded, state) = (self.recorded_call(step)?, self.step(step)?);
         let (form, _) = self.plan.as_ref()?.form(recorded.form)?;
@@ -202,6 +216,7 @@ impl Run {
             key: None,
             call: RecordedCall {
                 input,
+                // A question that replaces itself is dismissed by the fold.
                 replaces: (self.is_settled_question(step, kept)).then(|| recorded.id.clone()),
                 after: Seq(0),
                 ..recorded.clone()
@@ -217,8 +232,9 @@ impl Run {
         })
     }
 
-    /// The input and the terms of a proxied model call. Requests share parts with earlier ones, so this copies in the
-    /// parts that belong to calls that are not `kept`.
+    /// In the source: the input of a proxied model call, and the hashes by which requests are matched with it. To save
+    /// space, a stored request refers to earlier calls for its head (all but the conversation) and for its first
+    /// messages. If such a call is not `kept`, the fork could not follow the reference, so that piece is copied in.
     fn inherited_request(
         &self,
         step: StepIndex,
@@ -226,19 +242,23 @@ impl Run {
     ) -> Option<(Json, Arc<RequestTerms>)> {
         let mut terms = self.proxy_around(step)?.requests.get(&step)?.terms.clone();
         let mut stored = self.stored_request(step)?;
-        let is_lost = |id: &Arc<str>| {
+        let is_not_copied = |id: &Arc<str>| {
             self.proxied_call(step, id)
                 .is_none_or(|other| !kept.contains(&other))
         };
-        stored.previous.take_if(|id| is_lost(id));
-        let lacks_head = stored.head_of.take_if(|id| is_lost(id)).is_some();
-        let lacks_base = stored.continues.take_if(|(id, _)| is_lost(id)).is_some();
+        stored.previous.take_if(|id| is_not_copied(id));
+        let lacks_head = stored.head_of.take_if(|id| is_not_copied(id)).is_some();
+        let lacks_base = stored
+            .continues
+            .take_if(|(id, _)| is_not_copied(id))
+            .is_some();
         if lacks_head || lacks_base {
             let (mut whole, terms) = (self.whole_request(step)?, Arc::make_mut(&mut terms));
-            let of_head = whole.times.remove_entry(&0);
+            // The dates and times of a piece are stored beside it and must move with it. Those of the head have key 0.
+            let times_of_head = whole.times.remove_entry(&0);
             if lacks_head {
                 (stored.head, terms.has_head) = (whole.head, true);
-                stored.times.extend(of_head);
+                stored.times.extend(times_of_head);
             }
             if lacks_base {
                 stored.messages = whole.messages;
@@ -250,6 +270,8 @@ impl Run {
         Some((stored.to_json(), terms))
     }
 
+    /// In the source: the copy of a recorded value. It is stored in the shape of a call, of which only the id, the
+    /// parent and the input count.
     fn inherited_value(&self, drawn: &DrawnValue) -> Inherited {
         let call = RecordedCall {
             id: drawn.id.clone(),
@@ -290,7 +312,8 @@ impl Run {
         self.key_at(workflow, work)
     }
 
-    /// In the fork: lets a workflow that has begun take over the next part of its record. Returns whether there is one.
+    /// In the fork: takes one step in copying the source's record into a workflow that has begun. The machine calls
+    /// this again after each commit. Returns false when nothing is left, and only then is the function added.
     pub(in crate::run) fn inherit_next(&self, cx: &mut Context<'_>, workflow: StepIndex) -> bool {
         let record = self.record(workflow).filter(|record| record.code.is_none());
         let Some((memory, record)) = self.facts.memory.as_ref().zip(record) else {
@@ -300,6 +323,8 @@ impl Run {
             .inherits
             .and_then(|seq| memory.calls.get_key_value(&seq))
         else {
+            // No copy is in progress. Look for a record to take, unless the workflow has entries already, which means
+            // that its copy is complete.
             let key = self
                 .record_key(workflow)
                 .filter(|_| record.ids.is_empty() && record.calls.is_empty());
@@ -324,21 +349,24 @@ impl Run {
             } = call;
             cx.note(self.about(workflow, Event::ValueRecorded { id, parent, value }));
         } else {
+            // The outcome is in the event after the call's own, and `null` stands for the recorded input.
             let kept = Event::StepKept {
                 input: Json::null(),
                 source: source.next(),
             };
             cx.note(self.about(workflow, Event::CallAdded(Arc::new(call))));
+            // `call_added` is not folded yet, so the step that it creates has the next free index.
             cx.note(kept.of(StepIndex::from_position(self.steps.len()), Attempt(0)));
         }
         true
     }
 
-    /// The fold of `call_remembered`.
+    /// Folds `call_remembered`, which stores one call or value of a source's record.
     pub(in crate::run) fn remember_call(&mut self, event: Seq, call: &RememberedCall) {
         if let Some(memory) = &mut self.facts.memory {
             memory.records.extend(call.key.map(|key| (key, event)));
             memory.calls.insert(event, call.clone());
+            // A real value has the kind `Invalid`. One with another kind is a left call (see `left.rs`).
             let is_left = call.is_value && call.call.kind != CallKind::Invalid;
             if let Some(key) = call.key.filter(|_| is_left) {
                 memory.left.entry(key).or_default().push(call.call.clone());
@@ -349,7 +377,8 @@ impl Run {
         }
     }
 
-    /// The fold of `record_inherited`. One record of the source stands for one workflow.
+    /// Folds `record_inherited`, with which a workflow begins to copy the record that starts at `source`. No other
+    /// workflow can take that record afterwards.
     pub(in crate::run) fn inherit_record(&mut self, workflow: StepIndex, source: Seq) {
         if let Some(memory) = &mut self.facts.memory
             && let Some(key) = memory.calls.get(&source).and_then(|first| first.key)
@@ -361,7 +390,8 @@ impl Run {
         }
     }
 
-    /// The fold of a call or value that was taken over, if the workflow takes any. Returns what is remembered of it.
+    /// Moves a workflow's copy of its source's record on by one entry, after the fold has added that call or value.
+    /// Returns the entry, or `None` if the workflow is not copying a record.
     pub(in crate::run) fn take_inherited(&mut self, workflow: StepIndex) -> Option<RememberedCall> {
         let taken = self
             .record(workflow)
@@ -372,6 +402,7 @@ impl Run {
         let next = calls
             .range((Bound::Excluded(taken), Bound::Unbounded))
             .next();
+        // An entry with a key belongs to the next record, so this one is complete.
         let next = next
             .filter(|(_, call)| call.key.is_none())
             .map(|(seq, _)| *seq);

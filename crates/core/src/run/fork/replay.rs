@@ -1,6 +1,7 @@
 //! How a [replay](crate::run::replays) takes the results of its calls from the run that it replays, its *source*. A
-//! call that is answered from the source is *kept*. A call that the source did not make is a *miss*. An *entered* step
-//! is declared with `replay="enter"`, and the source was *cut short* where it left a call without an outcome.
+//! replay is a fork that tries a new prompt, model or code on an old run, and must have no effects. A plain fork simply
+//! makes a call that the source has not made. In a replay, only models and a few harmless calls may run, and any other
+//! such call is a *miss*.
 //!
 //! ```text
 //!   a call is ready ── has the source made it? ── yes ──> step_kept
@@ -11,8 +12,13 @@
 //!                          └── replay_diverged
 //! ```
 //!
-//! Agents and workflows follow their source as in any fork. Children, and the agents, plans and workflows that a function
-//! calls, are replayed in turn. [`source`] reads a source, [`serve`] decides, and [`record`] lists what a run has done.
+//! An entered step is declared with `replay="enter"`, which allows its body to run. The source was cut short where it
+//! left a call without an outcome, as in a group that timed out. The replay may be about to leave that group too, so a
+//! miss there is no failure yet.
+//!
+//! Agents and workflows follow their source as in any fork. Children, and the agents, plans and workflows that a
+//! function calls, are replayed in turn. [`source`] reads a source, [`serve`] decides, and [`record`] lists what a run
+//! has done.
 
 mod calls;
 mod record;
@@ -42,7 +48,8 @@ impl Run {
         }
     }
 
-    /// The fold of `calls_reused`.
+    /// Folds `calls_reused`, which says that the function has now made these copied calls. Only from here on do they
+    /// count as calls of the replay, and the source's calls as used.
     pub(in crate::run) fn reuse_calls(&mut self, steps: &[Address]) {
         for address in steps {
             let step = self.find(address.as_str());

@@ -1,10 +1,10 @@
-//! Collects what a new fork copies from the run that it is forked from, its *source*: the results of finished steps,
-//! and the recorded calls of workflows. Steps that the option `from` names are *forgotten*, so that they run again, and
-//! so are steps that were undone.
+//! Collects what a new fork copies from the run that it is forked from, its *source*. The code runs on a read-only copy
+//! of the source, before the fork exists.
 //!
-//! The fork *remembers* what it copies, and *keeps* a step by reusing its result. A workflow's *record* is the log of
-//! its function's calls. A *line* is the queue of a concurrency key, and a *slice* is a range of a loop's items that
-//! one child run executes.
+//! It first selects what must not be reused: the steps that the option `from` names, all that follows from them, and
+//! the steps that were undone. These are *forgotten*, so that they run again. It then copies the results of the other
+//! finished steps, each with the key under which the fork will look for it. The calls of a workflow's function are
+//! copied together instead, as that workflow's *record* (see `records.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,9 +21,10 @@ use crate::run::{Run, StepStatus};
 pub(super) struct Selection {
     /// Steps that are left out, with all the steps inside them.
     pub(super) forgotten: BTreeSet<StepIndex>,
-    /// Steps that are left out, although steps inside them may be copied.
+    /// Steps whose own result is left out because it may change. The steps inside them may still be copied.
     pub(super) changed: BTreeSet<StepIndex>,
-    /// Steps whose output is not copied; only their child runs are remembered.
+    /// Steps that must begin again although nothing in them has changed, as around a decision of approvers. Their
+    /// output is not copied, but their child runs are, so that those can be forked.
     pub(super) repeated: BTreeSet<StepIndex>,
     /// The steps that are forgotten in the child run of a step.
     in_children: BTreeMap<StepIndex, Vec<String>>,
@@ -59,6 +60,8 @@ impl Run {
         }
         let (mut forgotten, mut changed) = self.behind(from);
         let cuts = self.forget_later_calls(&changed, &mut forgotten);
+        // The effect of an undone step is gone, so the step must run again. A child that has run its own undos is not
+        // forgotten, since it knows best what is left of its work, and is forked.
         for step in self
             .taken_back()
             .filter(|step| !self.facts.children.has_undone_itself(*step))
@@ -82,6 +85,8 @@ impl Run {
         })
     }
 
+    /// Copies all that `selection` allows, for a fork or a replay. Fails with the references of the payloads that have
+    /// to be loaded first.
     pub(super) fn inherit(
         &mut self,
         selection: &Selection,
@@ -94,26 +99,29 @@ impl Run {
             in_children,
             cuts,
         } = selection;
-        let (mut steps, mut missing, mut whole) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let (mut steps, mut missing, mut copied_whole) = (Vec::new(), Vec::new(), BTreeSet::new());
         // A call of which only the child run is remembered is made again, so it stays out of its record.
         let (mut workflows, mut recorded) = (Vec::new(), BTreeSet::new());
+        // A step has a higher index than those around it, so it is known by then whether one of them was copied as a
+        // whole.
         for step in (0..self.steps.len()).map(StepIndex::from_position) {
             let is_covered = self
                 .outward_steps(step)
-                .any(|step| forgotten.contains(&step) || whole.contains(&step));
+                .any(|step| forgotten.contains(&step) || copied_whole.contains(&step));
             if is_covered || items.is_some_and(|items| !self.is_in_items(step, items)) {
                 continue;
             }
             let inside = in_children.get(&step).map_or(&[][..], Vec::as_slice);
-            let is_decided = repeated.contains(&step);
-            if self.is_inherited(step) && !changed.contains(&step) && !is_decided {
-                whole.insert(step);
+            let is_repeated = repeated.contains(&step);
+            if self.is_inherited(step) && !changed.contains(&step) && !is_repeated {
+                // This is a function's call. It is copied below, with the record of its workflow.
+                copied_whole.insert(step);
                 recorded.insert(step);
             } else if self.executor(step).keeps_a_record() {
                 workflows.push(step);
             } else if self.is_keepable(step) && !(changed.contains(&step) && inside.is_empty()) {
-                let remembered = self.remembered(step, inside, is_decided);
-                let remembered = remembered.inspect(|_| _ = whole.insert(step));
+                let remembered = self.remembered(step, inside, is_repeated);
+                let remembered = remembered.inspect(|_| _ = copied_whole.insert(step));
                 steps.extend(remembered.map(|step| Done {
                     step,
                     changes: None,
@@ -129,6 +137,7 @@ impl Run {
         }
         let thread = self.thread_record();
         missing.extend(self.take_missing());
+        // The loops go on after a missing payload, so that the caller can load all of them before it tries again.
         let hash = |value: &Json| value.reference().map(|payload| payload.hash);
         missing.sort_unstable_by_key(hash);
         missing.dedup();
@@ -152,15 +161,21 @@ impl Run {
             .ok_or(missing)
     }
 
-    /// Whether a step of a slice belongs to one of these items.
+    /// In a child run that executes a slice (a range of the items) of its parent's loop: whether a step belongs to one
+    /// of these items. The loop is the child's first step.
     pub(super) fn is_in_items(&self, step: StepIndex, items: &BTreeSet<u32>) -> bool {
         self.outward_parts(step)
             .any(|part| part.parent == Some(StepIndex(0)) && items.contains(&part.number))
     }
 
-    /// What the fork remembers of one step. `from` has the steps that are forgotten in its child run. A step that
-    /// `is_decided` by approvers has no output to keep.
-    fn remembered(&self, step: StepIndex, from: &[String], is_decided: bool) -> Option<Remembered> {
+    /// The fork's copy of one step, or `None` if the step has nothing to reuse. `from` has the steps that are forgotten
+    /// in its child run. The output of a step that `is_repeated` is not copied.
+    fn remembered(
+        &self,
+        step: StepIndex,
+        from: &[String],
+        is_repeated: bool,
+    ) -> Option<Remembered> {
         let (state, null) = (self.step(step)?, Json::null());
         let whole = |value| self.payload(value).unwrap_or(&null).clone();
         // Skip undos, and the old steps of a loop that a retry began anew.
@@ -169,7 +184,7 @@ impl Run {
         })?;
         let error = match state.status {
             // Functions and their calls are taken over with a record, or not at all.
-            _ if is_decided || self.recorded_input(step).is_some() => {
+            _ if is_repeated || self.recorded_input(step).is_some() => {
                 return self.remembered_for_child(step, address.as_str(), from);
             }
             StepStatus::Completed
@@ -177,6 +192,7 @@ impl Run {
             {
                 None
             }
+            // The agent's model has read this error, so a fork that follows the same turns needs the same error.
             StepStatus::Failed if from.is_empty() && self.is_handled_by_driver(step) => {
                 state.error.clone()
             }
@@ -187,6 +203,7 @@ impl Run {
             self.resolve(step, "input", &self.definition(step)?.input)
                 .ok()
         };
+        // A failed call gets no key. It is found only by an agent that follows the source, and is otherwise made again.
         let input = state
             .input
             .clone()
@@ -211,7 +228,7 @@ impl Run {
         })
     }
 
-    /// Whether the step is a call whose driver has got its result, and has completed its dynamic step.
+    /// Whether the step is a tool call of an agent that has completed, and so has dealt with the call's outcome.
     fn is_handled_by_driver(&self, step: StepIndex) -> bool {
         self.facts
             .graph
@@ -220,7 +237,7 @@ impl Run {
             .is_some_and(|around| self.output(around).is_some())
     }
 
-    /// The steps at these positions in the list of a step.
+    /// Converts positions in the list of steps that contains `step`, as in its `depends_on`, into indexes in the run.
     pub(super) fn siblings(
         &self,
         step: StepIndex,
@@ -234,7 +251,7 @@ impl Run {
         offsets.iter().map(move |offset| first.plus(*offset))
     }
 
-    /// Whether each part of this step follows from the one before.
+    /// Whether the step is an `until` loop or an agent, in which each iteration follows from the one before.
     pub(super) fn has_turns(&self, step: StepIndex) -> bool {
         let repeat = self
             .definition(step)

@@ -1,5 +1,7 @@
 //! Finds the calls with `reconcile` that a fork would make again, although they are *unsettled*: they are still
-//! running, or nobody knows whether they had their effect.
+//! running, or nobody knows whether they had their effect. Such a call has no result to reuse, so a fork of a run whose
+//! payment is in doubt could pay twice. With this list, the runtime can refuse the fork, or ask the user to name the
+//! calls.
 
 use super::Inheritance;
 use crate::ids::{RunId, StepIndex};
@@ -23,11 +25,12 @@ impl Inheritance {
 }
 
 impl Run {
-    /// Its unsettled calls, for a fork that forgets no step.
+    /// The unsettled calls of this run, for a fork that names no step in `from`.
     pub fn unsettled_in_fork(&self) -> Unsettled {
         self.unsettled_outside(|step| self.is_inherited(step))
     }
 
+    /// The unsettled calls of this run, except for those that are, or lie inside, an undo or a step that `is_kept`.
     pub(super) fn unsettled_outside(&self, is_kept: impl Fn(StepIndex) -> bool) -> Unsettled {
         let is_repeated = |step: StepIndex| {
             (self.outward_steps(step))
@@ -38,6 +41,7 @@ impl Run {
             let is_unknown = self.doubt(step).is_some()
                 || self.is_outcome_unknown(step)
                 || self.is_contradicted(step);
+            // An attempt can have ended for the node, as by a timeout, while a worker still executes its body.
             let is_running = self.status_of(step) == Some(StepStatus::Running)
                 || (is_unknown || self.was_settled_without_effect(step))
                     && self.is_body_running(step);

@@ -38,6 +38,7 @@ impl Graph {
         }
         if let Some(parent) = part.parent {
             self.write_address(plan, parent, any_turn, text)?;
+            // A step of an agent or a workflow has its own name. That of a function is `:code`, and takes no dot.
             if let Some(added) = self.added.get(&step) {
                 let is_body = self.executor(step).is_body_of_parent();
                 text.extend([if is_body { "" } else { "." }, &added.name]);
@@ -51,6 +52,7 @@ impl Graph {
                 }
                 None => {}
             }
+            // A step that a loop repeats as a whole has the loop's name, so its address ends with the number.
             if matches!(plan.body(part.body).kind, BodyKind::Single) {
                 return Some(());
             }
@@ -99,11 +101,14 @@ impl Graph {
                 .get(&(self.find(plan, workflow)?, CODE.into()))
                 .copied();
         }
+        // Descend from the top-level steps. Each pass finds one step in `part`, and then the part inside that step to
+        // which the next words lead.
         let mut words = address.split('.').peekable();
         let mut part = PartIndex(0);
         loop {
             let (first, body) = self.steps_of(plan, part)?;
             let step =
+                // Such a part has only one step, and the words that led to the part have already named it.
                 match matches!(body.kind, BodyKind::Single) || self.added.contains_key(&first) {
                     true => first,
                     false => first.plus(*body.index.get(words.next()?)?),
@@ -128,7 +133,8 @@ impl Graph {
         }
     }
 
-    /// The added step whose name the next words of an address are, which it takes. The longest name wins.
+    /// Finds the step that the agent or workflow `by` has added under the next words of an address, and consumes those
+    /// words. A name can have several words, as in `charge.1`, and the longest name wins.
     fn find_added<'a>(
         &self,
         by: StepIndex,

@@ -6,8 +6,10 @@
 //!             turn 1      its calls                turn 2
 //! ```
 //!
-//! Each turn begins with a step of the driver's own, and may go on with calls. From the moment when they are added, these
-//! are steps like all others. The rest of the machine, the features and the views only ask the general questions here.
+//! Each turn begins with a step of the driver's own, and may go on with calls. For the agent `solve` above, the own
+//! step is a model call, and the calls are those of the tools that the model asked for. A workflow has a single turn,
+//! whose own step runs its function. Once added, these are steps like all others. The rest of the machine, the features
+//! and the views only ask the general questions here.
 //!
 //! Architecture Invariant: [`drive`] is the only place in a run that tells drivers apart. What else differs between
 //! steps is a property of their [`Executor`](super::Executor).
@@ -59,7 +61,8 @@ pub(in crate::run) trait Drive {
     /// Whether [`Drive::next`] has an answer while `open` of the added steps have not ended. The fold asks this.
     fn is_due(&self, open: u32) -> bool;
 
-    /// What comes next. `is_replay` tells that a fork will keep the next turn, so the driver's own limits do not apply.
+    /// Decides what the step does next. `is_replay` means that the run is a fork that will take the next turn from its
+    /// source, so the driver's own limits do not apply. It does not mean that the run is a replay.
     fn next(&self, run: &Run, step: StepIndex, is_replay: bool) -> Result<Next, ToolError>;
 
     /// The steps that a recorded [`Next::Add`] stands for. The fold asks this, so it depends on nothing else.
@@ -73,20 +76,20 @@ pub(in crate::run) trait Drive {
         added: StepIndex,
     ) -> Result<Option<Json>, ToolError>;
 
-    /// That input as it was asked for, before any check or approval. A fork recognizes the step by it.
+    /// The input of an added step as it was asked for, before any check or approval. A fork recognizes the step by it.
     fn asked_input(&self, run: &Run, added: StepIndex) -> Option<Json>;
 
     /// Whether the step may make this call at all.
     fn allows(&self, run: &Run, added: StepIndex) -> bool;
 
-    /// The delivery that the driver sets for an added call.
+    /// Whether an added call is made at most once or at least once, if the driver sets that.
     fn delivery(&self, run: &Run, added: StepIndex) -> Option<Delivery>;
 
     /// All that the first turn depends on. It goes into the stored key by which a fork recognizes that turn; `digest`
     /// stands for the input.
     fn fork_terms(&self, run: &Run, step: StepIndex, digest: &str) -> Option<Value>;
 
-    /// What the step is in a trace.
+    /// The kind of operation that the step's span has in a trace.
     fn operation(&self, id: &StepId) -> Operation;
 
     /// Whether its turns are one conversation with a model.
@@ -147,6 +150,7 @@ impl Run {
         let is_replay = self.remembers_turn(step, last.map_or(0, |part| part.number) + 1);
         match drive(driver).next(self, step, is_replay)? {
             Next::Add { turn, calls } => {
+                // Without calls, the event begins a turn, which adds the driver's own step.
                 self.check_steps(calls.len().max(1), limits)?;
                 let numbers = Numbers {
                     first: turn,

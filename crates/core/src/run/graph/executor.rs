@@ -1,5 +1,9 @@
 //! The executor of a step says who carries it out. The graph gives each step one when the step comes into the run.
 //!
+//! Workflows bring in steps that break the usual rules. The step that runs a function, for example, has no timeout and
+//! takes no slot, and a call in that function's process is never started by the node. The table below collects these
+//! differences, so that the machine can ask a question such as `run.executor(step).has_timeout()`.
+//!
 //! Architecture Invariant: only the workflows' own modules tell executors apart. All other code asks for a property, so
 //! a new executor is a new column in the table below.
 
@@ -47,7 +51,7 @@ macro_rules! properties {
     (-) => { false };
 }
 
-// The columns are Node, Workflow, Function, Local and Proxied.
+// The columns are Node, Workflow, Function, Local and Proxied. An `x` means true, and "it" is the step.
 properties! {
     /// As a call, it queues for one of its run's limited slots for parallel calls.
     [x - - - -] pub(crate) waits_for_a_slot;

@@ -1,13 +1,18 @@
 //! The fold that adds steps to a run, and tracks which of them can move on. Steps are added in *parts*: a group, or one
-//! item or turn of a loop. When a part fails or is given up, it is *stopped*, along with everything inside it.
+//! item or iteration (*turn*) of a loop.
+//!
+//! A run can have very many steps, so decisions do not search them for work. The fold keeps two lists in the `agenda`
+//! instead. When the dependencies of a step have ended, it is *released*: a call goes into the queue `ready`, to wait
+//! for a slot. Any other step goes into the set `unsettled`, as does every step that can later grow or has to end.
+//! `machine/advance.rs` decides about those. Counters in each part and group tell when that is:
 //!
 //! ```text
 //!   a step ends ──> its part has nothing left ──> the step around it has one part less ──> it follows up
 //!        └─ failed ──> the part is stopped: nothing new begins in it, what waits is given up, calls end
 //! ```
 //!
-//! A *turn* here is one iteration of an `until` loop or an agent. A step is *released* when it may start, and the
-//! `agenda` lists steps by what happens to them next.
+//! When a part fails or is given up, it is *stopped*, along with everything inside it.
+//! That alone does not abort its running calls.
 
 use super::dynamic::drive;
 use crate::event::{AddedCall, Numbers};
@@ -49,6 +54,7 @@ impl Run {
         if !is_call || part.is_stopped {
             self.note(step);
         } else if !part.is_held {
+            // In a part that a retry still holds back, the call is not queued. `admit` releases it later.
             let executor = self.executor(step);
             if executor.waits_for_a_slot() {
                 self.facts.agenda.ready.push_back(step);
@@ -59,8 +65,9 @@ impl Run {
         }
     }
 
-    /// Drops calls that can no longer start from the front of the ready queue. Those further back are left for later.
-    /// So ending or stopping a step needs no search, and the queue is empty when nothing can start.
+    /// Drops calls that can no longer start from the front of the ready queue. A call that is cancelled or stopped is
+    /// not taken out of the queue at once, which would need a search. It is dropped when it reaches the front. So the
+    /// first call can always start, and the queue is empty when none can.
     pub(in crate::run) fn trim_ready(&mut self) {
         while let Some(step) = self.facts.agenda.ready.front().copied()
             && !self.can_start(step)
@@ -75,7 +82,7 @@ impl Run {
         status == Some(StepStatus::Pending) && !self.part_of(step).is_stopped
     }
 
-    /// A group, a loop or another plan begins.
+    /// Folds the start of a step that has steps of its own: a group, a loop, another plan, an agent or a workflow.
     pub(in crate::run) fn begin_group(&mut self, step: StepIndex, input: &Json, at: Timestamp) {
         let repeat = self
             .definition(step)
@@ -91,7 +98,9 @@ impl Run {
             ..Group::default()
         };
         self.facts.groups.insert(step, group);
-        // A step that begins again after undos already has parts from its earlier execution.
+        // A step that begins again after undos already has parts from its earlier execution. A workflow keeps them,
+        // since they are its record. An agent starts without them, and a group or loop hides them until it adds them
+        // again.
         match self.is_dynamic(step) {
             true if self.record(step).is_some() => {}
             true => self.facts.graph.detach(step),
@@ -104,7 +113,8 @@ impl Run {
         self.limit_group(step);
     }
 
-    /// How many steps a loop will bring into the run for items that have not begun, at least.
+    /// The least number of steps that a loop will still add for items that have not begun. They already count against
+    /// the run's limit, so that other steps cannot use up the room and cut the loop short.
     pub(in crate::run) fn promised_by(&self, step: StepIndex) -> usize {
         let group = self.facts.groups.get(&step);
         let Some(items) = group.and_then(|group| group.items.as_ref()) else {
@@ -132,7 +142,7 @@ impl Run {
         self.change(step, |state| state.until = until);
     }
 
-    /// Items or turns of this step begin.
+    /// Folds `steps_added`, with which items or turns of this step begin.
     pub(in crate::run) fn add_parts(
         &mut self,
         step: StepIndex,
@@ -143,6 +153,7 @@ impl Run {
         let Some(plan) = self.plan.clone() else {
             return;
         };
+        // The new steps were reserved, and now exist, so the loop's reservation is computed anew.
         self.facts.agenda.promised -= self.promised_by(step);
         let parts = self.facts.graph.add(&plan, step, numbers, calls);
         self.facts.agenda.promised += self.promised_by(step);
@@ -151,10 +162,12 @@ impl Run {
         if let Some(group) = self.facts.groups.get_mut(&step) {
             group.open += u32::try_from(parts.len()).unwrap_or(u32::MAX);
         }
+        // The only step that a workflow adds in this way is the one that runs its function.
         if let Some(part) = parts.first().filter(|_| self.record(step).is_some()) {
             self.enter_code(step, *part);
         }
         for part in parts {
+            // A part from before undos has its state already, and only has to continue.
             match (part.0 as usize) < self.facts.parts.len() {
                 true => self.admit(part, at),
                 false => self.enter(part),
@@ -162,7 +175,7 @@ impl Run {
         }
     }
 
-    /// The step is not done; its next call or turn begins at `next`.
+    /// Folds `step_repeats`: an `until` loop or a poll is not done, and its next turn or call begins at `next`.
     pub(in crate::run) fn repeat(&mut self, step: StepIndex, at: Timestamp, next: Timestamp) {
         self.change(step, |state| state.repeat(at));
         match self.facts.groups.contains_key(&step) {
@@ -184,7 +197,8 @@ impl Run {
         }
     }
 
-    /// Updates the counts of a step's part after an event about the step, and notes what can happen next.
+    /// Updates the counts of a step's part after an event about the step, and notes what can happen next. `was_active`
+    /// tells whether the step had begun and not ended before that event.
     pub(in crate::run) fn account(&mut self, step: StepIndex, was_active: bool, at: Timestamp) {
         let Some(state) = self.step(step) else { return };
         let (is_active, status) = (state.is_active(), state.status);
@@ -192,10 +206,12 @@ impl Run {
         if let Some(part) = self.facts.parts.get_mut(index.0 as usize) {
             part.active += u32::from(is_active);
             part.active -= u32::from(was_active);
+            // A cancelled step stays open, because a retry of the run starts it over.
             part.open -= u32::from(status.is_ended() && status != StepStatus::Cancelled);
         }
         if status.is_ended() {
             self.close_part(index);
+            // If the part is over, an item that a retry has reopened may now fit under `max_parallel`.
             if let Some(around) = self.facts.graph.part(index).and_then(|part| part.parent) {
                 self.fill_places(around, at);
             }
@@ -224,6 +240,7 @@ impl Run {
         if !is_stopped && (part.is_held || state.blocked_by > 0) {
             return false;
         }
+        // The step waits before its start, as for an approval. It moves on when it is answered or given up.
         if self.facts.agenda.held.contains(&step) {
             return is_stopped || self.is_hold_answered(step);
         }
@@ -237,9 +254,12 @@ impl Run {
             ) => false,
             // A failure elsewhere waits for a call in doubt, as it does for a running call.
             _ if state.is_in_doubt() => self.phase == Phase::Cancelling,
+            // A call starts from the ready queue or from its timer, and not from here. It moves on here only to be
+            // ended, as when its part is stopped while it waits for another attempt.
             (Action::Call(_), StepStatus::Waiting) => is_stopped,
             (Action::Call(_), StepStatus::Pending) => is_stopped && state.is_lost(),
             (Action::Call(_), StepStatus::Running) => self.must_end(step, is_stopped),
+            // The step waits for its child's report, even in a stopped part. `update_command` tells the child to stop.
             (Action::Child(..), StepStatus::Running | StepStatus::Waiting) => false,
             (
                 Action::Wait(_) | Action::Steps(_) | Action::Dynamic(_) | Action::Child(..),
@@ -254,7 +274,8 @@ impl Run {
         }
     }
 
-    /// Whether a step that has begun and has steps of its own can move on without an input: it may grow, or has to end.
+    /// Whether a step that has begun and has steps of its own can move on without a command: it may grow, or has to
+    /// end.
     fn group_follows(
         &self,
         step: StepIndex,
@@ -271,11 +292,13 @@ impl Run {
         {
             return drive(driver).is_due(group.open);
         }
+        // A stopped step ends when its last part is over. Any other step with no open part ends or adds the next one.
         if is_stopped || group.is_stopped || group.open == 0 {
-            // A loop that pauses between two turns has its own time.
+            // A loop that pauses between two turns is woken by its deadline instead.
             let pauses = state.status == StepStatus::Waiting && !is_stopped;
             return group.open == 0 && !pauses;
         }
+        // While parts are open, only a `for_each` can add more.
         let Some(Repeat::Each { max_parallel, .. }) = definition.repeat.as_deref() else {
             return false;
         };
@@ -284,7 +307,8 @@ impl Run {
         group.open < *max_parallel && begun < items as usize
     }
 
-    /// Counts the part as over when nothing is left to do in it.
+    /// Counts a part as over if nothing is left to do in it, and stops its loop or group if that was one failure too
+    /// many.
     pub(in crate::run) fn close_part(&mut self, index: PartIndex) {
         let parent = self.facts.graph.part(index).and_then(|part| part.parent);
         let (Some(parent), Some(part)) = (parent, self.facts.parts.get_mut(index.0 as usize))
@@ -299,7 +323,9 @@ impl Run {
         let is_fatal = part
             .failed
             .is_some_and(|step| self.facts.ledger.fatal.contains(&step));
-        // A slice fails only if more items have failed than the loop tolerates.
+        // A failure because of an enclosing budget or limit is never tolerated. Nor is a failed slice (a range of items
+        // in a child run): `tolerate_items` has already counted its items, and lets it complete if the loop tolerates
+        // them.
         let tolerated = if is_fatal || self.is_sliced(parent) {
             0
         } else {
@@ -311,6 +337,7 @@ impl Run {
         group.open -= 1;
         group.failed += u32::from(part.failed.is_some());
         if part.failed.is_some() && group.failed > tolerated && group.cause.is_none() {
+            // The step itself fails with this cause only when its other parts are over.
             group.cause = part.failed;
             self.stop_inside(parent);
         }
@@ -341,7 +368,8 @@ impl Run {
         plan.is_output_inside(definition)
     }
 
-    /// Nothing new begins in this part.
+    /// Stops a part and all parts inside it, so that nothing new begins there. Steps that now have to be given up go
+    /// into `agenda.unsettled`.
     pub(in crate::run) fn stop(&mut self, index: PartIndex) {
         let Some(part) = self.facts.parts.get_mut(index.0 as usize) else {
             return;
@@ -365,7 +393,7 @@ impl Run {
         }
     }
 
-    /// Nothing new begins inside of this step.
+    /// Stops all parts inside a step, but not the part that contains the step.
     pub(in crate::run) fn stop_inside(&mut self, step: StepIndex) {
         let has_open = self
             .facts
@@ -380,6 +408,7 @@ impl Run {
         }
     }
 
+    /// Marks a step's group as stopped, and stops those of its parts that are not over.
     fn stop_group(&mut self, step: StepIndex) {
         let Some(group) = self.facts.groups.get_mut(&step) else {
             return;
@@ -388,12 +417,13 @@ impl Run {
         for part in self.facts.graph.inside(step).to_vec() {
             if !self.part(part).is_over {
                 self.stop(part);
+                // If nothing is active in the part, no later event would close it.
                 self.close_part(part);
             }
         }
     }
 
-    /// Releases the steps that can begin in a part that was reopened.
+    /// Lets a part continue that a retry has reopened and held back, and releases those of its steps that can begin.
     pub(in crate::run) fn admit(&mut self, index: PartIndex, at: Timestamp) {
         let Some(plan) = self.plan.clone() else {
             return;
@@ -413,7 +443,7 @@ impl Run {
                 _ => {}
             }
         }
-        // All of its steps may have been assumed to be done meanwhile.
+        // A user may have had the retry assume that all of its steps are done, so that no further event would close it.
         self.close_part(index);
     }
 }

@@ -1,8 +1,10 @@
-//! Matches signals and answers with the steps that wait for them. They are sent to a name, or through an answer link to
-//! a *place*: the name of a wait, optionally narrowed to a part of the run such as one loop item. Steps that have not
-//! been added to the run yet are looked up in the plan.
+//! Matches signals and answers with the steps that wait for them.
 //!
-//! A signal that arrives before its wait is buffered (*kept*). A *turn* here is one iteration of an `until` loop.
+//! A signal is sent to a name such as `paid`, and any wait of that name can take it. In a loop there is one such wait
+//! for each item, so an answer link leads to a *place*: the name, optionally narrowed to a part of the run, as in
+//! `paid@page.3`. A signal that arrives before its wait is buffered (*kept*) under the name or place that it was sent
+//! to. The wait may not even be in the run yet, if its loop has not reached the item, and is then looked up in the
+//! plan.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,7 +19,7 @@ use crate::run::{LinkPlace, Run};
 pub(in crate::run) const NAMED: usize = 100;
 
 impl Run {
-    /// The step that has this address or will have it, as the plan has it.
+    /// The definition of the step that has this address, or will have it once its group or loop has begun.
     pub(in crate::run) fn planned_step(&self, address: &str) -> Option<&Step> {
         let plan = self.plan.as_deref()?;
         let mut words = address.split('.').peekable();
@@ -39,17 +41,19 @@ impl Run {
                 return None;
             }
             if step.repeat.is_some() {
+                // Any number will do, since all items and iterations have the same definition.
                 words.next()?.parse::<u32>().ok()?;
             }
             body = plan.body(step.body()?);
+            // An address that ends with the number names an item with several steps, and not a step.
             if words.peek().is_none() && !matches!(body.kind, BodyKind::Single) {
                 return None;
             }
         }
     }
 
-    /// The addresses of the steps that can be answered under this name, with `*` for the numbers of items
-    /// and turns.
+    /// The addresses of the steps that can be answered under this name, with `*` for the numbers of items and
+    /// iterations.
     pub(in crate::run) fn planned_addresses(&self, name: &str) -> Vec<String> {
         let mut search = Search {
             name,
@@ -74,7 +78,7 @@ impl Run {
                 .is_none_or(|item| self.facts.graph.is_in_item(plan, step, item))
     }
 
-    /// Where the plan has the wait of this step.
+    /// Identifies the wait of this step by its position in the plan, which is the same for all items of a loop.
     pub(in crate::run) fn planned_wait(&self, step: StepIndex) -> PlannedWait {
         let part = self.facts.graph.part(self.facts.graph.part_of(step));
         part.map_or((BodyIndex(0), step.0), |part| {
@@ -91,6 +95,7 @@ impl Run {
             // What was sent to another wait of this name was not checked against its approvers.
             return Some("".into());
         }
+        // The candidates are the plain name, and each place with buffered signals that covers this step.
         let is_here = |kept: &&Arc<str>| {
             let place = LinkPlace::read(kept);
             place.is_some_and(|place| self.is_at(step, &place))
@@ -120,7 +125,7 @@ impl Run {
         )
     }
 
-    /// What was sent for this step, if it waits for that.
+    /// The signal or answer that would end this step's wait, if one has arrived.
     pub(in crate::run) fn signal_for(&self, step: StepIndex) -> Option<&Given> {
         let name = self.kept_for(step)?;
         self.facts
@@ -139,7 +144,7 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// Looks into a list, which belongs to the step with the address `around`.
+    /// Searches a list of steps and the lists inside it. The list belongs to the step with the address `around`.
     fn look(&mut self, plan: &Plan, index: BodyIndex, around: &str) {
         let before = self.found.len();
         let body = plan.body(index);

@@ -1,6 +1,8 @@
-//! The parent's bookkeeping for a loop whose items are divided into *slices*, each of which runs in a child run: how
-//! many items each slice has, how many failed, and whether the loop tolerates that. In the parent, each slice is one
-//! *part* of the loop: a list with the single step that starts the child.
+//! The parent's bookkeeping for a loop whose items are divided into *slices*, each of which runs in a child run.
+//!
+//! With 2,000 items in slices of 500, the parent has four steps, each of which starts a child and is one part of the
+//! loop. But the loop's `tolerate` counts items, not slices. So each child reports how many of its items failed, and
+//! the parent adds those numbers up.
 
 use crate::event::ChildEnd;
 use crate::ids::{PartIndex, StepIndex};
@@ -11,11 +13,12 @@ use crate::run::{Phase, Run, StepStatus};
 use crate::tool::ToolError;
 
 impl Run {
-    /// Whether each part of this loop has several items.
+    /// Whether this loop is divided into slices of more than one item.
     pub(in crate::run) fn is_sliced(&self, step: StepIndex) -> bool {
         self.items_of(step).is_some_and(Items::are_sliced)
     }
 
+    /// The items of a `for_each` that has begun.
     pub(in crate::run) fn items_of(&self, step: StepIndex) -> Option<&Items> {
         self.facts.groups.get(&step)?.items.as_ref()
     }
@@ -33,7 +36,7 @@ impl Run {
         ))
     }
 
-    /// How many items a part has and how many of them have failed, if it is a slice.
+    /// If the part is a slice: how many items it has, and how many of them have failed.
     pub(in crate::run) fn items_in(&self, part: PartIndex) -> Option<(u32, u32)> {
         let step = self.facts.graph.part(part)?.first;
         let (around, slices, first) = self.slice_of(step)?;
@@ -61,13 +64,14 @@ impl Run {
             .filter_map(|part| self.child_end(part.first))
     }
 
-    /// The last end of the child of a step, also if that was a child of the source of this fork.
+    /// How the step's child run last ended. If this run is a fork that reused the step, that is the source's child.
     pub(in crate::run) fn child_end(&self, step: StepIndex) -> Option<&ChildEnd> {
         let own = self.facts.children.all.get(&step).map(|child| &child.end);
         own.or_else(|| self.kept(step)?.child_end.as_deref())
     }
 
-    /// Whether the loop tolerates the failed items of one more slice. Shortens their list to what it may keep.
+    /// Checks that the loop tolerates the failed items in `end`, on top of those of the slices that have ended before.
+    /// Also shortens the list of failures in `end`, so that the loop as a whole lists at most `LISTED_FAILED_ITEMS`.
     pub(in crate::run) fn tolerate_items(
         &self,
         step: StepIndex,
@@ -77,13 +81,13 @@ impl Run {
         else {
             return Ok(());
         };
-        let before: u32 = self
+        let failed_before: u32 = self
             .ends_of_slices(around)
             .map(|end| end.failed_items)
             .sum();
         end.failures
-            .truncate(LISTED_FAILED_ITEMS.saturating_sub(before as usize));
-        if before.saturating_add(end.failed_items) <= self.tolerated(around) {
+            .truncate(LISTED_FAILED_ITEMS.saturating_sub(failed_before as usize));
+        if failed_before.saturating_add(end.failed_items) <= self.tolerated(around) {
             return Ok(());
         }
         let id = self.definition(step).map_or("", |step| step.id.as_str());
@@ -114,6 +118,8 @@ impl Run {
                     .parts
                     .get_mut(self.facts.graph.part_of(slice).0 as usize)
             {
+                // A slice with tolerated failures has completed, and a retry leaves completed steps alone. So it is
+                // marked as failed, and its old failures no longer count.
                 child.end = ChildEnd::default();
                 part.failed = Some(slice);
                 self.change(slice, |state| state.status = StepStatus::Failed);

@@ -7,7 +7,7 @@ use crate::run::doubts::{self, DoubtEvent};
 use crate::run::{Run, StepStatus, rewinds};
 
 impl Run {
-    /// Whether this addition may follow, about a step or about the run.
+    /// Whether this addition is valid in the run's current state. `step` is the step that it is about, if any.
     pub(super) fn may_add(&self, addition: &AddedEvent, step: Option<StepIndex>) -> bool {
         let status = step.and_then(|step| self.status_of(step));
         let fits = match addition {
@@ -38,7 +38,7 @@ impl Run {
         fits && self.accepted.is_some() && !self.status().is_ended()
     }
 
-    /// Changes the run by the addition in a record.
+    /// Folds the addition that was unpacked from `record`.
     pub(super) fn absorb_addition(&mut self, addition: AddedEvent, record: &Record) {
         // The check lets an addition pass without a step only if it needs none, so the default is never used.
         let step = record.step.map_or(StepIndex(0), |(step, _)| step);

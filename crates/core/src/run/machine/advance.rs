@@ -1,5 +1,10 @@
-//! Advances the steps that need neither a command nor a slot for calls: groups and loops begin, grow and end, waits
-//! begin and end, and steps in a stopped part are given up.
+//! Advances the steps that need neither a command nor a slot for calls: groups and loops begin, grow and end, and waits
+//! begin and end. It also gives up the steps of a *part* (a group, or one item or iteration of a loop) that is
+//! *stopped*, because it or something around it has failed or was given up.
+//!
+//! The fold puts every such step into `agenda.unsettled` (see `follows` in `graph/grow.rs`). After each command,
+//! `settle` takes the first of them, calls `advance`, commits the events, and repeats. So `advance` makes one move at a
+//! time, and must produce an event for every step that `follows` selects.
 //!
 //! ```text
 //!   group    StepStarted ─> StepsAdded ──────────────────────────────────> StepCompleted
@@ -7,11 +12,6 @@
 //!   until    StepStarted ─> StepsAdded ─> done? ─ no ─> (StepRepeats) ─> StepsAdded ...
 //!   wait     StepWaiting ─> SignalReceived ──────────────────────────────> StepCompleted, StepFailed
 //! ```
-//!
-//! A *part* is a group, or one item or iteration of a loop. It is *stopped* when it or something around it has failed
-//! or was given up. A *hold* is a call's wait before it starts, as for an approval. An *orphan* is a call in a workflow
-//! function's own process that was still running when the function's attempt ended. A fork *keeps* a step by taking its
-//! result from its `memory` of the source run.
 
 use serde_json::{Map, Value};
 
@@ -36,14 +36,19 @@ impl Run {
         let Some((definition, state)) = self.definition(step).zip(self.step(step)) else {
             return;
         };
+        // A failure inside the step has stopped it, and its last part is now over. In a cancellation, the step is
+        // cancelled below instead.
         let cause = self.facts.groups.get(&step).and_then(|group| group.cause);
         if let Some(cause) = cause.filter(|_| self.phase != Phase::Cancelling) {
             return self.fail_with(cx, step, state, cause);
         }
+        // An orphan is a call in a function's own process that was still running when the function's attempt ended. No
+        // report will come for it, so one is made up below. If it has `reconcile`, that happens even in a stopped part:
+        // it may have had its effect, and giving it up would leave that unsettled.
         let orphaned = self.was_orphaned_by_loss(step);
-        let is_doubted =
+        let needs_reconciling =
             orphaned.is_some() && self.reconcile(step).is_some() && self.phase != Phase::Cancelling;
-        if self.part_of(step).is_stopped && !is_doubted {
+        if self.part_of(step).is_stopped && !needs_reconciling {
             return self.give_up(cx, &[step]);
         }
         if let Some(was_lost) = orphaned {
@@ -54,6 +59,7 @@ impl Run {
             };
             return self.reported(cx, step, outcome, 0);
         }
+        // The step was held back before its start, as for an approval, and a person has answered.
         if let Some(hold) = self.hold(step) {
             return self.follow_hold(cx, step, hold);
         }
@@ -66,10 +72,12 @@ impl Run {
             }
             (Action::Child(..), _) => {}
             (Action::Wait(wait), _) => self.answered(cx, step, wait, state),
+            // In a fork, a workflow copies its source's record before its function is added.
             (Action::Dynamic(_), _) if self.inherit_next(cx, step) => {}
             (Action::Dynamic(driver), _) => {
                 let next = self.advance_dynamic(step, *driver, cx.now, cx.limits);
                 let next = next.and_then(|event| {
+                    // If the run belongs to a thread, the conversation of its agents becomes the thread's new state.
                     if step == StepIndex(0) && matches!(event, Event::StepCompleted { .. }) {
                         self.keep_conversation(cx)?;
                     }
@@ -88,7 +96,7 @@ impl Run {
         }
     }
 
-    /// A wait, a group, a loop or another plan begins, or is skipped.
+    /// Begins a step that is not a call, or skips it if its `when` is false. An error fails the step.
     fn begin(
         &self,
         cx: &mut Context<'_>,
@@ -100,6 +108,7 @@ impl Run {
             cx.note(Event::StepSkipped.of(step, Attempt(0)));
             return Ok(());
         }
+        // A fork may take the result from its source instead.
         if self.facts.memory.is_some() && self.try_keep(cx, step) {
             return Ok(());
         }
@@ -136,13 +145,15 @@ impl Run {
             Action::Call(_) => return Ok(()),
         };
         cx.note(
+            // In a retry after undos, a step whose input is unchanged may complete with its earlier output.
             self.kept_instead(step, &event)
                 .unwrap_or_else(|| event.of(step, attempt)),
         );
         Ok(())
     }
 
-    /// The items of a loop, or the input of another plan; `None` if the step waits for approval instead.
+    /// The input with which a group begins: the items of a loop, or the input of another plan. Returns `None` if the
+    /// step is an agent's call that waits for approval instead.
     fn input_of_group(
         &self,
         cx: &mut Context<'_>,
@@ -191,7 +202,7 @@ impl Run {
         self.check_steps(times.saturating_mul(each), limits)
     }
 
-    /// Whether the run may have so many more steps.
+    /// Checks that `more` further steps fit into `limits.steps`, beside those that exist or that loops have reserved.
     pub(in crate::run) fn check_steps(
         &self,
         more: usize,
@@ -213,7 +224,7 @@ impl Run {
         Err(ToolError::new(ErrorKind::Limit, problem))
     }
 
-    /// A step with steps of its own begins the next of them, or ends.
+    /// Adds the next items or the next iteration to a group or loop, or completes it if there are none.
     fn continue_group(
         &self,
         cx: &mut Context<'_>,
@@ -226,20 +237,23 @@ impl Run {
         };
         let parts = self.facts.graph.inside(step);
         let begun = u32::try_from(parts.len()).unwrap_or(u32::MAX);
+        // First choose the parts to add. A count of 0 means that the step is done.
         let next = match (definition.repeat.as_deref(), parts.last()) {
             (Some(Repeat::Each { max_parallel, .. }), _) => {
                 let items = group.items.as_ref().map_or(0, Items::count);
-                let places = if self.is_preview() {
+                // No call ends in the preview of a fork, so the items beyond `max_parallel` would never be seen.
+                let free_slots = if self.is_preview() {
                     items
                 } else {
                     max_parallel.saturating_sub(group.open)
                 };
                 Numbers {
                     first: self.first_index(step).saturating_add(begun),
-                    count: places.min(items.saturating_sub(begun)),
+                    count: free_slots.min(items.saturating_sub(begun)),
                 }
             }
             (Some(Repeat::Until { .. }), None) => Numbers { first: 1, count: 1 },
+            // A plain group has a single part, and is done when that is over.
             (None, None) => Numbers { first: 0, count: 1 },
             (None, Some(_)) => Numbers { first: 0, count: 0 },
             (
@@ -253,8 +267,11 @@ impl Run {
                 if self.is_loop_done(*last, condition)? {
                     Numbers { first: 0, count: 0 }
                 } else if begun - group.turns_before >= *max_turns {
+                    // The iterations before a retry of the run do not count, so a retry gets `max_turns` more.
                     return Err(ToolError::out_of_turns(*max_turns));
                 } else if every.is_zero() || !self.is_fresh(step) || self.mode().skips_time() {
+                    // A fork that has only reused results in this loop so far has nothing to wait for, nor has a
+                    // replay.
                     self.next_turn(step)
                 } else {
                     let at = cx.now.after(*every);
@@ -264,7 +281,7 @@ impl Run {
             }
         };
         let event = if next.count > 0 {
-            // The items of a list were counted when the loop began, and others may be in progress.
+            // A `for_each` reserved the steps for all its items when it began, so only other steps are checked here.
             if group.items.is_none() {
                 self.check_growth(1, body, cx.limits)?;
             }
@@ -273,6 +290,8 @@ impl Run {
                 calls: Vec::new(),
             }
         } else {
+            // Only the `output` of a plan and the joined results of slices are stored. Other outputs are assembled from
+            // the inner steps on demand, and the event has `null`.
             let output = match (definition.repeat.as_deref(), parts.last()) {
                 (None, Some(part)) => self.output_of_plan(*part)?,
                 _ => self.joined_slices(step)?,
@@ -286,7 +305,7 @@ impl Run {
         Ok(())
     }
 
-    /// The end of a step with steps of its own.
+    /// The event that completes a step with steps of its own.
     pub(in crate::run) fn group_done(
         &self,
         step: StepIndex,
@@ -338,7 +357,7 @@ fn count_items(list: &Json) -> Result<usize, ToolError> {
     Ok(items(text).count())
 }
 
-/// The input of a plan: what it is given, over its own.
+/// The input of a plan: its default input, in which the `given` members replace those of the same name.
 pub(in crate::run) fn with_defaults(defaults: &Value, given: &Json) -> Json {
     let mut merged = defaults.as_object().cloned().unwrap_or_default();
     if let Value::Object(given) = given.to_value() {
@@ -347,7 +366,7 @@ pub(in crate::run) fn with_defaults(defaults: &Value, given: &Json) -> Json {
     Json::from_value(&Value::Object(merged))
 }
 
-/// The end of a step with this error.
+/// The fact that fails a step with this error.
 pub(in crate::run) fn failed(
     step: StepIndex,
     attempt: Attempt,

@@ -28,16 +28,20 @@ impl Run {
     /// calls do not wait.
     pub(in crate::run) fn lacks_confirmation(&self) -> bool {
         self.last_order().is_some_and(|it| !it.confirms_reconcile)
+            // A manual retry begins a new round without a new order.
             && self.facts.origin.ordered_in == Some(self.round)
             && !self.is_undoing()
             && self.mode().has_effects()
     }
 
-    /// Holds a call that is about to start, if it needs the confirmation. Returns whether it does.
+    /// Holds a call back that is about to start, if it has `reconcile` and the confirmation is missing. Returns whether
+    /// it did.
     pub(in crate::run) fn hold_for_parent(&self, cx: &mut Context<'_>, step: StepIndex) -> bool {
         if !self.lacks_confirmation() {
             return false;
         } else if let Some(how) = self.declared_reconcile(step) {
+            // This is usually recorded with the call's start. It is needed now, so that the fold can tell why the call
+            // waits.
             cx.note(self.added(step, AddedEvent::ReconcileSet { how, retry: None }));
         } else if self.reconcile(step).is_none() {
             return false;
@@ -46,7 +50,8 @@ impl Run {
         true
     }
 
-    /// Notes whether the confirmation was missing when a call with `reconcile` began to be held.
+    /// Notes whether the confirmation was missing when a call with `reconcile` began to be held. The wait for a
+    /// confirmation is stored like a wait for room in a budget, and only this flag tells the two apart.
     pub(in crate::run) fn note_unconfirmed(&mut self, step: StepIndex) {
         if self.reconcile(step).is_some() {
             let is_unconfirmed = self.lacks_confirmation();
@@ -75,7 +80,8 @@ impl Run {
             || (self.facts.agenda.held.iter()).any(|step| self.is_held_for_parent(*step))
     }
 
-    /// Whether the child of a step may make calls with `reconcile`.
+    /// Whether this run can allow the child of a step to make calls with `reconcile`. It must have recorded the child's
+    /// announcement, and must not itself be waiting for its own parent.
     pub(in crate::run) fn confirms(&self, step: StepIndex) -> bool {
         self.facts
             .calls
@@ -92,6 +98,7 @@ impl Run {
             && let Some(child) = self.facts.children.all.get_mut(&step)
             && matches!(child.command.0, Command::Run | Command::Pause)
         {
+            // The command stays the same, but is dated to this event, which makes it a new order.
             child.command.1 = self.seq;
             self.live.due_children.entry(step).or_default();
         }

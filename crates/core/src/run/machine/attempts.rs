@@ -1,8 +1,9 @@
-//! Decides whether and when a call is repeated, by its own `retry` and `delivery` (at least once or at most once), or
-//! by those of a loop around it.
+//! Decides whether and when a call is repeated after an attempt has failed or was lost.
 //!
-//! A *round* is the run's first execution or a later one, as after a retry. A *grant* has an agent's settings for one
-//! of its tools, and a *lease* records that a worker has taken an attempt.
+//! Two settings govern that. `retry` says how often, and after which pauses. `delivery` says whether a call that may
+//! have had its effect can be made again (at least once) or not (at most once). Either can come from the step itself,
+//! from a loop around it, or from the agent that makes the call, and the delivery also from the tool's declaration. The
+//! functions here work out which one applies.
 
 use std::time::Duration;
 
@@ -16,8 +17,8 @@ use crate::run::{Run, StepState, StepStatus};
 use crate::tool::ToolError;
 
 impl Run {
-    /// Whether an attempt of unknown outcome may be repeated: by the plan, or by the declaration of its tool at the
-    /// time when a worker took it.
+    /// Whether an attempt of unknown outcome may be repeated. It may not if the plan says so, or if the tool was
+    /// declared at most once when a worker took the attempt, which the attempt's lease records.
     pub fn delivery(&self, step: StepIndex) -> Delivery {
         let lease = self.step(step).and_then(|state| state.lease.as_ref());
         match lease.is_some_and(|lease| lease.is_once) {
@@ -26,7 +27,8 @@ impl Run {
         }
     }
 
-    /// Whether a call that must not be repeated may have had its effect, in any round. Its child runs do not count.
+    /// Whether a call that must not be repeated may have had its effect, even before a retry of the run. Calls in child
+    /// runs do not count.
     pub fn has_begun_at_most_once(&self) -> bool {
         self.steps.iter().enumerate().any(|(position, state)| {
             let step = StepIndex::from_position(position);
@@ -39,6 +41,7 @@ impl Run {
                 // A retry of the run has reset the step, so the delivery that its tool had is no longer known.
                 _ if state.started_at.is_none() => is_once() || self.lacks_delivery(step),
                 _ if state.is_unanswered => is_once(),
+                // Validation ended the only attempt before its body began.
                 _ if state.attempt == Attempt(1) && self.was_returned(step) => false,
                 // The call was cancelled while it waited for an approval, or for its tool.
                 StepStatus::Cancelled if state.lease.is_none() => false,
@@ -55,9 +58,12 @@ impl Run {
             // step or function.
             return Some(Delivery::AtLeastOnce);
         }
+        // `delivery_set` has recorded one for this call, as from its tool or its agent.
         if let Some(delivery) = self.step(step)?.delivery {
             return Some(delivery);
         }
+        // `at_most_once` on any enclosing step wins, also on the parent's step if this is a child run. Otherwise an
+        // explicit setting means at least once, and without any the tool decides.
         let mut is_once =
             self.parent().is_some_and(|order| order.is_at_most_once) && !self.is_undoing();
         let mut is_set = false;
@@ -71,7 +77,7 @@ impl Run {
         is_set.then_some(Delivery::AtLeastOnce)
     }
 
-    /// The step and those around it, as the plan has them.
+    /// The definitions of the step and of those around it, from the inside out.
     fn outwards(&self, step: StepIndex) -> impl Iterator<Item = &Step> {
         self.outward_steps(step)
             .filter_map(|step| self.definition(step))
@@ -111,6 +117,8 @@ impl Run {
 
     /// When and how often a failed attempt of the step is repeated.
     pub(in crate::run) fn retry_policy(&self, step: StepIndex) -> Option<RetryPolicy> {
+        // The most specific policy wins: the one recorded with the call's `reconcile`, then the agent's for this tool,
+        // then the innermost `retry` that the plan spells out, and last the step's default.
         if let Some(own) = self.facts.calls.doubts.retry_policy(step) {
             return Some(own.clone());
         }
@@ -152,7 +160,7 @@ impl Run {
         }
     }
 
-    /// The failure of a step of which no attempt runs.
+    /// The fact that fails a step while none of its attempts is running.
     pub(in crate::run) fn failure(&self, step: StepIndex, error: ToolError) -> Fact {
         failed(step, self.last_attempt(step), error)
     }
@@ -174,8 +182,11 @@ impl Run {
         error: &ToolError,
     ) -> Option<Duration> {
         let retry = self.retry_policy(step)?;
+        // The failure at hand is not folded yet, so it is added. But after a rewind of the store, one attempt may only
+        // have stood for those that were lost, and that one does not count.
         let is_one_free = self.has_spent_attempt_on_rewind(step);
         let failed = (state.failed_attempts + u32::from(!is_one_free)).max(1);
+        // An at-most-once call is repeated only if it has `reconcile` and is known to have had no effect.
         let again = !self.part_of(step).is_stopped
             && (self.delivery(step) == Delivery::AtLeastOnce
                 || error.had_no_effect() && self.reconcile(step).is_some())
@@ -185,20 +196,23 @@ impl Run {
             return None;
         }
         let seed = self.seed(step, definition, state.attempt);
+        // Notifications have a fixed schedule in place of the policy's backoff.
         let fixed = (self.tool(step)).and_then(|tool| crate::notify::pause(tool, failed));
         let delay = fixed.unwrap_or_else(|| retry.delay(failed, seed));
+        // The tool can ask for a longer pause, but not for a shorter one.
         let asked = error.retry_after.unwrap_or_default().min(LONGEST_DURATION);
         Some(delay.max(asked))
     }
 
-    /// A number that differs between runs, steps and attempts, and is the same on every node.
+    /// The seed for the jitter of a backoff. The core has no randomness, so this is a hash that differs between runs,
+    /// steps and attempts, and is the same on every node.
     pub(in crate::run) fn seed(&self, step: StepIndex, definition: &Step, attempt: Attempt) -> u64 {
         let run = xxhash_rust::xxh3::xxh3_64(&self.id.to_bytes());
         let seed = run ^ u64::from(attempt.0) ^ (u64::from(step.0) << 32);
         xxhash_rust::xxh3::xxh3_64_with_seed(definition.id.as_str().as_bytes(), seed)
     }
 
-    /// Whether the step was last asked for a summary.
+    /// Whether this model call last asked for a summary of an agent's conversation, in this run or in a fork's source.
     pub fn is_summary(&self, step: StepIndex) -> bool {
         self.facts.models.asked_for_summary(step)
             || self.kept(step).is_some_and(|kept| kept.is_summary)

@@ -1,9 +1,10 @@
-//! Checks whether a journal record is valid in the run's current state. An invalid record is refused before the fold
-//! changes anything.
+//! Checks whether a journal record (an event with its sequence number, step and attempt) is valid in the run's current
+//! state. When a run is loaded, each stored record passes this check first. A journal with a gap or an impossible
+//! event, such as the completion of a step that never started, is therefore refused before the fold changes anything,
+//! and the fold itself need not handle errors. Debug builds also check each event that the machine has just decided.
 //!
-//! A *record* is an event with its sequence number, and with the step and attempt that it is about. Its event is
-//! `Plain`, `Added` (a newer type that is stored inside an older one), or a `Note` that the node puts among the
-//! recorded calls of a workflow.
+//! An unpacked event is `Plain`, `Added` (a newer type that is stored inside an older one), or a `Note` that the node
+//! puts among the recorded calls of a workflow.
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use super::messages::first_finding;
@@ -46,13 +47,14 @@ pub enum FoldError {
     },
 }
 
-/// The state of a step, compared with the attempt that an event names.
+/// The facts about a step that the rules below combine: its status, and how its last attempt relates to the attempt
+/// that the event names.
 #[derive(Clone, Copy)]
 struct Standing {
     index: StepIndex,
-    /// The step is ready, and waits only for a slot.
+    /// The step is pending, and its dependencies have ended.
     released: bool,
-    /// It is between two attempts.
+    /// The step is waiting: between two attempts, or for something such as an answer or a child run.
     waiting: bool,
     /// It runs or is in doubt, and the event is about that attempt.
     running: bool,
@@ -64,7 +66,8 @@ struct Standing {
     unstarted: bool,
     /// It has had an attempt.
     tried: bool,
-    /// The step starts over in a retry of the run, and may be assumed to be done.
+    /// The step is pending and has not begun since the run's last retry. If it was also `tried`, the retry has reset
+    /// it.
     reopened: bool,
     /// It calls a tool.
     is_call: bool,
@@ -147,11 +150,11 @@ impl Run {
         open && step.running && self.record(step.index).is_some()
     }
 
-    /// Whether this event may happen to the run as it is.
+    /// Whether an event that names no step is valid in the run's current state.
     #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     fn may_follow(&self, event: &Event) -> bool {
         let open = matches!(self.phase, Phase::Running | Phase::Failing);
-        let quiet = self.part(PartIndex(0)).active == 0;
+        let no_step_is_active = self.part(PartIndex(0)).active == 0;
         match event {
             Event::RunAccepted(_) => self.phase == Phase::Empty,
             Event::RunPlanned { .. } | Event::ModelCalled(_) | Event::ModelSettled(_) => {
@@ -184,6 +187,7 @@ impl Run {
             }
             Event::RunCancelRequested => open || self.phase == Phase::Pending,
             Event::RunReopened { round, .. } => {
+                // Only a child run can be reopened after it has completed, as when its parent has it undone.
                 (matches!(self.phase, Phase::Failed | Phase::Cancelled)
                     || self.phase == Phase::Completed && self.parent().is_some())
                     && *round == self.round.next()
@@ -194,14 +198,16 @@ impl Run {
                 open || matches!(self.phase, Phase::Pending | Phase::Cancelling)
             }
             Event::RunCompleted { .. } => {
+                // A thread's message that has joined another run completes without ever starting.
                 self.phase == Phase::Running && self.part(PartIndex(0)).open == 0
                     || self.phase == Phase::Pending && self.joined().is_some()
             }
             Event::RunFailed { .. } | Event::RunUndoing { .. } => {
-                quiet && (open || matches!(self.phase, Phase::Pending | Phase::Cancelling))
+                no_step_is_active
+                    && (open || matches!(self.phase, Phase::Pending | Phase::Cancelling))
             }
             Event::RunCancelled => {
-                quiet
+                no_step_is_active
                     && (self.phase == Phase::Cancelling
                         || self.is_undoing()
                         || self.is_stopped_by_parent())
@@ -254,7 +260,7 @@ impl Run {
         }
     }
 
-    /// Whether this event may happen to a step as it stands.
+    /// Whether an event about a step is valid in the current state of that step and of the run.
     #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     fn may_follow_step(&self, event: &Event, step: Standing) -> bool {
         let executor = || self.executor(step.index);
@@ -271,6 +277,8 @@ impl Run {
                 open && step.running && step.is_call
             }
             Event::StepCompleted { .. } => {
+                // Besides a running attempt, two things can complete: a step that a user's retry assumes to be done,
+                // and a wait or the step of a child run.
                 let assumed = step.reopened && step.current && step.tried;
                 let answered = step.waiting && step.current && !step.is_call;
                 // A child may have completed before the cancel reached it.
@@ -278,6 +286,7 @@ impl Run {
                     || (answered && (open || self.phase == Phase::Cancelling))
             }
             Event::StepFailed { .. } => {
+                // A step can also fail while no attempt runs, as when its input cannot be resolved.
                 let idle = (step.released || step.waiting) && (step.current || step.unstarted);
                 open && (step.running || idle)
             }
@@ -292,6 +301,8 @@ impl Run {
             }
             Event::StepSkipped => self.phase == Phase::Running && step.released,
             Event::StepCancelled { .. } => {
+                // A pending step is cancelled only if it has begun before, or if a function has called it. Other steps
+                // that were never reached stay pending.
                 let idle = step.current
                     && (step.waiting
                         || (step.released
@@ -308,6 +319,7 @@ impl Run {
                 self.may_wait(self.waiting_for(step.index, *kind, text.is_some()), step)
             }
             Event::StepReleased { .. } => {
+                // The event ends a wait before a start, or records that a retry allows this call to be made again.
                 let is_named_by_retry =
                     (step.tried || self.call_state(step.index).is_some()) && !step.running;
                 open && step.current && (step.waiting || is_named_by_retry)
@@ -333,6 +345,8 @@ impl Run {
             }
             Event::ValueRecorded { .. } | Event::RecordInherited { .. } => open && takes_calls(),
             Event::CallRepeated { .. } => {
+                // A function can send a call again that was withdrawn or reset (dormant), or a model request that
+                // failed.
                 let stage = self.call_state(step.index).map(|call| call.stage);
                 let is_unanswered = !executor().repeats_by_itself()
                     && self.status_of(step.index) == Some(StepStatus::Failed);
@@ -403,7 +417,7 @@ impl Run {
         }
     }
 
-    /// Where the run stands, for people.
+    /// Describes the state of the run for an error message.
     fn standing(&self) -> String {
         format!(
             "run is {} in round {} with {} steps open, {} running",
@@ -414,7 +428,7 @@ impl Run {
         )
     }
 
-    /// Where a step stands, for people.
+    /// Describes the state of a step for an error message.
     fn standing_of(&self, step: StepIndex, state: &StepState, attempt: Attempt) -> String {
         format!(
             "run is {}, step {step} is {} in attempt {} with {} dependencies open, the event is of \

@@ -8,17 +8,15 @@ use crate::event::Fact;
 use crate::limits::Limits;
 use crate::time::Timestamp;
 
-/// A turn while it is decided.
-///
-/// A decision adds its facts and effects to `decision`, which changes nothing yet. `Run::commit`
-/// then applies them to the run, and moves them into `turn`.
+/// The state of a turn while it is being decided. A decision adds its facts and effects to `decision`, which changes
+/// nothing yet. `Run::commit` then applies them to the run, and moves them into `turn`.
 pub(in crate::run) struct Context<'a> {
     /// The time of all events of the turn.
     pub(in crate::run) now: Timestamp,
     pub(in crate::run) limits: &'a Limits,
     /// What is decided and not yet applied. It is empty between two commands.
     pub(in crate::run) decision: Decision,
-    /// What is applied so far.
+    /// The records and effects that are committed so far, which the turn returns in the end.
     pub(in crate::run) turn: Turn,
 }
 

@@ -1,12 +1,11 @@
-//! The dispatch: one exhaustive match over where a run stands and which command arrives.
+//! The dispatch: one exhaustive match over the run's phase and the command that arrives. Each arm refuses the command,
+//! or passes it to the code that decides its events and effects.
 //!
-//! A decision covers the command alone. What follows from the run's new state (a step that may start, a run that has
-//! come to its end) is decided in [`super::start`], after each command. What the rest of a turn makes superfluous (a
-//! question that is answered, a timer that is not the next any more) is taken out of it by [`super::turn`].
-//!
-//! An *entry* is a message in which a workflow's function reports its new calls and results. An *order* is a parent
-//! run's message to its child, and a *line* is the queue of a concurrency key. A *look-up* runs the `reconcile`
-//! function of a call in doubt. In the commands about threads, a *turn* is one run of the thread.
+//! A decision covers the command alone. When a call reports its output, for example, the decision records the end of
+//! that call, and does not start the next one. What follows from the run's new state (a step that may start, a run that
+//! has come to its end) is decided in [`super::start`], after each command. What the rest of a turn makes superfluous
+//! (a request for a plan that has arrived, a timer that is not the next any more) is taken out of it by
+//! [`super::turn`].
 
 use std::sync::Arc;
 
@@ -30,6 +29,7 @@ impl Run {
         cx: &mut Context<'_>,
         command: Command,
     ) -> Result<(), Rejected> {
+        // A thread's message that has joined another run does no work of its own, so the sender must address that run.
         if matches!(command, Command::Retry(_) | Command::Control(_)) {
             self.check_not_joined()?;
         }
@@ -41,6 +41,7 @@ impl Run {
             (_, Command::Planning(call)) => self.planner_call(cx, call)?,
             (Pending, Command::Planned(result)) => self.planned(cx, result)?,
             (_, Command::Planned(_)) => return self.refuse("plan"),
+            // The queue of a concurrency key lets the run in.
             (_, Command::Admit(line, round)) => self.admitted(cx, line, round),
             (Pending, Command::Start) => {
                 self.start_unless_queued(cx);
@@ -62,6 +63,7 @@ impl Run {
                     self.check_current(step, attempt)?;
                     self.reported(cx, step, outcome, duration_us);
                 }
+                // The report is not about the call, but about its `reconcile` function, which looks up a call in doubt.
                 Execution::LookUp(number) => {
                     doubts::look_up_reported(self, cx, step, number, outcome)?
                 }
@@ -85,13 +87,13 @@ impl Run {
             (_, Command::JudgeValidated(sent)) => self.judge_validated(cx, &sent)?,
             (_, Command::SettleLate(late)) => doubts::take_late_output(self, cx, *late)?,
 
-            // The functions of its workflows.
+            // The functions of its workflows. In an entry, a function reports its new calls and results.
             (_, Command::Entry(entry)) => self.take_entry(cx, &entry),
             (_, Command::Proxy(request)) => self.take_proxied(cx, &request),
             (_, Command::Warn(code, warnings)) => self.warn(cx, code, &warnings),
             (_, Command::VersionsServed(served)) => self.try_versions(cx, &served),
 
-            // Its thread.
+            // Its thread. In these commands, a turn is one run of the thread.
             (_, Command::AdmitTurn(round, handover)) => self.admit_turn(cx, round, *handover),
             (_, Command::Join(turn)) => self.join(cx, turn),
             (_, Command::JoinEnded(turn, end)) => self.end_join(cx, turn, end),
@@ -100,7 +102,7 @@ impl Run {
             }
             (_, Command::StopTurn { by, streamed }) => self.stop_turn(cx, by.as_ref(), streamed)?,
 
-            // Its parent and its children.
+            // Its parent and its children. An order is a parent's message to its child.
             (_, Command::Order(order, retry)) => {
                 self.ordered(cx, Order::unpack(*order, self.id), retry)
             }
@@ -118,6 +120,7 @@ impl Run {
             (_, Command::Signal(signal)) => self.route_signal(cx, *signal)?,
             (_, Command::Cancel) => self.request_cancel(cx)?,
             (_, Command::Control(control)) => self.control(cx, control)?,
+            // If the run itself is delayed, both commands mean that it shall start now.
             (Pending | Running, Command::SkipTimer | Command::TryAllNow)
                 if self.was_never_due() =>
             {
@@ -147,6 +150,7 @@ impl Run {
             }
             (_, Command::Recalled(agent, messages)) => {
                 self.live.recalled.insert(agent, messages);
+                // The run has paused for the conversation as it does for a payload, and this ends the pause.
                 self.live.payloads.loaded(Vec::new(), self.seq.next());
                 self.renew_timer(cx)?;
             }
@@ -178,7 +182,8 @@ impl Run {
         Ok(())
     }
 
-    /// Asks for the run's next timer. What is due now is done after the last command of the turn.
+    /// Asks for the run's next timer. A command that only wakes the run needs no more than that, because whatever is
+    /// due is done after the last command of every turn.
     fn renew_timer(&self, cx: &mut Context<'_>) -> Result<(), Rejected> {
         if self.phase == Empty {
             return self.refuse("timer");
@@ -207,6 +212,7 @@ impl Run {
         Ok(())
     }
 
+    /// Refuses a command that does not fit the run's status. `input` names the command in the error.
     pub(in crate::run) fn refuse(&self, input: &'static str) -> Result<(), Rejected> {
         Err(Rejected::WrongStatus {
             input,
@@ -214,6 +220,7 @@ impl Run {
         })
     }
 
+    /// Decides the planner's answer: records the plan, or fails the run.
     fn planned(
         &mut self,
         cx: &mut Context<'_>,
@@ -227,6 +234,7 @@ impl Run {
                 cx.note(Event::RunPlanned {
                     plan: plan.source.clone(),
                 });
+                // If `Start` came while the run had no plan, it will not come again, so the run starts here.
                 if self.live.slot && !self.is_kept_back() {
                     self.start(cx, Some(&plan));
                 }
@@ -266,20 +274,24 @@ impl Run {
         Ok(())
     }
 
+    /// Begins to cancel the run, and asks for its running calls to be aborted.
     pub(in crate::run) fn cancel(&self, cx: &mut Context<'_>) {
         if self.is_undoing() {
+            // The run is ending already, and its undos must finish. A pause would keep them from that.
             return self.set_paused(cx, false);
         }
         cx.note(Event::RunCancelRequested);
         self.abort_running(cx, None);
     }
 
+    /// Reopens a failed or cancelled run for another round.
     fn retry(&self, cx: &mut Context<'_>, retry: &Retry) -> Result<(), Rejected> {
         let options = &retry.options;
+        // All that can refuse the retry comes first, since a refused command must leave the decision empty.
         let assumed = self.assumed(retry, cx.limits)?;
         let budgets = match (&options.budget, &self.plan) {
             (Some(more), _) => self.add_budget(more, cx.limits)?,
-            // It was cancelled before it had started.
+            // A run that was cancelled before it started has not been given its first budget yet.
             (None, Some(plan)) => Vec::from_iter(self.first_budget(plan, cx.limits)),
             (None, None) => Vec::new(),
         };
@@ -322,6 +334,8 @@ impl Run {
     }
 }
 
+/// Adds the first events of a run: its acceptance, what a fork copies from its source, and a plan that is not part of
+/// the accepted request. Without any plan, it asks the planner.
 fn accept(cx: &mut Context<'_>, submission: Submission) {
     let accepted = submission.accepted;
     let prompt = accepted.prompt.clone();
@@ -352,6 +366,8 @@ fn ask_for_plan(cx: &mut Context<'_>, prompt: Option<Arc<str>>) {
     }
 }
 
+/// The compiled plan of a submission, if it has a plan. The caller's compiled plan is used unless the request has
+/// another text, which is then compiled here.
 fn compiled(submission: &Submission) -> Result<Option<Arc<Plan>>, Rejected> {
     let given = submission.plan.clone();
     let Some(text) = &submission.accepted.plan else {

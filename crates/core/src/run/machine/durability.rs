@@ -13,16 +13,16 @@ use crate::run::{Phase, Run};
 /// When an event must be durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::run) enum Durability {
-    /// Before anything follows from it.
+    /// The event must be durable before anything follows from it.
     Eager,
-    /// Before a step with effects starts.
+    /// Pure steps may run ahead of the event, but it must be durable before a step with effects starts.
     BeforeEffects,
-    /// With the next eager event.
+    /// The event can wait, and is written with the next eager one.
     Lazy,
 }
 
 impl Run {
-    /// When this record must be durable; it is not applied yet.
+    /// Says when this record must be durable. The record is not folded yet.
     #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     pub(super) fn durability(&self, record: &Record) -> Durability {
         use Durability::{BeforeEffects, Eager, Lazy};
@@ -33,8 +33,9 @@ impl Run {
                 accepted.plan.is_some() && accepted.claims.is_empty(),
                 BeforeEffects,
             ),
-            // If the run was accepted in an earlier write, its start must be on disk, or a step that kills the process
-            // could do so forever.
+            // While the acceptance is unsaved, a crash loses the whole run, so its start can wait too. If the run was
+            // accepted in an earlier write, its start must be on disk. Otherwise recovery would not see that the run
+            // was at work, and a step that kills the process could do so forever.
             Event::RunStarted => lazy_if(self.live.unsaved != Seq(0), Lazy),
             Event::StepStarted { .. } => {
                 lazy_if(step().is_some_and(|step| self.starts_lazily(step)), Lazy)
@@ -125,6 +126,7 @@ impl Run {
     /// work, since it could then crash its process forever. Once a crash was blamed on the run, no call may, so that
     /// the next crash is blamed on the right step.
     fn starts_lazily(&self, step: &Step) -> bool {
+        // The call is alone if no other call is running and no event is still waiting to be saved.
         let is_alone = self.facts.calls.running == 0 && self.live.unsaved == Seq(0);
         !step.is_call() || step.is_pure() && !is_alone && !self.facts.calls.is_suspect
     }

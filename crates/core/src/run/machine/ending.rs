@@ -1,6 +1,10 @@
-//! How a run comes to its end: steps that still run or wait are cancelled, and exactly one terminal event closes the
-//! *round*, which is the run's first execution or a later one, as after a retry. `root` has the counters of the run's
-//! top-level steps: `open` ones have not come to an end of their own, and `active` ones have begun and not ended.
+//! How a run comes to its end. After every command, and after each move of a step, `ending` looks whether the run has
+//! anything left to do. If not, it records the one terminal event that closes this execution of the run (its *round*).
+//!
+//! A failure or a cancel does not usually end a run at once. The run first stays in `Failing` or `Cancelling` until its
+//! active steps have ended. Only `end_at_once`, as for a run that exceeds a limit or is poisoned, does not wait. If the
+//! run owes undos, the commit replaces a failing or cancelling end with `run_undoing`, and `ending` then starts them
+//! one by one.
 
 use std::sync::Arc;
 
@@ -44,11 +48,14 @@ impl Run {
         }
     }
 
-    /// The end of a run in which nothing is left to do.
+    /// Ends the run, or starts its next undo, if nothing else is left to do. Otherwise it adds no event.
     pub(super) fn ending(&self, cx: &mut Context<'_>) {
         if self.mode().fails_on_divergence() && self.end_diverged(cx) {
             return;
         }
+        // These are the counters of the top-level steps. `open` ones have not come to an end of their own, and `active`
+        // ones have begun and not ended. A run that fails or is cancelled waits only for the active ones, since the
+        // others will never start.
         let root = self.part(PartIndex(0));
         match self.phase {
             Phase::Running if self.is_undoing() => {
@@ -56,6 +63,7 @@ impl Run {
                 let warning = next.as_ref().and_then(|next| self.warn_of_next_undo(next));
                 cx.decision.events.extend(warning.into_iter().chain(next));
             }
+            // No step of this child run has failed. It was only stopped by its parent, so it ends as cancelled.
             Phase::Failing if root.active == 0 && self.is_stopped_by_parent() => {
                 cx.note(Event::RunCancelled)
             }
@@ -77,8 +85,8 @@ impl Run {
         }
     }
 
-    /// Fails the run here and now. Running steps are aborted, but for the step `except`, whose end is
-    /// decided already.
+    /// Fails the run without waiting for its steps. They are aborted and cancelled, except for the step `except`, whose
+    /// end the caller has already decided.
     pub(in crate::run) fn end_at_once(
         &self,
         cx: &mut Context<'_>,
@@ -91,7 +99,7 @@ impl Run {
         cx.note(Event::run_failed(reason, error));
     }
 
-    /// Asks for every running attempt to be aborted, but for that of `except`.
+    /// Asks for every running attempt to be aborted, except for that of the step `except`.
     pub(in crate::run) fn abort_running(&self, cx: &mut Context<'_>, except: Option<StepIndex>) {
         if self.facts.calls.running == 0 {
             return;
@@ -106,8 +114,8 @@ impl Run {
         }
     }
 
-    /// Cancels what has begun and not ended, as far as it `is_meant`: first calls and waits, then the steps
-    /// around them from the inside out.
+    /// Cancels the steps that have begun and not ended, and for which `is_meant` is true: first calls and waits, then
+    /// the steps around them from the inside out.
     pub(in crate::run) fn cancel_active(
         &self,
         cx: &mut Context<'_>,
@@ -119,16 +127,20 @@ impl Run {
         let (groups, leaves): (Vec<_>, Vec<_>) = active
             .filter(|(step, _)| is_meant(*step))
             .partition(|(step, _)| self.facts.groups.contains_key(step));
+        // An inner group was added after the one around it, so the reverse order goes from the inside out.
         for (step, _) in leaves.into_iter().chain(groups.into_iter().rev()) {
             cx.note(self.withdrawal(step));
         }
     }
 
+    /// The terminal event of a run whose steps are all done. The run still fails if its output cannot be evaluated or
+    /// is too large.
     fn completion(&self, limits: &Limits) -> Event {
         let result = self.output_of_plan(PartIndex(0)).and_then(|output| {
             let result = output.unwrap_or_else(|| self.default_result());
             match over_payload("output", &result, limits) {
-                // The output of a loop is not stored as a whole so far.
+                // The output of a loop is assembled on demand, so no stored payload stands behind its reference. The
+                // event needs the value itself.
                 None if result.reference().is_some_and(|list| !list.is_stored()) => {
                     Ok(self.payload(&result).cloned().unwrap_or_else(Json::null))
                 }
@@ -151,6 +163,7 @@ impl Run {
         result.cloned().unwrap_or_else(Json::null)
     }
 
+    /// The terminal event of a run that a step has failed, with the error of the first such step.
     fn step_failure(&self) -> Event {
         let step = self.first_failure();
         let cause = step.and_then(|step| self.step(step)?.error.as_ref());

@@ -1,13 +1,17 @@
-//! The fold: how each event changes a run, the same live and on replay. A *record* is an event with its sequence number
-//! and time. A *form* is the small plan that defines a call of a workflow's function. A compiled plan or form is
-//! *attached* to the run just before the event that brings its text is applied.
+//! The fold: how each event changes a run. The same code applies an event that was just decided and one that is loaded
+//! from the store, which is why a run comes back from a crash in the same state. A *record* is an event with its
+//! sequence number and time.
 //!
 //! ```text
 //!   apply(record) = unpack  then  check (may refuse, changes nothing)  then  absorb (cannot fail)
 //! ```
 //!
-//! Nothing is decided here and nothing is evaluated: what a template came to is in the event. When an
-//! event may happen is in [`super::check`].
+//! Nothing is decided here and nothing is evaluated: what a template came to is in the event. When an event may happen
+//! is in [`super::check`].
+//!
+//! Some events bring the text of a plan, or of a *form*, the small plan that defines a call of a workflow's function.
+//! Compiling that can fail, and `absorb` must not. So the compiled plan is put into `live.attached` beforehand, where
+//! the fold of the event picks it up.
 #![deny(clippy::wildcard_enum_match_arm)]
 
 mod step;
@@ -30,8 +34,8 @@ use crate::time::Timestamp;
 pub(in crate::run) const EVENT_BYTES: usize = 48;
 
 impl Run {
-    /// The run that these records tell of. `plan` gives the compiled form of a plan's text when the
-    /// caller has it (a cache); otherwise the text is compiled here.
+    /// Rebuilds a run from its records. `plan` gives the compiled form of a plan's text when the caller has it (a
+    /// cache); otherwise the text is compiled here.
     ///
     /// # Errors
     /// As [`Run::apply`], for the first record that does not fit.
@@ -71,6 +75,7 @@ impl Run {
     pub fn apply(&mut self, record: &Record) -> Result<(), FoldError> {
         let event = record.event.unpack();
         self.check(record, &event)?;
+        // Compile before anything changes, so that a plan that does not load leaves the run as it was.
         let form = if let Event::FormAdded { form } = &record.event {
             Some(form)
         } else {
@@ -105,6 +110,7 @@ impl Run {
     /// Changes the run by a record that fits it. `event` is its event, unpacked.
     fn absorb_unpacked(&mut self, record: &Record, event: JournalEvent<'_>) {
         self.seq = record.seq;
+        // Tracebacks and warnings have limits of their own, so that they cannot push a run over its size limit.
         let bytes = if matches!(record.event, Event::ErrorTraced(_)) {
             &mut self.facts.calls.trace_bytes
         } else if matches!(record.event, Event::WarningsGiven { .. }) {
@@ -125,6 +131,7 @@ impl Run {
         };
         if let JournalEvent::Note(note) = event {
             self.absorb_note(step, note, record.at);
+            // A fork copies notes along with its source's record, and that copy now moves on to its next entry.
             self.take_inherited(step);
         } else {
             self.absorb_of_step(step, attempt, record);
@@ -175,7 +182,8 @@ impl Run {
             Event::RunCancelRequested => {
                 self.phase = Phase::Cancelling;
                 self.stop(PartIndex(0));
-                // Their parts may have been stopped before.
+                // A cancel cuts off the calls in doubt, which a mere failure waits for. If a failure has stopped their
+                // parts before, `stop` has not looked at them again.
                 for step in Vec::from_iter(self.calls_in_doubt()) {
                     self.note(step);
                 }
@@ -196,6 +204,7 @@ impl Run {
             Event::RunReopened {
                 round, undo: true, ..
             } => self.reopen_undos(*round, at),
+            // This is a retry of the run's steps. The arm above only repeats its undos.
             Event::RunReopened { round, restart, .. } => {
                 self.inherit_own_requests();
                 self.forget_last_times();
@@ -271,6 +280,7 @@ impl Run {
         }
     }
 
+    /// Folds `run_accepted`.
     fn accept(&mut self, accepted: &Accepted, record: &Record) {
         self.phase = Phase::Pending;
         self.created_at = record.at;
@@ -282,6 +292,7 @@ impl Run {
         }
     }
 
+    /// Makes the attached plan the run's own, and creates its top-level steps.
     fn adopt_plan(&mut self, text: &Json) {
         let Some(plan) = self
             .live

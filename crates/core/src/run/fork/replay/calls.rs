@@ -1,9 +1,9 @@
-//! Describes a run's calls in a form that a replay can match against the run that it replays (its *source*): their
-//! order, what they call, and the hashes of their inputs.
+//! Describes a run's calls in a form that a replay can match against the run that it replays, its *source*. A step of a
+//! plan, a tool call of an agent, a call of a function and a wait all become an `Asked`: a name and an input. Both runs
+//! hash that in the same way, so a call is found even if it has another address in the replay.
 //!
-//! A *part* is a list of steps that was added to the run together: the run's own steps, a group, or one item or
-//! iteration (*turn*) of a loop. A *local call* runs in the process of its workflow's function, and can make further
-//! calls.
+//! The file also decides which steps count as calls, and in which order they are listed. A *local call* runs in the
+//! process of its workflow's function, and can make further calls.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -54,7 +54,7 @@ pub(super) fn shown(input: &Json) -> Json {
     }
 }
 
-/// The sum of prices; unknown if one of them is.
+/// Adds two prices. The sum is unknown if one of them is.
 pub(super) fn sum(a: Option<Usd>, b: Option<Usd>) -> Option<Usd> {
     Some(Usd(a?.0.saturating_add(b?.0)))
 }
@@ -72,6 +72,7 @@ impl Run {
                 (0..body.steps.len()).map(move |at| first.plus(StepIndex::from_position(at)))
             });
             let mut steps = Vec::from_iter(steps.filter(|step| graph.undone_by(*step).is_none()));
+            // The list is used as a stack, from which the first step must come first.
             steps.reverse();
             steps
         };
@@ -91,7 +92,8 @@ impl Run {
         )
     }
 
-    /// Whether the step lies in a group, an item or a turn that has failed or was given up, in a run that has completed.
+    /// Whether the run has completed without needing this step: it lies in a group, item or iteration that failed or
+    /// was given up.
     pub(super) fn is_abandoned(&self, step: StepIndex) -> bool {
         let is_given_up = |step: StepIndex| {
             let around = self
@@ -108,8 +110,10 @@ impl Run {
         self.definition(step).is_some_and(Step::is_model_call)
     }
 
-    /// The steps that call a model, and the steps and local calls around them.
+    /// The steps that call a model, together with the steps and local calls that enclose them. A replay must go into
+    /// these to reach the model calls, and cannot simply reuse their results.
     pub(super) fn around_models(&self) -> BTreeSet<StepIndex> {
+        // The steps of a child run are not visible here, but its spent tokens show that it called a model.
         let has_tokens = |step| {
             let tokens = self
                 .child_end(step)
@@ -124,8 +128,9 @@ impl Run {
             .collect()
     }
 
-    /// Whether a step with steps or a child of its own counts as one call, and is kept as a whole: the plan that an agent
-    /// uses as a tool, and what a local call has started without a model. `models` is [`Run::around_models`].
+    /// Whether a step that has inner steps or a child run nevertheless counts as one call, whose result is reused as a
+    /// whole. That is so for a plan that an agent uses as a tool, and for what a local call has started, if it uses no
+    /// model. `models` is [`Run::around_models`].
     pub(super) fn is_one_call(&self, step: StepIndex, models: &BTreeSet<StepIndex>) -> bool {
         let is_composite = |step: &Step| step.body().is_some() || step.is_child();
         let is_nested = || {
@@ -177,6 +182,8 @@ impl Run {
     /// another one that asks in the same words.
     pub(super) fn asked_by_wait(&self, step: StepIndex) -> Option<Asked> {
         if self.is_inbox(step) {
+            // A wait for a thread's messages has no text. All that distinguishes two is whether a function asked for
+            // it.
             let steer = self.recorded_call(step).is_none();
             return Some(Asked {
                 tool: INBOX.into(),
@@ -188,6 +195,7 @@ impl Run {
             .wait(step)
             .filter(|wait| wait.kind() != WaitKind::Time)?;
         let terms = self.terms_of_wait(step, wait)?;
+        // These are positions in the array that `terms_of_wait` builds.
         let (text, items) = (terms[1].as_str()?, &terms[4]);
         let mut input = json!({ "text": text });
         if self.recorded_call(step).is_none() && *items != json!([]) {
@@ -203,7 +211,8 @@ impl Run {
         })
     }
 
-    /// The hash of a call, optionally without one member of its input.
+    /// The hash of a call's tool, kind and input. `without` leaves one member of the input out, and the result is
+    /// `None` if the input has no such member.
     pub(super) fn call_digest(&self, asked: &Asked, without: Option<&str>) -> Option<u128> {
         let site = fingerprint(
             json!([asked.tool, asked.kind, without])
@@ -221,10 +230,12 @@ impl Run {
         Some(joined(site, u128::from_le_bytes(*input.0.first_chunk()?)))
     }
 
-    /// The hashes under which a call of the source is found. One member of a local call's input may be the id of a
-    /// model's tool call, which the match must ignore. Nothing marks that member, so there is also a hash without each
-    /// member that could be it.
+    /// The hashes under which a call of the source is found; the first covers its whole input. One member of a local
+    /// call's input may be the id of a model's tool call, which differs when the model is asked anew. The replay's call
+    /// names that member, but nothing marks it in the source. So there is also a hash without each member that could be
+    /// it.
     pub(super) fn call_digests(&self, step: StepIndex, asked: &Asked) -> Vec<u128> {
+        // An agent's model call is found by following the agent, and a proxied request by the proxy's own matching.
         if self.begins_turn(step) || !self.executor(step).is_matched_by_id() {
             return Vec::new();
         }
@@ -253,6 +264,8 @@ impl Run {
             self.answer_of_model(step),
             self.child_end(step),
         ) {
+            // The arms are: a kept call, a model call that completed, one that did not (it may still have cost money),
+            // and a child run.
             (Some(done), ..) => done.call.as_ref().map(|call| (call.turns, call.cost)),
             (_, Some(used), _) if self.status_of(step) == Some(StepStatus::Completed) => {
                 Some((1, used.cost_usd))

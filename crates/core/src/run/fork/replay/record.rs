@@ -1,6 +1,9 @@
-//! Builds a `Record`, the list of a run's calls with its result and cost. An evaluation compares the record of a replay
-//! with that of the run that was replayed, its *source*. `turns` counts the answers of models, and a *kept* step has
-//! its result from the source.
+//! Builds a `Record`, the list of a run's calls with its result and cost. An evaluation builds one for a replay and one
+//! for the run that was replayed, its *source*, and compares the two. So both must list the same calls in the same
+//! order if nothing has changed, although the replay has only *kept* (reused) results where the source made calls.
+//!
+//! The record's `turns` is the number of answers of models. A run sees only its own steps, so the caller builds the
+//! records of its children and puts them in with `include`.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -29,7 +32,8 @@ pub struct ChildRecord {
 }
 
 impl Record {
-    /// Puts the records of its children into this one. They must be in the order in which [`Run::case_record`] has them.
+    /// Puts the records of its children into this one. They must be in the order in which [`Run::case_record`] has
+    /// them.
     pub fn include(&mut self, children: Vec<(ChildRecord, Self)>) {
         let (mut own, mut taken) = (std::mem::take(&mut self.calls).into_iter(), 0);
         for (place, child) in children {
@@ -48,7 +52,8 @@ impl Record {
 }
 
 impl Run {
-    /// What the run itself has done, and its children. Only for a read-only copy of the run.
+    /// The record of the run's own calls, and the child runs whose records belong into it. Only for a read-only copy of
+    /// the run.
     ///
     /// # Errors
     /// The references whose payloads it needs first: see [`Run::lend`].
@@ -78,12 +83,17 @@ impl Run {
                 .is_some_and(Replay::is_approximate),
             miss: self.miss().map(|miss| (**miss).clone()),
         };
-        let (models, mut whole, mut children) = (self.around_models(), BTreeSet::new(), Vec::new());
+        let (models, mut listed_whole, mut children) =
+            (self.around_models(), BTreeSet::new(), Vec::new());
         let mut shown = BTreeSet::new();
         for step in self.in_order_of_source() {
-            if self.outward_steps(step).any(|step| whole.contains(&step)) {
+            if self
+                .outward_steps(step)
+                .any(|step| listed_whole.contains(&step))
+            {
                 continue;
             }
+            // A step that is listed as one call hides the steps inside it. Their model answers are counted with it.
             let is_one_call = self.is_one_call(step, &models) || self.is_kept(step);
             let asked = Some(step).filter(|step| self.has_outcome(*step));
             if let Some(asked) = asked.and_then(|step| self.asked_by(step, is_one_call)) {
@@ -91,7 +101,7 @@ impl Run {
                 record.turns += turns;
                 record.cost_usd = sum(record.cost_usd, cost);
                 record.calls.push(self.listed_call(step, asked, &mut shown));
-                whole.extend(is_one_call.then_some(step));
+                listed_whole.extend(is_one_call.then_some(step));
             } else if let Some(run) = self.child(step) {
                 let (step, after) = (self.name_of(step), record.calls.len());
                 children.push(ChildRecord { run, step, after });
@@ -101,16 +111,18 @@ impl Run {
     }
 
     /// All steps, in the order of the source. A replay copies a workflow's recorded calls before its function runs, so
-    /// they are merged with the others by their positions in the source. A new call takes the position of an unused
-    /// source call of the same tool.
+    /// in the graph they precede all calls that the function made anew. This merges the two by their positions in the
+    /// source.
     fn in_order_of_source(&self) -> Vec<StepIndex> {
         let mut steps = self.steps_within(&[PartIndex(0)]);
         let Some(memory) = self.facts.memory.as_ref().filter(|_| self.is_replay()) else {
             return steps;
         };
+        // A copied call that the function never made is not a call of the replay.
         steps.retain(|step| !self.is_unreached(*step));
         let position = |step: StepIndex| Some(self.kept(step)?.call.as_ref()?.position);
         let used = BTreeSet::from_iter(steps.iter().filter_map(|step| position(*step)));
+        // For each tool, collect the positions of the source's calls that the replay has not reused.
         let mut unused = BTreeMap::<&str, BTreeSet<u32>>::new();
         for call in memory.steps.values().filter_map(|done| done.call.as_ref()) {
             let places = unused.entry(&call.tool).or_default();
@@ -122,6 +134,8 @@ impl Run {
         inherited.sort_by_key(|step| position(*step));
         let (mut inherited, mut all) = (VecDeque::from(inherited), Vec::new());
         for step in own {
+            // A new call probably replaces an unused call of the same tool, so it takes that position. A step without
+            // any position is listed right away.
             let replaced = || unused.get_mut(self.tool(step)?.as_str())?.pop_first();
             let place = position(step).or_else(replaced);
             let before = inherited.partition_point(|other| position(*other) < place);
@@ -131,6 +145,7 @@ impl Run {
         all
     }
 
+    /// The entry of one call in the record. `shown` is passed on to `news_of_request`.
     fn listed_call(&self, step: StepIndex, asked: Asked, shown: &mut BTreeSet<u128>) -> Call {
         let input = match self.executor(step).stores_a_request() {
             true => self.news_of_request(step, shown),
@@ -164,6 +179,8 @@ impl Run {
     fn news_of_request(&self, step: StepIndex, shown: &mut BTreeSet<u128>) -> Option<Json> {
         let terms = &self.proxy_around(step)?.requests.get(&step)?.terms;
         let (is_new_head, links) = (shown.insert(terms.head), self.request_links(step));
+        // A link is the hash of a message and all before it. So the last link that was shown tells how many messages
+        // the record has already.
         let known = links
             .iter()
             .rposition(|link| *link != OMITTED_LINK && shown.contains(link))
@@ -187,7 +204,7 @@ impl Run {
         Some(Json::from_value(&input))
     }
 
-    /// The task of an agent for its first turn, whose own input does not show it.
+    /// If the step is the first model call of an agent: the agent's task, which the call's own input does not show.
     fn task_of_turn(&self, step: StepIndex) -> Option<Json> {
         let around = self.added_by(step).filter(|_| self.begins_turn(step))?;
         let is_first = self.facts.graph.added_at(around, 1, 0) == Some(step);

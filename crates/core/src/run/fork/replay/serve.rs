@@ -1,11 +1,12 @@
-//! Decides what a replay does with a call that is about to start. If the replayed run (the *source*) made an equal
-//! call, its result is reused (*kept*). Models, harmless tools and steps declared with `replay="enter"` may run for
-//! real. Any other call is a *miss*: it takes the source's next result of that tool if `on_miss` says so, waits if the
-//! source was cut short at that point, or makes the replay fail as *diverged*.
+//! Decides what a replay does with a call that is about to start. This is where a replay is kept from having effects.
 //!
-//! Calls that were already answered by following the source's agent or workflow record do not come here.
+//! If the replayed run (the *source*) made an equal call, its result is reused (*kept*). Otherwise models, harmless
+//! tools and steps declared with `replay="enter"` may run for real. Any other call is a *miss*. It takes the source's
+//! next result of that tool if `on_miss` says so. It waits if the source was *cut short* there, that is, left this step
+//! or one around it without an outcome. Failing both, the replay fails as *diverged*.
 //!
-//! A *local call* is a step that runs in the process of its workflow's function.
+//! Calls that were already answered by following the source's agent or workflow record do not come here. A *local call*
+//! is a step that runs in the process of its workflow's function.
 
 use std::sync::Arc;
 
@@ -23,7 +24,7 @@ use crate::run::replays::SourceIndex;
 use crate::run::{Run, StepStatus};
 use crate::workflow::{Call, ReplayMode};
 
-/// How much two inputs have in common: equal members, then the length of the equal beginning.
+/// Ranks how alike two inputs are: first by their number of equal members, then by the length of their common prefix.
 fn likeness(a: &Json, b: &Json) -> (usize, usize) {
     let members = match (a.to_value(), b.to_value()) {
         (Value::Object(a), Value::Object(b)) => {
@@ -47,6 +48,8 @@ impl Run {
         if !self.executor(step).runs_in_replays() {
             return self.replay_call(cx, step, input);
         }
+        // The step is a workflow's function. It has to run, since only then does it show its calls, but not on an
+        // ordinary worker.
         let group = self
             .accepted
             .as_ref()
@@ -66,11 +69,12 @@ impl Run {
         step: StepIndex,
         call: &Call,
     ) -> bool {
+        // A replay that has diverged is about to fail, and starts nothing more.
         self.miss().is_some() || self.replay_local(cx, step, call)
     }
 
-    /// Keeps a call that is about to start with this input, holds it, or lets the replay diverge. Returns false only if it
-    /// may be made.
+    /// Answers a call from the source, makes it wait, or lets the replay diverge. Returns false only if the call may be
+    /// made.
     fn replay_call(&self, cx: &mut Context<'_>, step: StepIndex, input: &Json) -> bool {
         let Some(asked) = self.asked_with(step, input.clone()) else {
             let text = "the step calls nothing that a replay knows".to_owned();
@@ -88,7 +92,7 @@ impl Run {
         true
     }
 
-    /// Keeps a local call, holds it, or lets the replay diverge. Returns false only if it may be made. It reads no payload.
+    /// Does for a local call what `replay_call` does for other calls. It reads no payload.
     fn replay_local(&self, cx: &mut Context<'_>, step: StepIndex, call: &Call) -> bool {
         let options = call.read_options().unwrap_or_default();
         let input = call.input.clone();
@@ -96,8 +100,10 @@ impl Run {
         let Some(asked) = self.asked_with(step, input) else {
             return true;
         };
+        // This member of the input has the id of a model's tool call, which changes whenever the model is asked anew.
         let without = options.call_id_in.as_deref();
-        // Nobody is asked in a replay, so only the source can have approved it.
+        // Nobody is asked in a replay. So a call that needs an approval may run only if the source made it with exactly
+        // this input.
         let is_allowed = || {
             let digest = self.call_digest(&asked, None);
             let mut approved = self.calls_of(&asked.tool).map(|(_, _, call)| call);
@@ -126,12 +132,14 @@ impl Run {
         true
     }
 
-    /// Whether the source has had this step without an outcome, so that no other call may stand in for it.
+    /// Whether the source left this step without an outcome, so that an equal call from elsewhere must not stand in for
+    /// it. For a step of the plan, it is enough that a step around it was cut short.
     fn is_left_open(&self, step: StepIndex) -> bool {
         self.was_cut_short(step).is_some()
             || self.added_by(step).is_none() && self.is_cut_short(step)
     }
 
+    /// Ends the step with the outcome of the source's call that is stored in the event `source`.
     fn serve(&self, cx: &mut Context<'_>, step: StepIndex, input: Json, source: Seq) {
         cx.note(Event::StepKept { input, source }.of(step, Attempt(0)));
     }
@@ -141,7 +149,7 @@ impl Run {
         Some((done, done.call.as_deref()?))
     }
 
-    /// The calls of the source of this tool, in their order.
+    /// The source's calls of this tool, in their order.
     fn calls_of(&self, tool: &Arc<str>) -> impl Iterator<Item = (Seq, &Remembered, &SourceCall)> {
         let replay = self.facts.replay.iter();
         let events = replay.flat_map(move |replay| replay.index().all_of_tool(tool.clone()));
@@ -155,6 +163,7 @@ impl Run {
     /// The answer to a wait is used only once, or a loop around the wait would never end.
     fn find_equal(&self, step: StepIndex, asked: &Asked, without: Option<&str>) -> Option<Seq> {
         let found = self.find_exact(step, asked, without);
+        // If the source was exported, its inputs have lost their credentials, so try again without ours.
         found.or_else(|| self.find_exact(step, &asked.as_exported()?, without))
     }
 
@@ -183,7 +192,9 @@ impl Run {
         (call.digests.first() == Some(&digest)).then_some(event)
     }
 
-    /// Whether the source's outcome in `event` ends the step. For a poll, only the last output is recorded.
+    /// Whether the source's outcome in `event` can end the step. Only a poll can fail this test: the source recorded
+    /// just its last output, and if that does not meet the replay's condition, there is no further one to give. An
+    /// error, or an output that a person assumed, ends the poll in any case.
     fn ends_poll(&self, step: StepIndex, event: Seq) -> bool {
         self.source_step(event).is_some_and(|(done, call)| {
             done.error.is_some() || call.is_assumed || self.is_last_output(step, &done.output)
@@ -207,6 +218,8 @@ impl Run {
             return;
         };
         let is_cut_short = self.is_cut_short(step);
+        // With `on_miss: next`, the source's next unused result of the tool is taken although the input differs. A call
+        // that the source itself left without an outcome gets no such substitute.
         let next = replay.index().first_unused_of_tool(asked.tool.clone());
         let next = next.filter(|_| {
             replay.options().on_miss == OnMiss::Next && self.was_cut_short(step).is_none()
@@ -216,6 +229,8 @@ impl Run {
             return self.serve(cx, step, input, source);
         }
         let miss = self.miss_of(step, asked);
+        // The source never finished here, and the replay may be about to fail or leave the same group. So the call is
+        // held back as if for an approval. If nothing ends that wait, the replay diverges later.
         if is_cut_short && asked.kind != CallKind::Wait {
             let input = shown(&asked.input);
             let event = Event::StepWaiting {
@@ -229,6 +244,7 @@ impl Run {
         }
     }
 
+    /// Describes a miss for the user, together with the most similar call of that tool in the source.
     fn miss_of(&self, step: StepIndex, asked: &Asked) -> Miss {
         let (tool, input) = (&asked.tool, shown(&asked.input));
         let candidates = self.calls_of(tool).take(REPLAY_NEAREST);

@@ -1,10 +1,11 @@
-//! Collects what a new replay copies from the run that it replays, its *source*: the results of calls, the order in
-//! which they ended, and the steps that it left without an outcome (*cut short*). The result is an `Inheritance`, as
-//! for a fork.
+//! Collects what a new replay copies from the run that it replays, its *source*. The result is an `Inheritance`, as for
+//! a fork, but a replay needs more. A fork simply makes a call for which it has no result, and a replay may not. So it
+//! also gets the calls that failed, and hashes by which any call is found from its tool and input.
 //!
-//! `ReplayTerms` has the replay's options and what it must know of the source beside the results. A workflow's *record*
-//! is the log of its function's calls. A *rehearsal* replays an open run with new code, to predict what a deployment
-//! would do to it.
+//! To take the same path as its source, it must also know the order in which a function's calls ended, and which steps
+//! the source left without an outcome (*cut short*). Both go into the `ReplayTerms`, with the replay's options.
+//!
+//! A *rehearsal* replays an open run with new code, to predict what a deployment would do to it. It copies no results.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -74,17 +75,21 @@ impl Run {
         options: &Options,
         items: Option<&BTreeSet<u32>>,
     ) -> Result<Inheritance, Vec<Json>> {
+        // Begin with what a fork would copy, less the steps that the replay must go through again.
         let mut steps = self.steps_within(&[PartIndex(0)]);
         steps.retain(|step| items.is_none_or(|items| self.is_in_items(*step, items)));
         let models = self.around_models();
         let selection = self.select_for_replay(&steps, &models, options);
         let mut inheritance = self.inherit(&selection, items)?;
+        // Describe each call for matching, by its address. A changed step gets no description, or the replay would find
+        // its old result by the input after all.
         let mut calls = BTreeMap::new();
         for (position, step) in (0..).zip(&steps) {
             let call = Some(*step).filter(|step| !selection.changed.contains(step));
             let call = call.and_then(|step| self.source_call(step, position, &models));
             calls.extend(call.map(|call| (self.name_of(*step), (*step, Arc::new(call)))));
         }
+        // Attach the descriptions to the results that are copied already.
         let records = inheritance.records.iter_mut();
         let outcomes = records.filter_map(|record| record.outcome_mut());
         let of_plan = inheritance.steps.iter_mut().flatten();
@@ -112,6 +117,8 @@ impl Run {
                     .filter_map(|step| self.end_order(*step, &selection)),
             ),
         };
+        // A source that cannot be replayed is no error here. The replay is created, and diverges at once with this
+        // reason.
         let obstacle = self.obstacle(&steps).map(|text| Miss {
             step: String::new(),
             text,
@@ -140,16 +147,20 @@ impl Run {
             let has_begun = self.last_attempt(step).0 > 0;
             let is_composite = |step: &Step| step.body().is_some() || step.is_child();
             if self.is_model(step) {
+                // The answer will be new, so the results of all steps around it may change.
                 if options.ask_again || is_swapped(step) {
                     selection.changed.extend(self.outward_steps(step));
                 }
             } else if self.definition(step).is_some_and(is_composite) {
+                // The step begins again, so that the replay reaches the calls inside it.
                 if has_begun && !self.is_one_call(step, models) {
                     selection.repeated.insert(step);
                 }
             } else if models.contains(&step) {
                 selection.repeated.insert(step);
             }
+            // A workflow's code may have changed, so an agent's tool call that contains one cannot be reused as a
+            // whole.
             if self.executor(step).depends_on_code() {
                 let callers = self.outward_steps(step);
                 let tools = callers.filter(|step| self.facts.graph.call(*step).is_some());
@@ -159,6 +170,8 @@ impl Run {
         selection
     }
 
+    /// Describes a call that has an outcome, so that a replay can match it and count its cost. `position` is the step's
+    /// index in the list from `steps_within`.
     fn source_call(
         &self,
         step: StepIndex,
@@ -190,6 +203,7 @@ impl Run {
         })
     }
 
+    /// The copy of a call that a fork would not get. It has no key, so only the hashes in `call` lead to it.
     fn outcome_of_call(&self, step: StepIndex, address: &str, call: Arc<SourceCall>) -> Done {
         let failed = self
             .step(step)
@@ -211,6 +225,9 @@ impl Run {
         self.with_changes(step, outcome)
     }
 
+    /// The ids of a workflow's calls in the order in which they ended. A call that the replay goes through again ends
+    /// after all the copied ones, so a function that races its calls could see another winner. Without such a call the
+    /// record has the right order already, and this returns `None`.
     fn end_order(
         &self,
         workflow: StepIndex,
@@ -229,8 +246,9 @@ impl Run {
             .then(|| (self.replay_key(workflow), ids.collect()))
     }
 
-    /// Whether the step failed after another failure had already ended its group. In a replay, this failure must not
-    /// come first.
+    /// Whether the step failed after another failure had already ended its group. A replay answers calls at once, so
+    /// this failure could come first there, and fail the group with another error. It is therefore treated as no
+    /// outcome.
     fn has_failed_late(&self, step: StepIndex) -> bool {
         let is_fatal = self
             .definition(step)
@@ -241,6 +259,9 @@ impl Run {
             && self.is_abandoned(step)
     }
 
+    /// If the source stopped at this step with work unfinished: the step's `replay_key`, and whether its own timeout
+    /// was the cause. That covers a failed step with steps inside, and the calls that a function or a stopped group
+    /// gave up.
     fn cut_short(&self, step: StepIndex) -> Option<(Arc<str>, bool)> {
         let state = self.step(step)?;
         let is_cut = match state.status {
@@ -265,13 +286,14 @@ impl Run {
         is_cut.then(|| (self.replay_key(step), is_timeout()))
     }
 
-    /// Why the run cannot be replayed at all.
+    /// The reason why this run cannot be replayed at all, if there is one.
     fn obstacle(&self, steps: &[StepIndex]) -> Option<String> {
         if !self.status().is_ended() {
             return Some("the source has not ended".to_owned());
         } else if let Some(problem) = self.unrecorded_problem() {
             return Some(problem);
         }
+        // A tool that the model's provider executes would run again with the request, and no record can answer for it.
         let requests = steps
             .iter()
             .filter(|step| self.executor(**step).stores_a_request());

@@ -1,9 +1,10 @@
-//! The fold of the events about a step. Most of them move it to another status, and release the steps that depend on
-//! it.
+//! The fold of the events about a step.
 //!
-//! A *hold* is a call's wait before it starts, as for an approval, and `step_released` ends it. A *kept* step takes an
-//! earlier result instead of running. A *part* is a list of steps that is added together, such as one item of a loop.
-//! The `agenda` lists steps by what happens to them next.
+//! The run has lists and counters that depend on the status of each step: the timers, the number of running calls, the
+//! open steps of each group or loop item (each *part*), and so on. So an event that changes a status goes through
+//! `move_step`, which updates them all. When `step_attempt_failed` arrives, for example, the step stops counting as a
+//! running call, and gets a timer for its next attempt. A step that ends also goes through `finish`, which releases the
+//! steps that depend on it.
 
 use crate::event::{Event, Record};
 use crate::ids::{Attempt, PartIndex, StepIndex};
@@ -22,6 +23,8 @@ impl Run {
         let at = record.at;
         match &record.event {
             Event::StepStarted { input } => {
+                // The input of a function's call is stored once, with the call, so this event may have `null` in its
+                // place.
                 let recorded = self.input_behind(step, input);
                 let input = recorded.as_ref().unwrap_or(input);
                 self.move_step(step, at, |run| run.begin_step(step, attempt, input, at))
@@ -42,6 +45,7 @@ impl Run {
                 duration_us,
             } => self.move_step(step, at, |run| {
                 run.restore_kept(step);
+                // The output of most groups and loops is assembled from their steps on demand, and is not stored.
                 let output = (!run.is_output_inside(step)).then_some(output);
                 run.finish(step, at, |state| state.complete(output, *duration_us, at));
             }),
@@ -50,6 +54,8 @@ impl Run {
             }),
             Event::StepCancelled { late, withdrawn } => {
                 self.cancel_question(step, *withdrawn);
+                // A call that was still in its tool's queue cannot have had an effect, unless a late output proves
+                // otherwise.
                 let may_have_run = !self.is_in_tool_queue(step) || late.is_some();
                 self.move_step(step, at, |run| {
                     run.finish(step, at, |state| state.cancel(may_have_run, at));
@@ -73,11 +79,13 @@ impl Run {
             }
             Event::StepWaiting { kind, text, until } => {
                 let (kind, text) = (*kind, text.as_ref());
+                // This one stored event has four meanings.
                 match self.waiting_for(step, kind, text.is_some()) {
                     WaitingFor::ToolQueue => self.enter_tool_queue(step, kind),
                     WaitingFor::Worker => {
                         self.move_step(step, at, |run| run.enqueue(step, WaitReason::Worker(kind)))
                     }
+                    // The step is held back before its start, as for an approval, until `step_released`.
                     WaitingFor::Release => self.move_step(step, at, |run| {
                         run.begin_hold(step, kind, text, at);
                         run.limit_hold(step, *until);
@@ -98,6 +106,7 @@ impl Run {
                     }),
                 }
             }
+            // Without a lease, no worker is involved: the call has only reached the front of its tool's queue.
             Event::StepTaken { lease: None, .. } if self.is_in_tool_queue(step) => {
                 self.leave_tool_queue(step)
             }
@@ -111,6 +120,8 @@ impl Run {
                 self.move_step(step, at, |run| run.give_out(step, *until, lease.clone()))
             }
             Event::StepReleased { input } => {
+                // The event ends the wait of a step that is held back. For any other step, it records that a person
+                // allows the call to be made again. That is a new call, so it gets a new reference (idempotency key).
                 self.note_consent(step);
                 let is_held = self.status_of(step) == Some(StepStatus::Waiting);
                 if !is_held && self.definition(step).is_some_and(Step::is_call) {
@@ -125,6 +136,7 @@ impl Run {
                     {
                         self.open_call(step, at)
                     }
+                    // The retry named this step, so it may repeat an at-most-once call that has completed.
                     false => _ = self.facts.undos.released.insert(step),
                 }
             }
@@ -180,6 +192,7 @@ impl Run {
             Event::CallAdded(call) => {
                 let added = StepIndex::from_position(self.steps.len());
                 self.add_call(step, call, at);
+                // If a fork is copying its source's record, the call brings along what the event has no room for.
                 if let Some(inherited) = self.take_inherited(step) {
                     self.inherit_request(added, &inherited);
                     if let Some(detail) = inherited.detail {
@@ -203,6 +216,8 @@ impl Run {
             }
             Event::CodeSuspended { ignored, resumes } => {
                 self.move_step(step, at, |run| run.suspend(step, ignored, *resumes));
+                // A replay hides results until they are next in the source's order. This function can go no further
+                // with those that it has seen, so it gets the rest.
                 if let Some(workflow) = self
                     .parent_of(step)
                     .filter(|_| self.mode().follows_end_order())
@@ -217,6 +232,7 @@ impl Run {
                 self.move_step(step, at, |run| run.resolve_divergence(step, *answer))
             }
             Event::StepRetryRequested => {
+                // The step is to be tried now. What that takes depends on what it waits for.
                 self.release_version(step);
                 match self.is_resting_code(step) {
                     true => self.move_step(step, at, |run| run.resume_code(step)),
@@ -291,8 +307,10 @@ impl Run {
         at: Timestamp,
         arrive: impl FnOnce(&mut Self),
     ) {
+        // The counters change by the difference between the old and the new state, so the old one is read first.
         let was_active = self.step(step).is_some_and(StepState::is_active);
         let took_time = self.takes_time(step);
+        // A model request that is still open ends with its attempt, and is settled in the budget now.
         self.forfeit(step, at);
         self.leave(step);
         arrive(self);
@@ -304,24 +322,30 @@ impl Run {
         }
     }
 
-    /// Opens a function's call again, and lets its record follow.
+    /// Reopens a call of a function, and updates the call's stage in the workflow's record.
     fn open_call(&mut self, step: StepIndex, at: Timestamp) {
         if let Some(workflow) = self.reopen_call(step) {
             self.restage(workflow, step, at);
         }
     }
 
+    /// Folds `step_attempt_lost`, which queues the call again. `suspected` means that the step may have caused the
+    /// crash.
     fn lose_attempt(&mut self, step: StepIndex, suspected: bool) {
+        // After a suspected loss, or a second one in a row, every start in this run is made durable first, so that the
+        // next crash is blamed on the right step.
         self.facts.calls.is_suspect |=
             suspected || self.step(step).is_some_and(|state| state.losses > 0);
         self.change(step, |state| state.lose(suspected));
         self.release(step);
     }
 
+    /// Folds `step_started`.
     fn begin_step(&mut self, step: StepIndex, attempt: Attempt, input: &Json, at: Timestamp) {
         self.change(step, |state| state.start(attempt, input, at));
         match self.definition(step).map(|step| &step.action) {
             Some(Action::Call(_)) => {
+                // A call in its function's process is part of the function's attempt, which is counted already.
                 self.facts.calls.running += usize::from(!self.executor(step).is_inline());
                 self.count_call(step, at);
             }
@@ -338,6 +362,8 @@ impl Run {
         }
     }
 
+    /// Changes the state of a step, and notes the step if it has now ended without an answer, so that unknown outcomes
+    /// are found without a search.
     pub(in crate::run) fn change(&mut self, step: StepIndex, change: impl FnOnce(&mut StepState)) {
         if let Some(state) = self.steps.get_mut(step.position()) {
             change(state);
@@ -355,6 +381,7 @@ impl Run {
         change: impl FnOnce(&mut StepState),
     ) {
         self.change(step, change);
+        // A loop that ends early gives back the room that it reserved for its remaining items.
         self.facts.agenda.promised -= self.promised_by(step);
         let status = self.step(step).map(|state| state.status);
         // A wait that a fork copies with a workflow's record must not consume a signal that was sent to the fork.
@@ -364,12 +391,14 @@ impl Run {
             self.take_signal(step);
         }
         self.track_undo(step);
+        // An agent that has ended needs neither its loaded conversation nor the budget set aside for its last answer.
         if !self.live.recalled.is_empty() {
             self.live.recalled.remove(&step);
         }
         if self.facts.models.is_used() {
             self.keep_room(step, None, at);
         }
+        // A step can end before the steps inside it, as on a timeout. Nothing new may begin there.
         self.stop_inside(step);
         self.release_dependents(step, at);
         if status == Some(StepStatus::Failed) {
@@ -395,6 +424,7 @@ impl Run {
         }
         if state.status == StepStatus::Running && !is_inline && !groups.contains_key(&step) {
             calls.running -= 1;
+            // A running call has a deadline here only if it continues outside the node.
             calls.outside -= usize::from(until.is_some());
         }
         match state.set_wait_reason(None) {
@@ -422,7 +452,8 @@ impl Run {
     fn release_dependents(&mut self, step: StepIndex, at: Timestamp) {
         let part = self.facts.graph.part(self.facts.graph.part_of(step));
         let first = part.map_or(StepIndex(0), |part| part.first);
-        // By position: a clone of the plan would write to a counter that all threads share.
+        // The loop changes `self`, so it cannot borrow the list from the plan. It looks each entry up by position,
+        // because cloning the plan's `Arc` would write to a counter that all threads share.
         for position in 0.. {
             let Some(dependent) = self
                 .definition(step)
@@ -438,7 +469,7 @@ impl Run {
             state.blocked_by = state.blocked_by.saturating_sub(1);
             match state.status {
                 StepStatus::Pending if was_last => self.release(dependent),
-                // It had begun before the retry that started the step over.
+                // This is a group that had begun before a retry, and has waited for its dependency to run again.
                 StepStatus::Running if was_last => self.resume_group(dependent, at),
                 StepStatus::Pending
                 | StepStatus::Running
@@ -451,8 +482,8 @@ impl Run {
         }
     }
 
-    /// The first failure that the plan does not allow for stops the part of the step from starting
-    /// anything.
+    /// Stops the part of a failed step, unless the plan allows for the failure with `on_error`. That does not excuse a
+    /// failure because of an enclosing budget or limit. If the step is a top-level one, the run begins to fail.
     fn note_failure(&mut self, step: StepIndex) {
         let is_fatal = |step: &Step| step.on_error == OnError::Fail;
         if !self.definition(step).is_some_and(is_fatal) && !self.facts.ledger.fatal.contains(&step)
