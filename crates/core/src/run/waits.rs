@@ -1,4 +1,8 @@
-//! Steps that wait for a time, a signal or a person, and what is sent to them.
+//! Steps that wait for a time, a signal or a person, and the signals and answers that end them.
+//!
+//! In this code, a person's answer is a signal too. `arrival` decides whether the run accepts a signal at all, `early`
+//! finds the step that it is for, and `approvers` checks its sender. The signal is then recorded, and stays in the
+//! buffer of `signals` until `signal` ends a wait with it.
 
 mod approvers;
 mod arrival;

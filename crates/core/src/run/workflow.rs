@@ -1,19 +1,27 @@
-//! The part of the run machine that executes workflows. A workflow is a dynamic step that grows by the calls of a
-//! worker's function; [`driver`] is how the machine sees it. The function reports to the node in *entries*, which are
-//! messages with its new calls and results. The *record* holds its calls so far, and the *guard* stops a changed
-//! function from repeating an effect.
+//! The part of the run machine that executes workflows.
+//!
+//! A workflow's function runs in a worker, so the node cannot know its steps in advance. It learns of them from
+//! *entries*, the messages in which the function reports new calls and results. Each call becomes a step of the run. To
+//! the rest of the machine, a workflow is therefore a step that grows at run time; [`driver`] presents it as one.
+//!
+//! After a crash or a long wait, the function runs again from the top. The node keeps a *record* of its calls so far,
+//! and gives it the recorded results instead of making those calls again. If the code was edited in between, a call
+//! with changed arguments looks new, and a customer might be charged twice. The *guard* detects that, and *holds* the
+//! function: it does not run on until a person decides, or other code is deployed.
+//!
+//! The right column names the modules:
 //!
 //! ```text
 //!   entry ──> results, values, cancels ──> guard ──> calls ──> suspension or end        entry, guard, calls
 //!                                            └─ diverges ──> held for a person
 //!   a result ──> what its call has changed in its arguments                             changes
 //!   end of the turn ──> the changes of the record since the last answer                 answer
-//!   a request to a model ──> the recorded call that fits, or a new one                 proxy
+//!   a request to a model ──> the recorded call that fits, or a new one                  proxy
 //!   an end after a failed request ──> another attempt, or a warning                     outage
 //! ```
 //!
-//! The function runs from the top in each attempt, and the record answers the calls that it has made before. [`fold`] builds
-//! that record. Other features read it in `state/record.rs`, and ask the executor of a step for its properties.
+//! [`fold`] builds the record from events. Other features read it in `state/record.rs`, and ask the executor of a step
+//! for its properties.
 
 mod answer;
 mod callers;

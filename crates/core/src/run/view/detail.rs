@@ -1,5 +1,7 @@
-//! Views that need a run's events as well as its folded state: the attempt history of a step, and a filtered page of
-//! events.
+//! Views that need a run's events as well as its folded state. The state has only the latest attempt of a step, so the
+//! history of its attempts is rebuilt from the events here. This file also selects a filtered page of events.
+//!
+//! A *round* is one try of the whole run, so each retry of the run begins a new one.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -60,6 +62,7 @@ struct AttemptView<'a> {
 }
 
 impl<'a> AttemptView<'a> {
+    /// Updates an open attempt with one of its step's events, which either adds a detail or ends the attempt.
     fn apply(&mut self, record: &'a Record) {
         let (status, duration_us) = match &record.event {
             Event::StepTaken {
@@ -105,10 +108,13 @@ impl<'a> AttemptView<'a> {
         };
         self.status = status;
         self.completed_at = Some(record.at);
+        // Prefer the duration that the event has. A lost attempt gets none, since its event only tells when the loss
+        // was noticed.
         let elapsed = (status != "lost").then(|| between(self.started_at, record.at));
         self.duration_ms = duration_us.map(milliseconds).or(elapsed);
     }
 
+    /// Stores the error of the attempt, and returns the status to show for it.
     fn fail(&mut self, error: &ToolError) -> &'static str {
         self.error = Some(error.message.clone());
         self.error_kind = Some(error.kind);
@@ -120,6 +126,7 @@ fn between(start: Timestamp, end: Timestamp) -> f64 {
     milliseconds(u64::try_from(end.0.saturating_sub(start.0)).unwrap_or(0))
 }
 
+/// All attempts of a step in all rounds, oldest first.
 fn attempts(records: &[Record], step: StepIndex, is_call: bool) -> Vec<AttemptView<'_>> {
     let (mut rounds, mut attempts) = (Rounds::default(), Vec::new());
     for record in records {
@@ -135,12 +142,13 @@ fn attempts(records: &[Record], step: StepIndex, is_call: bool) -> Vec<AttemptVi
                 started_at: record.at,
                 ..AttemptView::default()
             }),
+            // Somebody has cut the pause short, so show when the next attempt really became due.
             Event::StepRetryRequested => {
                 if let Some(last) = attempts.last_mut() {
                     last.retry_at = last.retry_at.and(Some(record.at));
                 }
             }
-            // All turns of a loop are one attempt.
+            // All iterations of a loop are one attempt.
             Event::StepRepeats { .. } if !is_call => {}
             _ => {
                 if let Some(open) = attempts
@@ -156,8 +164,9 @@ fn attempts(records: &[Record], step: StepIndex, is_call: bool) -> Vec<AttemptVi
 }
 
 impl Run {
-    /// For each plan that an agent called, sets the start time to when the call began to wait for approval, to match
-    /// how tools are shown. Use it only on a reader's copy of the run. `records` are all events of the run.
+    /// For each plan that an agent or a function called, sets the start time to when the call began to wait for
+    /// approval, to match how tools are shown. Use it only on a reader's copy of the run. `records` are all events of
+    /// the run.
     pub fn show_approval_times(&mut self, records: &[Record]) {
         let mut asked = BTreeMap::new();
         for record in records {
@@ -182,7 +191,7 @@ impl Run {
     }
 }
 
-/// A step with its rules and attempts; `records` are all events of the run.
+/// The view of a step with its options, dependencies and attempts. `records` are all events of the run.
 pub fn step_detail_view<'a>(
     run: &'a Run,
     records: &'a [Record],
@@ -193,6 +202,8 @@ pub fn step_detail_view<'a>(
         run.facts.graph.part(run.facts.graph.part_of(step))?,
     );
     let mut history = attempts(records, step, run.definition(step)?.is_call());
+    // Split the step's time into running and waiting. It lasts from the step's start to its end, or so far to the last
+    // start or end of an attempt. Attempts from before that start belong to earlier rounds.
     let last = history
         .last()
         .map(|last| last.completed_at.unwrap_or(last.started_at));
@@ -201,6 +212,7 @@ pub fn step_detail_view<'a>(
         .iter()
         .filter(|attempt| span.is_some_and(|(start, _)| attempt.started_at >= start));
     let ran_ms = of_round.fold(0.0, |sum, attempt| sum + attempt.duration_ms.unwrap_or(0.0));
+    // Shorten the history only now, so that the sum above covers the attempts that are not shown.
     history.drain(..history.len().saturating_sub(limits::SHOWN_ATTEMPTS));
     // The options of an item are written on its loop.
     let is_item = matches!(run.plan.as_ref()?.body(part.body).kind, BodyKind::Single)
@@ -222,14 +234,14 @@ pub fn step_detail_view<'a>(
     })
 }
 
-/// Some of the events of a run.
+/// A filter that selects a page of a run's events.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EventWindow {
     /// Only later events than this one.
     pub after: Seq,
     /// Only earlier events than this one.
     pub before: Option<Seq>,
-    /// Only those of the step, item or turn with this address, and of the steps inside of it.
+    /// Only the events of the step, loop item or iteration with this address, and of the steps inside it.
     pub step: Option<String>,
     /// How many at most.
     pub limit: usize,
@@ -240,6 +252,7 @@ pub struct EventWindow {
 impl EventWindow {
     /// Selects from all events of the run, each with its round; `None` for an unknown step.
     pub fn select(&self, run: &Run, records: Vec<Record>) -> Option<Vec<(Round, Record)>> {
+        // The address names either a step, or a part: the steps of one item or iteration of a loop.
         let place = self
             .step
             .as_ref()
@@ -255,6 +268,7 @@ impl EventWindow {
             (Some((_, Some(part))), Some((step, _))) => run.facts.graph.is_in_part(step, part),
             _ => false,
         };
+        // `Rounds` has to see every event to count the retries, so it comes before the filters.
         let mut rounds = Rounds::default();
         let mut found: Vec<_> = records
             .into_iter()

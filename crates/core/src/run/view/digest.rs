@@ -56,13 +56,13 @@ impl Digest {
         Timestamp(self.ended)
     }
 
-    /// Whether the run meets the conditions that the router does not check.
+    /// Whether the run meets the conditions of a search, apart from those that the router checks in its summary.
     #[doc(hidden)]
     pub fn meets(&self, criteria: &Criteria) -> bool {
         criteria.admits(self.run, &self.searched)
     }
 
-    /// The JSON text of [`summary_view`]; `None` if the digest is damaged.
+    /// The JSON text of [`summary_view`], with the name of the node filled in; `None` if the digest is damaged.
     pub fn summary(&self, node: &str) -> Option<String> {
         // Search from the end: a label can be named `node` too, but no member after the real one can.
         let (before, after) = self.summary.get().rsplit_once(r#","node":"""#)?;
@@ -70,7 +70,7 @@ impl Digest {
         Some([before, r#","node":"#, &node, after].concat())
     }
 
-    /// As JSON text; `None` if that is larger than a row may be.
+    /// The digest as JSON text; `None` if that is larger than a row of the store may be.
     pub fn encode(&self) -> Option<String> {
         let text = serde_json::to_string(self).ok();
         text.filter(|text| text.len() <= limits::ROW_BYTES)

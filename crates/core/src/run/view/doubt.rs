@@ -1,5 +1,6 @@
-//! Shows a call *in doubt*, which may or may not have taken effect and stays open until that is settled. It appears in
-//! the view of its step, and as a question in the list of waits.
+//! Shows a call *in doubt*, such as a payment that timed out and may or may not have taken effect. Such a call stays
+//! open until that is settled, by a look-up with its `reconcile` function or by a person. The doubt appears in the view
+//! of its step, and once a person is asked, as a question in the list of waits.
 
 use std::borrow::Cow;
 
@@ -45,7 +46,8 @@ impl<'a> DoubtView<'a> {
     }
 }
 
-/// The question about the outcome of a call. It has the members that every wait in a list has.
+/// The question about the outcome of a call. It has the members that every wait in a list has. Those of the type `()`
+/// do not apply to it, and are always `null`.
 #[derive(Serialize)]
 struct QuestionView<'a> {
     run_id: RunId,
@@ -75,6 +77,7 @@ struct CallView<'a> {
     rewound: bool,
 }
 
+/// The name of what the step calls: as a workflow's function wrote it, or else the name of its tool.
 fn target(run: &Run, step: StepIndex) -> Option<&ToolName> {
     let recorded = run.recorded_call(step).map(|call| &call.target);
     recorded.or_else(|| run.tool(step))

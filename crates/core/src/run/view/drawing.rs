@@ -6,10 +6,14 @@
 //!           └────────────────────────────────┘   └─────────────────────────────────┘
 //! ```
 //!
+//! Here the loop `page` and the agent `solve` are *frames*, which are boxes around the boxes of inner steps. The box
+//! `page.*.fetch` stands for one step of the plan, but for as many steps of the run as the loop has items. That is why
+//! most functions here take a definition from the plan together with a list of the run's steps.
+//!
 //! The height of each box follows from the plan alone: the body of a loop is drawn once for all items, and an agent
 //! grows to the right. So no row changes while a run grows, and no earlier drawing has to be remembered.
 //!
-//! A *frame* is a box around the boxes of inner steps. A *turn* here is one iteration of an agent or a loop.
+//! A *turn* here is one iteration of an agent or a loop.
 
 mod calls;
 mod shape;
@@ -32,9 +36,9 @@ use shape::{Shape, Siblings};
 
 /// Steps with the same tool and neighbors share a box if there are at least this many.
 const ALIKE: usize = 6;
-/// Turns that the frame of an agent shows one by one; earlier ones share a box.
+/// How many turns the frame of an agent shows one by one; earlier ones share a box.
 const TURNS: usize = 4;
-/// Calls that the frame of a workflow shows one by one; earlier ones share a box.
+/// How many calls the frame of a workflow shows one by one; earlier ones share a box.
 const CALLS: usize = 8;
 /// A box has the first of these statuses that one of its steps has.
 const URGENCY: [StepStatus; 7] = [
@@ -102,16 +106,19 @@ impl<'a> Painter<'a> {
         }
     }
 
+    /// Draws the inside of the step, item or turn with this address, in more detail than its frame has room for.
     fn under(&mut self, address: &str) -> Option<Siblings> {
         if address == DrawingOptions::OWN_CALLS {
             return self.own_calls();
         }
         let (run, plan, prefix) = (self.run, self.plan, format!("{address}."));
+        // An address that is no step's may be that of one item or turn of a loop, such as `page.3`.
         let Some(step) = run.find(address) else {
             let (first, body) = run.facts.graph.steps_of(plan, run.find_part(address)?)?;
             return Some(self.list(&prefix, body, &[first], 0));
         };
         let definition = run.definition(step)?;
+        // In this order: a step without an inside, a workflow, an agent, a loop, and a group or a called plan.
         Some(match definition.body() {
             None => Siblings::chain([vec![self.single(step)]]),
             Some(_) if run.executor(step).keeps_a_record() => {
@@ -131,11 +138,14 @@ impl<'a> Painter<'a> {
         })
     }
 
-    /// Draws a list of steps. The run has one instance of the list at each index in `firsts`.
+    /// Draws a list of steps of the plan. The run has one instance of the list at each index in `firsts`, such as one
+    /// for each item of a loop. An *offset* is the position of a step within the list.
     fn list(&mut self, prefix: &str, body: &Body, firsts: &[StepIndex], depth: u32) -> Siblings {
         let (mut shapes, mut blocks, mut edges) = (Vec::new(), Vec::new(), BTreeSet::new());
         let mut shape_of = vec![0; body.steps.len()];
         let id = |offset: &StepIndex| format!("{prefix}{}", body.steps[offset.position()].id);
+        // Make the boxes layer by layer. The steps that a step depends on are in earlier layers, so `shape_of` already
+        // has their boxes when its edges are added.
         for (layer, offsets) in body.layers().iter().enumerate() {
             for members in self.alike(body, offsets) {
                 let step = &body.steps[members[0].position()];
@@ -168,6 +178,7 @@ impl<'a> Painter<'a> {
                 shapes.push(shape);
             }
         }
+        // With all sizes and edges known, the boxes can be positioned.
         let edges = Vec::from_iter(edges);
         for (shape, place) in shapes.iter_mut().zip(layout::place(&blocks, &edges)) {
             (shape.column, shape.top) = place;
@@ -175,7 +186,8 @@ impl<'a> Painter<'a> {
         Siblings { shapes, edges }
     }
 
-    /// Groups the steps of a layer into boxes, in the order of the plan.
+    /// Groups the steps of a layer into boxes, in the order of the plan. Calls share a box if there are enough of them
+    /// with the same tool, dependencies and dependents. Every other step gets its own.
     fn alike(&self, body: &Body, offsets: &[StepIndex]) -> Vec<Vec<StepIndex>> {
         let mut sets: HashMap<_, Vec<StepIndex>> = HashMap::new();
         for offset in offsets {
@@ -195,6 +207,7 @@ impl<'a> Painter<'a> {
                 false => boxes.extend(members.into_iter().map(|member| vec![member])),
             }
         }
+        // The order of a hash map is random, and the drawing must not be.
         boxes.sort_unstable();
         boxes
     }
@@ -210,7 +223,8 @@ impl<'a> Painter<'a> {
             return shape;
         };
         if step.driver().is_some() {
-            // The dynamic steps of several items have no turns in common.
+            // Inside a loop, the box stands for one agent or workflow for each item. Those have no turns or calls in
+            // common, so the box stays closed.
             if shape.id.contains('*') {
                 return shape;
             }
@@ -221,6 +235,8 @@ impl<'a> Painter<'a> {
             return shape.around(inside);
         }
         let mut firsts = self.firsts(steps);
+        // A loop that repeats a single step needs no frame around that one step. If the step has a list of steps
+        // inside, the frame shows that list. Otherwise the loop is one box, which counts its items.
         if let (BodyKind::Single, [item]) = (&body.kind, &body.steps[..]) {
             let Some(inner) = item.body().filter(|_| item.driver().is_none()) else {
                 let items = if firsts.is_empty() { steps } else { &firsts };
@@ -233,6 +249,7 @@ impl<'a> Painter<'a> {
             };
             (body, firsts) = (plan.body(inner), self.firsts(&firsts));
         }
+        // Past the limits, the box stays closed. A user can still ask for its inside with `under`.
         if depth >= limits::DRAWN_DEPTH || body.steps.len() > self.room {
             return shape;
         }
@@ -247,6 +264,8 @@ impl<'a> Painter<'a> {
 
     /// Draws the turns of a dynamic step such as an agent: all of them if `is_whole`, or else condensed into one row.
     fn turns(&self, id: &str, dynamic: &[StepIndex], is_whole: bool) -> Siblings {
+        // Collect the steps of each turn: first the call of the model, then the calls that it asked for. Turn 1 is
+        // drawn even before it has begun, so that the frame is never empty.
         let mut turns = BTreeMap::from([(1, Vec::new())]);
         for part in dynamic
             .iter()
@@ -262,6 +281,7 @@ impl<'a> Painter<'a> {
                 ..self.shape(format!("{id}.{name}"), kind, steps)
             }]
         };
+        // The earliest turns share a box, but only if there are at least two of them.
         let early = if is_whole || turns.len() <= TURNS + 1 {
             0
         } else {
@@ -277,6 +297,7 @@ impl<'a> Painter<'a> {
                 &steps,
             ));
         }
+        // Each remaining turn has a column for its model, and one for its calls.
         for (turn, steps) in turns.iter().skip(early) {
             let (model, calls) = match steps.split_first() {
                 Some((model, calls)) => (self.single(*model), calls),
@@ -299,7 +320,8 @@ impl<'a> Painter<'a> {
         Siblings::chain(columns)
     }
 
-    /// The function of a workflow and its calls in one row, of which the last `most` have boxes of their own.
+    /// Draws the function of a workflow and its calls in one row. The last `most` calls have boxes of their own, and
+    /// the earlier ones share a box if there are at least two.
     fn calls(&self, id: &str, workflow: &[StepIndex], most: usize) -> Siblings {
         let record = workflow.first().and_then(|step| self.run.record(*step));
         let code = Vec::from_iter(record.and_then(|record| record.code));
@@ -367,7 +389,7 @@ impl<'a> Painter<'a> {
         }
     }
 
-    /// A step of the plan without its inside.
+    /// One box for a step of the plan, without its inside. `steps` are its instances in the run.
     fn closed(&self, id: String, step: &Step, steps: &[StepIndex]) -> Shape {
         let kind = match step.repeat.as_deref() {
             Some(Repeat::Each { .. }) => "for_each",
@@ -377,6 +399,7 @@ impl<'a> Painter<'a> {
                 .map_or(self.plan.kind(step).as_str(), Driver::as_str),
         };
         let shape = self.shape(id, kind, steps);
+        // Opening the box leads to the instance that gave it its status, such as the item that failed.
         let worst = steps
             .iter()
             .find(|step| shown_status(self.run, **step) == shape.status);
@@ -391,6 +414,7 @@ impl<'a> Painter<'a> {
         }
     }
 
+    /// A box of one row and one column that stands for these steps of the run, with their most urgent status.
     fn shape(&self, id: String, kind: &'static str, steps: &[StepIndex]) -> Shape {
         let statuses: Vec<_> = steps
             .iter()

@@ -62,10 +62,13 @@ pub struct PastWait {
 
 /// What a link to this place leads to; `None` when the plan asks nothing there.
 pub fn link_view(run: &Run, place: &LinkPlace) -> Option<LinkView> {
+    // The link from a notification names one particular question. Any other link names a *place*: the name of a wait,
+    // perhaps narrowed to one item of a loop.
     if let Some((step, since)) = place.question() {
         return question_view(run, step, since);
     }
     let asks = *run.planned_at(place).first()?;
+    // A link cannot decide an approval with named approvers, so it does not show one either.
     let (Action::Wait(wait), None) = (&asks.action, asks.approvers()) else {
         return None;
     };
@@ -84,7 +87,8 @@ pub fn link_view(run: &Run, place: &LinkPlace) -> Option<LinkView> {
     })
 }
 
-/// What the link to one question leads to. It shows nothing of a later question of the same step.
+/// What the link to the question that `step` asked at the time `since` leads to. It shows nothing of a later question
+/// of the same step.
 fn question_view(run: &Run, step: StepIndex, since: Timestamp) -> Option<LinkView> {
     let is_own = run.asker((step, since)).is_ok() || run.is_asked_at(step, since);
     let is_open = is_own && run.wait(step).is_some() && run.is_open(step);
@@ -116,9 +120,10 @@ fn past_wait(run: &Run, step: StepIndex) -> Option<PastWait> {
     let answer = run.facts.signals.answer(step);
     let is_refusal =
         |error: &ToolError| matches!(error.kind, ErrorKind::Rejected | ErrorKind::Budget);
+    // The step is either a wait, whose status is the decision, or a call that had to be approved before it started.
     let is_call = run.definition(step)?.answers_to().is_none();
     let approved = match state.status {
-        // A call that was approved may still run, or fail by itself.
+        // A call that was approved may still run, or fail by itself. Only the kind of its error shows a refusal.
         _ if is_call && run.hold(step).is_none() => {
             Some(!state.error.as_ref().is_some_and(is_refusal))
         }

@@ -1,8 +1,11 @@
-//! Derives the notifications for subscribers (*notices*) from one turn of a run, such as a question that opened or a
-//! run that failed.
+//! Derives the notifications for subscribers (*notices*) from one turn of the run machine, such as a question that
+//! opened or a run that failed.
 //!
-//! They depend only on the questions that were open before the turn, the turn's records, and the run after it. So the
-//! next owner of a run finds the same notices, with the same ids, in the journal.
+//! The caller takes the run's `OpenQuestions` before the turn, and afterwards calls `notices` with the turn's records.
+//! The notices depend only on these two and on the run after the turn. So if the node crashes before it has delivered
+//! them, the next owner of the run finds the same notices, with the same ids, in the journal.
+//!
+//! A *round* is one try of the whole run, so each retry begins a new one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -41,7 +44,7 @@ impl OpenQuestions {
     }
 }
 
-/// What a step asks a person at the moment.
+/// What a step asks a person at the moment. A wait for a signal is no question.
 fn question(run: &Run, step: StepIndex) -> Option<Question> {
     if let Some(doubt) = run.doubt(step) {
         return Some(Question {
@@ -77,11 +80,13 @@ pub fn notices<'a>(before: OpenQuestions, run: &'a Run, records: &'a [Record]) -
     let Some(last) = records.last() else {
         return found;
     };
+    // Find the questions that this turn has closed. A step that now asks a newer question has closed its old one.
     let is_over = |(step, asked): &(StepIndex, Question)| {
         question(run, *step).is_none_or(|now| now.since != asked.since)
     };
     let mut closed: BTreeMap<_, _> = before.0.into_iter().filter(is_over).collect();
     let mut round = first_round(run, records);
+    // Report each of them at the record that ended its wait, so that the notices are in the order of the events.
     for record in records {
         let step = record.step.map(|(step, _)| step);
         let mut note = |topic, question| {
@@ -107,6 +112,7 @@ pub fn notices<'a>(before: OpenQuestions, run: &'a Run, records: &'a [Record]) -
             round = *next;
         }
     }
+    // The rest have closed without a record of their own, for example because the run has ended.
     found.extend(closed.into_iter().map(|(step, asked)| Notice {
         topic: Topic::WaitClosed,
         run,
@@ -142,6 +148,7 @@ fn ends_wait(event: &Event) -> bool {
 /// reported.
 fn topic(run: &Run, record: &Record) -> Option<Topic> {
     let step = record.step.map(|(step, _)| step);
+    // The end of a child run is not reported. A wait is reported only if its question is still open after the turn.
     let (topic, counts) = match &record.event {
         Event::RunCompleted { .. } => (Topic::RunCompleted, run.parent().is_none()),
         Event::RunFailed { .. } => (Topic::RunFailed, run.parent().is_none()),
@@ -167,7 +174,8 @@ impl Notice<'_> {
         type_name(self.topic, self.question.as_ref().map(|asked| asked.kind))
     }
 
-    /// The id of the run that delivers it to this subscription.
+    /// The id of the run that delivers this notice to a subscription. It is the same wherever the notice is derived, so
+    /// deriving it twice starts no second delivery.
     pub fn delivery_id(&self, subscription: &str) -> RunId {
         let step = self.step.unwrap_or_default();
         let (run, topic, seq) = (self.run.id, self.topic.as_str(), self.record.seq);
@@ -175,12 +183,15 @@ impl Notice<'_> {
         RunId::from_key("crane.delivery", &key).as_delivery()
     }
 
-    /// The rewind mark and the reference seed for the run that handles this notice for a subscription. The seed cannot
-    /// use the event's number, which a rewind changes. So there is no seed for the kinds of question that one attempt
-    /// can ask twice.
+    /// What the run that handles this notice for a subscription inherits, in case the store is rewound, as by the
+    /// restore of a backup: the mark of that rewind, and a seed for the references of its calls.
+    ///
+    /// After a rewind the same notice may be handled again, and its calls should then have the same references. So the
+    /// seed cannot use the event's number, which a rewind changes, and uses the step's attempt instead. There is no
+    /// seed for the kinds of question that one attempt can ask twice, since two notices would share it.
     pub fn lineage(&self, subscription: &str) -> Lineage {
         let (run, name, round) = (self.run, self.type_name(), self.round);
-        let is_once = (self.question.as_ref())
+        let is_once_per_attempt = (self.question.as_ref())
             .is_none_or(|it| matches!(it.kind, WaitKind::Approval | WaitKind::Ask));
         let (rewound, place) = match self.step {
             Some(step) => {
@@ -195,7 +206,7 @@ impl Notice<'_> {
         let seed = |place: String| format!("notice/{place}/{round}/{name}/{subscription}");
         Lineage {
             rewound,
-            seed: place.filter(|_| is_once).map(seed),
+            seed: place.filter(|_| is_once_per_attempt).map(seed),
         }
     }
 
@@ -216,6 +227,7 @@ impl Notice<'_> {
             by: record.by.clone(),
             ..MessageData::default()
         };
+        // Add the details of the topic: the question, or the reason of a failure.
         match (&self.question, self.step, &record.event) {
             (Some(asked), Some(step), _) => {
                 data.kind = Some(asked.kind);
@@ -289,15 +301,18 @@ impl Notice<'_> {
         }
     }
 
-    /// How a wait has ended.
+    /// How a wait has ended, as the `reason` of the message.
     fn ending(&self, step: StepIndex, kind: WaitKind) -> &'static str {
         let is_own = self.record.step.is_some_and(|(own, _)| own == step);
         let is_answered = self.run.facts.signals.answer(step).is_some();
         match &self.record.event {
+            // The question has closed without a record of its own.
             event if !is_own || !ends_wait(event) => "cancelled",
             Event::StepCancelled { .. } => "cancelled",
+            // A call that waited for a person may now start.
             Event::StepReleased { .. } => "approved",
             Event::DivergenceResolved { .. } => "answered",
+            // From here on, the step has completed or failed. Without an answer, its deadline has ended the wait.
             _ if !is_answered => "expired",
             _ if kind != WaitKind::Approval => "answered",
             Event::StepCompleted { .. } => "approved",

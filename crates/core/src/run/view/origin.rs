@@ -6,8 +6,8 @@ use crate::ids::StepIndex;
 use crate::run::Run;
 use crate::url::HttpUrl;
 
-/// Scheme, host and port of an `http` call that runs or waits; never credentials, a path or a query.
-/// `None` for other steps, and for an input that is stored as a payload.
+/// The scheme, host and port of an `http` call that runs or waits; never credentials, a path or a query. `None` for
+/// other steps, and for an input that is stored as a payload.
 pub fn http_origin(run: &Run, step: StepIndex) -> Option<String> {
     let state = run.step(step).filter(|state| state.is_active())?;
     if run.tool(step)?.as_str() != "http" {
@@ -17,8 +17,8 @@ pub fn http_origin(run: &Run, step: StepIndex) -> Option<String> {
     Some(HttpUrl::parse(input["url"].as_str()?)?.origin)
 }
 
-/// The input of a step for a message that may end up in a log: without credentials, and of the address of an `http`
-/// call only the origin and the path. `?…` marks a query that is left out.
+/// The input of a step for a message that may end up in a log. Credentials are hidden, and the URL of an `http` call is
+/// cut down to its origin and path. `?…` marks a query that is left out.
 pub fn input_for_logs(run: &Run, step: StepIndex) -> Option<Json> {
     let input = without_credentials(run.step(step)?.input.as_ref()?);
     if run.tool(step)?.as_str() != "http" {

@@ -55,6 +55,7 @@ struct StepLine<'a> {
     attempts: Attempt,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     kept: bool,
+    /// Whether the run's workflow made this call directly. In a plan that uses workflows, whether it is a top step.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     own: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -120,6 +121,7 @@ fn plan_shape(plan: &Plan) -> PlanShape<'_> {
     }
 }
 
+/// One step of the outline. `own` are the run's own calls, sorted by index.
 fn line<'a>(run: &'a Run, step: StepIndex, own: &[StepIndex]) -> Option<StepLine<'a>> {
     let state = run.step(step)?;
     let error = state.error.as_ref();

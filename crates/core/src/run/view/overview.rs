@@ -25,6 +25,9 @@ pub(super) struct Overview<'a> {
 impl<'a> Overview<'a> {
     pub(super) fn of(run: &'a Run) -> Self {
         let has_workflow = run.has_any_workflow();
+        // A run counts as running while its function is in a worker, even if the function only waits for a person. The
+        // run's `waiting_for` is empty then, so the question is shown here. A function that waits for a decision about
+        // its changed code comes first, and is shown in any status.
         let may_ask = has_workflow && run.status() == RunStatus::Running;
         let hold = run.first_held().and_then(|code| waiting_for(run, code));
         let question = hold.or_else(|| may_ask.then(|| open_question(run)).flatten());
@@ -69,10 +72,10 @@ impl Run {
         Some(self.plan.as_ref()?.only_workflow()?.as_str())
     }
 
-    /// The calls that the run's workflow has made itself, in order; of a plan, the steps at its top.
+    /// The calls that the run's workflow has made itself, in order. For the run of a plan, the plan's top-level steps.
     ///
     /// An inner workflow, an agent or a step with calls inside is one call, so an error that passes through several of
-    /// them counts once. A call that a retry has reset counts again when the function repeats it.
+    /// them counts once. A call that a retry has reset is left out until the function makes it again.
     pub fn own_calls(&self) -> Vec<StepIndex> {
         if self.workflow_name().is_none() {
             let own = self.plan.as_ref().map_or(0, |plan| plan.root.steps.len());

@@ -1,4 +1,5 @@
-//! The beginning of a run's input and result, as one short line for people.
+//! Shows the beginning of a run's input and result in lists, as one short line for people. The input
+//! `{"ticket":"T-1","token":"abc"}` becomes `ticket: T-1, token: ***`.
 
 use serde::Serialize;
 
@@ -29,12 +30,13 @@ impl Preview {
     }
 }
 
-/// A value without its quotes and outermost brackets, and without the members that are named like credentials. `None`
-/// if it is empty, or stored apart.
+/// A value as one line, without its quotes and outermost brackets. The values of members that are named like
+/// credentials are masked. `None` if the value is empty, or is stored as a payload.
 fn preview(value: &Json) -> Option<String> {
     if value.reference().is_some() || value.as_str() == "null" {
         return None;
     }
+    // Go through the text token by token, so that the rest of a large value is never parsed.
     let mut tokens = tokens(value.as_str()).map(|(_, token)| token);
     let (mut line, mut depth, mut last) = (Line::default(), 0_usize, "");
     // The depth of the member whose value is being left out.
@@ -47,8 +49,11 @@ fn preview(value: &Json) -> Option<String> {
             _ => {}
         }
         match token {
+            // Skip the masked value. It has ended once the depth is back at that of its member.
             _ if hidden.is_some() => hidden = hidden.filter(|member| depth > *member),
+            // Leave out the outermost brackets.
             "{" | "[" | "}" | "]" if outer.min(depth) == 0 => {}
+            // The token before a colon is a member's name. If it cannot be decoded, mask the value to be safe.
             ":" if content(last).is_none_or(|name| names_credential(&name)) => {
                 line.push(": ");
                 line.push(MASK);

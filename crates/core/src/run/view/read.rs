@@ -82,6 +82,8 @@ pub fn record_of(run: &Run, text: &str) -> Result<Record, Unreadable> {
         None => None,
     };
     let mut data = serde_json::Deserializer::from_str(read.data.get());
+    // Users see two events in another form than the stored one, so these have their own readers. An `AddedEvent` is of
+    // a type that the released enum `Event` does not have, and is packed into one.
     let event = match &*read.r#type {
         "step_taken" => Taken::deserialize(&mut data)?.into_event(read.at),
         "run_accepted" => Event::RunAccepted(Box::new(Accepted::read_shown(read.data.get())?)),

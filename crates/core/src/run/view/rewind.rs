@@ -42,8 +42,8 @@ impl Extent {
 }
 
 impl Run {
-    /// The rewind that views show. There is none for a run that was merely submitted with a key during a rewind, since
-    /// it lost nothing.
+    /// The rewind that views show. There is none for a run that was only submitted after the rewind, with a key that a
+    /// lost run may have had, since this run lost nothing.
     pub fn shown_rewind(&self) -> Option<&Rewound> {
         self.rewound().filter(|it| it.extent != Extent::Resent)
     }
@@ -57,6 +57,7 @@ impl Run {
     /// The question of a step with the rewind warning below it, for views that have no separate member for a warning.
     pub fn warned_question(&self, step: StepIndex) -> Option<Arc<str>> {
         let text = self.step(step)?.question.clone()?;
+        // The text of a wait for a signal is the signal's name, which must stay as it is.
         let is_name = (self.wait(step)).is_some_and(|wait| wait.kind() == WaitKind::Signal);
         Some(match self.question_warning(step).filter(|_| !is_name) {
             Some(warning) => format!("{text}\n{warning}").into(),

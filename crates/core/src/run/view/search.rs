@@ -1,5 +1,9 @@
-//! Whether a run matches a search. Inputs and outputs are not searched, except for their previews and the origin that
-//! an unfinished `http` call goes to.
+//! Decides whether a run matches a search. Inputs and outputs are not searched, except for their previews and the
+//! origin that an unfinished `http` call goes to.
+//!
+//! The conditions are checked in two places. Most are compared here with `Searched`, an extract of the run that is also
+//! stored in the digest of an ended run, so that its events need not be loaded. The router checks the others in the
+//! run's summary.
 
 use std::collections::BTreeSet;
 
@@ -128,6 +132,7 @@ impl Criteria {
         self.admits(run.id, &Searched::of(run))
     }
 
+    /// Whether the run with this id and this extract meets the conditions that the router does not check.
     pub(super) fn admits(&self, id: RunId, run: &Searched) -> bool {
         (self.statuses.is_empty() || self.statuses.contains(&run.status))
             && self.lineage.admits(run.parent)
@@ -146,7 +151,8 @@ impl Criteria {
         content.is_none_or(|content| previews.any(|text| fold_case(text).contains(&content)))
     }
 
-    /// Whether the search leaves out an unlisted run, which is found only through the label keys in `found_by`.
+    /// Whether the search leaves out a run of a kind that lists do not show. A search for top-level runs finds such a
+    /// run only if it asks for one of the label keys in `found_by`.
     fn hides(&self, found_by: &[String]) -> bool {
         let is_named = |(key, _): &(String, String)| found_by.contains(key);
         self.lineage == Lineage::TopLevel && !self.labels.iter().any(is_named)
@@ -198,6 +204,7 @@ impl Searched {
         }
     }
 
+    /// Whether `text`, which must be in lower case, occurs in one of the run's texts or labels, or begins its id.
     fn has_text(&self, id: RunId, text: &str) -> bool {
         let contains = |whole: &str| fold_case(whole).contains(text);
         self.texts.iter().any(|whole| contains(whole))
@@ -206,7 +213,8 @@ impl Searched {
     }
 }
 
-/// Lower case that does not depend on the place of a letter in its word.
+/// Converts a text to lower case for comparison. The Greek sigma has another lower case at the end of a word, so
+/// without the replacement, a part of a word might not match the whole word.
 fn fold_case(text: &str) -> String {
     text.to_lowercase().replace('ς', "σ")
 }

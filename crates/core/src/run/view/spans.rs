@@ -21,7 +21,8 @@ impl Run {
         self.live.makes_spans = is_on;
     }
 
-    /// The span that `record` ends, before it is applied. `earlier` are the records of its turn so far.
+    /// The span that `record` ends, if any. Call it before the record is applied, while the state still has the span's
+    /// start. `earlier` are the records of the same turn so far.
     pub(in crate::run) fn span_ended_by(
         &self,
         record: &Record,
@@ -38,7 +39,8 @@ impl Run {
     fn round_span(&self, record: &Record) -> Option<Span> {
         let outcome = record.event.is_terminal().then(|| outcome(&record.event))?;
         let accepted = self.accepted.as_ref()?;
-        // A planner may name its plan after the prompt.
+        // Use the plan's name only if the plan was submitted. A planner may name its plan after the prompt, and traces
+        // must not contain inputs.
         let written = self.plan.as_ref().filter(|_| accepted.plan.is_some());
         Some(Span {
             context: accepted.span(self.id, SpanKey::Round(self.round))?,
@@ -61,10 +63,12 @@ impl Run {
         })
     }
 
+    /// The span that an event of this step ends, if any. What the step was doing decides which kind of span that is.
     fn step_span(&self, step: StepIndex, record: &Record, earlier: &[Record]) -> Option<Span> {
         let (state, id) = (self.step(step)?, &self.definition(step)?.id);
         let (leaf, mut cost) = (SpanKey::EndedBy(record.seq), None);
         let (key, start, operation, outcome) = if self.facts.groups.contains_key(&step) {
+            // A step with steps inside has one span for each round, which is the parent of their spans.
             let outcome = end_of_step(&record.event)?;
             let operation = match self.driver(step) {
                 Some(driver) => driver.operation(id),
@@ -78,6 +82,7 @@ impl Run {
                 outcome,
             )
         } else if state.status == StepStatus::Running {
+            // A call has one span for each attempt.
             let outcome = end_of_attempt(&record.event)?;
             let (operation, price) = self.call_operation(step, record, earlier)?;
             cost = price;
@@ -88,7 +93,8 @@ impl Run {
                 outcome,
             )
         } else if let Some(kind) = traced_wait(state) {
-            // The spans of a child run name it as their parent.
+            // A wait has a span too. The spans of a child run name this one as their parent before it has ended, so its
+            // id cannot come from the event that ends it.
             let key = if kind == WaitKind::Child {
                 SpanKey::Attempt(step, state.attempt)
             } else {
@@ -129,7 +135,7 @@ impl Run {
         })
     }
 
-    /// The id of the conversation that a step holds or is a part of.
+    /// The id of the conversation with a model that a step conducts or belongs to; `None` for other steps.
     fn conversation_id(&self, step: StepIndex) -> Option<String> {
         let converses = |step: &StepIndex| {
             self.driver(*step)
@@ -140,13 +146,14 @@ impl Run {
         let named = self.accepted.as_ref()?.labels.get(CONVERSATION_LABEL);
         match (named, self.thread()) {
             (Some(named), _) => Some(named.clone()),
-            // A hash, since the key of a thread often names a person.
+            // Use a hash, since the key of a thread often names a person.
             (None, Some(thread)) => Some(thread.line().to_string()),
             (None, None) => Some(format!("{}/{}", self.id, self.address(holder)?)),
         }
     }
 
-    /// What an attempt has called, and its cost. A request to a model is settled in the turn that ends its attempt.
+    /// What an attempt has called, and its cost. The usage of a model is recorded by `model_settled` in the same turn
+    /// that ends the attempt, so it is looked up in `earlier`.
     fn call_operation(
         &self,
         step: StepIndex,
@@ -222,7 +229,8 @@ fn end_of_wait(kind: WaitKind, event: &Event) -> Option<SpanOutcome> {
     ends.then(|| outcome(event))
 }
 
-/// What a step waits for, unless that is only the pause between two attempts or turns.
+/// What a step waits for, if that wait gets a span. The pause between two attempts or iterations gets none, unless the
+/// step pauses because its tool has refused the call.
 fn traced_wait(state: &StepState) -> Option<WaitKind> {
     let is_pause = matches!(
         state.wait_reason()?,

@@ -1,4 +1,10 @@
 //! The JSON view of a step: its status, what it waits for, and the progress of the steps inside it.
+//!
+//! Users see a little more than the machine's state says. To the machine, a loop is running as long as it has open
+//! items. If all of those wait for an approval, the view shows the loop as waiting for that approval too.
+//!
+//! A *part* is a list of steps that was added inside a step: one item or iteration (*turn*) of a loop, or one call of
+//! an agent or a workflow.
 
 use std::borrow::Cow;
 
@@ -125,14 +131,17 @@ pub struct Waiting<'a> {
     call: Option<Box<CallToApprove>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     warning: Option<&'static str>,
+    /// For a run that is queued in its thread, the run ahead of it.
     #[serde(skip_serializing_if = "Option::is_none")]
     turn: Option<RunId>,
+    /// What that run waits for.
     #[serde(skip_serializing_if = "Option::is_none")]
     turn_waits_for: Option<&'a Json>,
 }
 
 impl Run {
-    /// Notes for display that this run is queued in its thread behind the run `turn`. Use it only on a reader's copy.
+    /// Notes for display that this run is queued in its thread behind the run `turn`, and what that run waits for. Use
+    /// it only on a reader's copy.
     pub fn show_holder(&mut self, turn: &Self) {
         let wait = run_waits_for(turn, turn.status()).or_else(|| open_question(turn));
         let wait = wait.map(Waiting::brief);
@@ -162,7 +171,8 @@ impl Waiting<'_> {
         }
     }
 
-    /// Leaves out the call, and shortens a long question to its beginning, since it may quote a payload.
+    /// Makes the wait small enough for a list. Leaves out the call to approve, and shortens a long question to its
+    /// beginning, since it may quote a large value.
     pub(super) fn brief(mut self) -> Self {
         self.call = None;
         if let Some(text) = &mut self.text
@@ -185,7 +195,8 @@ pub(super) struct PartCounts {
     waiting: u32,
 }
 
-/// The progress of a step's items or turns. It comes from counters that the run keeps anyway, without a scan.
+/// The progress of a step's items or turns. Unless the items run in slices, it comes from counters that the run keeps
+/// anyway, without a scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LoopProgress {
     /// All items of a `for_each`, also those that have not begun; `None` for turns, whose number is not
@@ -205,6 +216,8 @@ impl LoopProgress {
     /// The progress of a step; `None` if it has not begun, or has no steps of its own.
     pub fn of(run: &Run, step: StepIndex) -> Option<Self> {
         let group = run.facts.groups.get(&step)?;
+        // In a sliced loop, each part is a child run with several items (a *slice*). The group's counters count parts,
+        // so the items have to be added up.
         if run.is_sliced(step) {
             let PartCounts {
                 total,
@@ -239,15 +252,17 @@ impl LoopProgress {
     }
 }
 
-/// A step that has started in this round; `None` for any other.
+/// The view of a step that has started; `None` if it has not, or if a retry of the run has reset it.
 pub fn step_view(run: &Run, step: StepIndex) -> Option<StepView<'_>> {
     run.step(step)?.started_at?;
     any_step_view(run, step)
 }
 
-/// A step of the run, also if it has not started.
+/// The view of a step, also if it has not started.
 pub fn any_step_view(run: &Run, step: StepIndex) -> Option<StepView<'_>> {
     let (plan, definition, state) = (run.plan.as_deref()?, run.definition(step)?, run.step(step)?);
+    // A step gets its input when it starts. A call of a workflow's function has a recorded input before that, which is
+    // shown instead, except for a wait.
     let asked = || {
         Some(
             &run.recorded_call(step)
@@ -317,12 +332,14 @@ pub fn without_credentials(input: &Json) -> Cow<'_, Json> {
 /// What a step waits for; `None` when it does not wait.
 pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
     let state = run.step(step)?;
+    // A step in which everything waits shows the first wait inside it.
     if state.status == StepStatus::Running && all_waits(run, step) {
         return waiting_for(run, first_wait(run, step)?);
     }
     if state.status != StepStatus::Waiting {
         return None;
     }
+    // A reader may have added why the call cannot start: a cap is reached, or no worker serves it.
     let cause = run.cap_text(step).or(run.unserved_text(step));
     let call = run.call_for_lists(step).map(Box::new);
     Some(Waiting {
@@ -343,15 +360,17 @@ pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
     })
 }
 
-/// The first open question. A run is running as long as its function is in a worker, also while that waits for an answer.
+/// The first open question of a run in any status. A run counts as running as long as its function is in a worker, also
+/// while that function waits for an answer.
 pub(super) fn open_question(run: &Run) -> Option<Waiting<'_>> {
     let mut waiting = run.steps_that_are(StepStatus::Waiting);
     let (step, _) = waiting.find(|(_, state)| state.question.is_some())?;
     waiting_for(run, step)
 }
 
-/// What the run waits for: the question that was asked first, else what ends first.
+/// What the run as a whole waits for, if it has the status `status`.
 pub fn run_waits_for(run: &Run, status: RunStatus) -> Option<Waiting<'_>> {
+    // A run may be queued behind others with its concurrency key or in its thread. That is shown in any status.
     let key = run.queued_for().map(|claim| &claim.key);
     let key = key.or_else(|| Some(&run.queued_for_thread()?.key));
     if let Some(key) = key.filter(|_| !run.is_paused()) {
@@ -376,6 +395,8 @@ pub fn run_waits_for(run: &Run, status: RunStatus) -> Option<Waiting<'_>> {
             ..Waiting::of_run(WaitKind::Time, run.created_at)
         });
     }
+    // Otherwise one step stands for the run. Questions come before other waits, and then the earliest deadline wins. A
+    // suspended function has no kind of wait and is left out, since its calls say what it waits for.
     let waiting = run.steps_that_are(StepStatus::Waiting);
     let waiting = waiting.filter(|(_, state)| state.wait_kind().is_some());
     let first = waiting.min_by_key(|(_, state): &(StepIndex, &StepState)| {
@@ -394,9 +415,10 @@ pub fn run_waits_for(run: &Run, status: RunStatus) -> Option<Waiting<'_>> {
 }
 
 impl PartCounts {
-    /// Counts the parts of a group or loop.
+    /// Counts the parts inside a step; `None` if it has not begun, or has no steps of its own.
     pub(super) fn of(run: &Run, step: StepIndex) -> Option<Self> {
         let group = run.facts.groups.get(&step)?;
+        // The function of a workflow is a part too, but is not one of its calls.
         let code = run.code_of(step).map(|code| run.facts.graph.part_of(code));
         let parts = run
             .facts
@@ -409,10 +431,13 @@ impl PartCounts {
             total: group.items.as_ref().map_or(begun, |items| items.length()),
             ..Self::default()
         };
-        // A failed call does not fail its part, since its driver continues.
+        // In an agent or a workflow, a failed call does not fail its part, since the model or the function goes on. So
+        // the part's steps have to be looked at.
         let is_dynamic = run.is_dynamic(step);
         for part in parts {
             let progress = run.part(*part);
+            // A part counts as one, except for a slice of a loop, which is a child run with several items. A slice that
+            // is done reports how many of them failed, and the others have completed.
             let (items, failed_items) = run.items_in(*part).unwrap_or((1, 0));
             counts.failed += failed_items;
             let has_failed =
@@ -441,11 +466,11 @@ fn has_failed_step(run: &Run, part: PartIndex) -> bool {
     states.any(|state| state.status == StepStatus::Failed)
 }
 
-/// Whether everything inside of a step that has begun waits.
+/// Whether something is in progress inside this step, and all of that waits.
 fn all_waits(run: &Run, step: StepIndex) -> bool {
     let parts = run.facts.graph.inside(step).iter();
     let is_open = |part: &&PartIndex| !run.part(**part).is_over && !run.part(**part).is_held;
-    // A local call that is ready does nothing by itself.
+    // A local call that is ready starts only when its function sends it. It neither works nor waits, so it is left out.
     let is_idle = |step| {
         run.call_state(step)
             .is_some_and(|call| call.stage == Stage::Ready)
@@ -466,14 +491,14 @@ fn first_wait(run: &Run, around: StepIndex) -> Option<StepIndex> {
         .iter()
         .flat_map(|part| steps_in(run, *part));
     let first = |step| match run.step(step)?.status {
-        // A suspended function waits for its calls.
+        // A suspended function has no kind of wait, and is skipped in favor of the calls that it waits for.
         StepStatus::Waiting => run.step(step)?.wait_kind().map(|_| step),
         _ => first_wait(run, step),
     };
     steps.filter_map(first).min()
 }
 
-/// Whether everything in a part that has begun waits.
+/// Whether a part has a step in progress, and all such steps wait.
 fn is_waiting(run: &Run, part: PartIndex) -> bool {
     let steps = steps_in(run, part);
     let mut active = steps.filter(|step| run.step(*step).is_some_and(StepState::is_active));

@@ -44,11 +44,13 @@ impl<'a> StepNames<'a> {
         names.find(|name| spellings(run, address).any(|address| is_inside(address, name)))
     }
 
-    /// Whether a name matches exactly this step. A function's call may be named without its number.
+    /// Whether a name matches this step itself, and not just a step around it. The call of a workflow's function may be
+    /// named without its number, so `reply` matches `reply.2`.
     pub(super) fn name_exactly(self, run: &Run, step: StepIndex, address: &str) -> bool {
         let words = |text: &str| text.split(['.', ':']).count();
         let is_exact = |name: &str, address: &str| {
-            // A `*` at the end stands for the number, or it would select every step of a function.
+            // A `*` at the end is taken as the number. If a number could still follow, `*` would match every call of a
+            // function.
             let lacks_number = run.recorded_call(step).is_some() && !name.ends_with('*');
             is_inside(address, name) && words(address) <= words(name) + usize::from(lacks_number)
         };

@@ -54,7 +54,8 @@ pub struct SummaryView<'a> {
     footer: Footer<'a>,
 }
 
-/// The last members of a run and of its summary: its calls, its code version, its warnings, its end, its cost and its times.
+/// The last members of a run and of its summary: its calls, its code version, its warnings, its end, its cost and its
+/// times.
 #[derive(Debug, Serialize)]
 pub(super) struct Footer<'a> {
     #[serde(flatten)]
@@ -147,6 +148,7 @@ impl StepCounts {
             let own = run.plan.as_ref().map_or(0, |plan| plan.root.steps.len());
             return Self::of(run.steps.iter().take(own).map(|step| step.status));
         }
+        // A workflow's function is never counted, since the workflow's own step stands for it.
         let status = |step| {
             let has_calls = run
                 .record(step)
@@ -178,7 +180,7 @@ impl StepCounts {
     }
 }
 
-/// The run without its payloads; `status` and `node` as in [`run_view_as`](super::run_view_as).
+/// The summary of a run. `status` and `node` are as in [`run_view_as`](super::run_view_as).
 pub fn summary_view<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> SummaryView<'a> {
     SummaryView {
         plan_name: run.plan_name().map(|name| &**name),
@@ -211,7 +213,8 @@ struct Raised<'a> {
 }
 
 impl<'a> Raised<'a> {
-    /// `None` unless the run has failed, and the function of one of its plan's own steps has too.
+    /// What the first failed function among the plan's top-level workflows has raised; `None` unless the run has failed
+    /// because of a step.
     fn of(run: &'a Run) -> Option<Self> {
         run.failure
             .filter(|reason| *reason == FailureReason::Step)?;
@@ -268,7 +271,7 @@ pub(super) fn retrying(run: &Run) -> usize {
     run.steps.iter().filter(is_retrying).count()
 }
 
-/// What a run is for: its prompt, else the goal or the name of its plan, else the plan's first steps.
+/// What a run is for: its prompt, else the goal or the name of its plan, else the ids of the plan's first steps.
 pub fn goal(run: &Run) -> Cow<'_, str> {
     let accepted = run.accepted.as_deref();
     if let Some(prompt) = accepted.and_then(|accepted| accepted.prompt.as_deref()) {

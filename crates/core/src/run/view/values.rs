@@ -1,8 +1,9 @@
 //! Limits the size of a response by choosing which inputs and outputs it contains whole, and which as `{"$payload":
 //! ..}` references.
 //!
-//! The choice does not depend on where a value is stored. A reader swaps values and references in its own copy of the
-//! run or event, and then renders that copy.
+//! The code that serves the request has its own copy of the run or event. It goes through that copy's values in the
+//! order of the response, asks a `ValueBudget` about each, swaps values and references accordingly, and then renders
+//! the copy. The choice does not depend on where a value is stored.
 
 use std::sync::Arc;
 
@@ -30,7 +31,8 @@ impl ValueBudget {
         self.0 = self.0.saturating_sub(bytes);
     }
 
-    /// Whether the next value of the response is shown as a whole; it is counted then.
+    /// Whether the next value of the response is shown whole. If so, its size is taken from the budget. Small values
+    /// are shown even after the budget is used up.
     pub fn admits(&mut self, value: &Json) -> bool {
         let largest = match self.0 {
             0 => SMALL_VALUE_BYTES,
@@ -86,6 +88,8 @@ impl Run {
 
 /// The inputs and outputs of these steps, in their order.
 fn values_of<'a>(states: &'a mut [StepState], steps: &[StepIndex]) -> Vec<&'a mut Json> {
+    // The steps come in any order, and indexing cannot give several mutable borrows of one slice. So borrow all states
+    // once, and take each wanted borrow out of its `Option`.
     let count = steps.iter().max().map_or(0, |last| last.position() + 1);
     let mut states: Vec<_> = states.iter_mut().take(count).map(Some).collect();
     let states = steps

@@ -60,7 +60,7 @@ pub(super) struct DivergenceView<'a> {
     may_keep: bool,
 }
 
-/// A call that has no address, since it is not recorded.
+/// The new call for which the function is held. It was not recorded, so it has no address.
 #[derive(Debug, Serialize)]
 struct NewCall<'a> {
     target: &'a ToolName,

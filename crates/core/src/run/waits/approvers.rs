@@ -1,8 +1,9 @@
-//! Approvals that only certain people may decide.
+//! Approvals that only certain people may decide, such as the members of the group `finance`, or anybody but the person
+//! who submitted the run.
 //!
-//! A wait step names its approvers in the plan. For a call that is held for approval, they are in an event that follows
-//! its question. Such an approval accepts a decision only while it is open: none in advance, none through a link, and
-//! none copied from the source of a fork.
+//! A wait step names its approvers in the plan. For a call that waits for approval, they are in an event that follows
+//! its question. The sender has to be checked against them, so such an approval accepts a decision only while it is
+//! open: none in advance, none through a link, and none copied from the source of a fork.
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use crate::plan::{Action, Step};
 use crate::run::{Hold, Rejected, Run, Signal, SignalKind, SignalTo};
 
 impl Step {
-    /// The approvers of a wait.
+    /// The approvers that this step names, if it is a wait.
     pub(crate) fn approvers(&self) -> Option<&Arc<Approvers>> {
         match &self.action {
             Action::Wait(wait) => wait.approvers.as_ref(),
@@ -39,7 +40,7 @@ impl Run {
         all.any(|approvers| approvers.not_submitter)
     }
 
-    /// The fold of `approvers_named`.
+    /// Folds `approvers_named`.
     pub(in crate::run) fn name_approvers(&mut self, step: StepIndex, approvers: Arc<Approvers>) {
         self.facts.signals.approvers.insert(step, approvers);
     }
@@ -53,6 +54,7 @@ impl Run {
 
     /// Clears the approvers of a call that asks for approval anew. It names them again if it still has any.
     pub(in crate::run) fn forget_approvers(&mut self, step: StepIndex) {
+        // Look first, since a write would allocate the signal state in a run that has not needed it.
         if self.facts.signals.approvers.contains_key(&step) {
             self.facts.signals.approvers.remove(&step);
         }
@@ -70,11 +72,13 @@ impl Run {
         let mut planned = self.plan.iter().flat_map(|plan| plan.steps());
         match step.map(|step| (step, self.approvers(step))) {
             Some((step, Some(approvers))) => self.check_approver(signal, step, approvers),
+            // The signal would be buffered, and a wait with this name has approvers, who cannot decide in advance.
             None if planned.any(has_approvers) => Err(Rejected::NotAsked(name.to_owned())),
             Some((_, None)) | None => self.check_kind(signal.kind, name, step),
         }
     }
 
+    /// Checks the sender of a decision against the approvers of an open approval.
     fn check_approver(
         &self,
         signal: &Signal,
@@ -88,9 +92,11 @@ impl Run {
                 approvers: Box::new(approvers.clone()),
             })
         };
+        // Anybody may have a link, so it says nothing about who decides.
         if matches!(signal.to, SignalTo::Link(_)) {
             return refuse("a link cannot decide it; use the console or the API".to_owned());
         }
+        // Without groups, the sender needs the general right to approve. With groups, membership decides.
         if approvers.groups.is_empty() {
             if !matches!(signal.kind, SignalKind::Any | SignalKind::Decision) {
                 return Err(Rejected::MayNotApprove(self.name_of(step)));
@@ -99,6 +105,7 @@ impl Run {
             let groups = approvers.groups.join(" or ");
             return refuse(format!("use a token of the group {groups}"));
         }
+        // With `not_submitter`, the sender must be known to be somebody else than the submitter.
         match (&signal.by, signal.sender.is_submitter) {
             _ if !approvers.not_submitter => Ok(()),
             (None, _) => refuse(

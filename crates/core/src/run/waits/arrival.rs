@@ -38,7 +38,8 @@ impl SignalKind {
 }
 
 impl Run {
-    /// Handles an incoming signal, in any phase of the run.
+    /// Handles an incoming signal in any phase of the run. A run that is undoing its steps, is being cancelled or has
+    /// ended refuses it, unless it repeats an earlier request or answers a question of an undo.
     pub(in crate::run) fn arrived(
         &self,
         cx: &mut Context<'_>,
@@ -53,16 +54,19 @@ impl Run {
                 self.signal(cx, signal)
             }
             _ => {
-                // A repeated request gets the response of the first one, also after the end.
+                // A client that lost the response repeats its request, and must get the same response even if the run
+                // has ended since. So decide the signal on a draft, and see what it would do.
                 let mut draft = cx.draft();
                 let verdict = self.signal(&mut draft, signal);
-                let mut news = draft.decision;
+                let mut drafted = draft.decision;
                 match verdict {
-                    Ok(()) if news.events.is_empty() => Ok(()),
-                    Ok(()) if news.events.iter().all(is_for_undo) => {
-                        cx.decision.events.append(&mut news.events);
+                    // Success without an event means that the run has this signal already.
+                    Ok(()) if drafted.events.is_empty() => Ok(()),
+                    Ok(()) if drafted.events.iter().all(is_for_undo) => {
+                        cx.decision.events.append(&mut drafted.events);
                         Ok(())
                     }
+                    // An undo is waiting for an answer, so the run's phase is not what is wrong with this one.
                     Err(refusal) if self.is_undoing() && !self.facts.agenda.held.is_empty() => {
                         Err(refusal)
                     }
@@ -116,7 +120,8 @@ impl Run {
             return Err(Rejected::TooManySignals);
         }
         let over_run = || self.over_run(&signal.data, limits);
-        // A short answer always ends its wait, also in a run that is full.
+        // A short answer to an open wait does not count against the run's size, so that it ends the wait even in a run
+        // that is full.
         let counts = is_kept || signal.data.size() > limits.inline_bytes;
         let over = over_payload("the data", &signal.data, limits)
             .or_else(|| over_run().filter(|_| counts));

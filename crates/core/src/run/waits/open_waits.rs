@@ -22,8 +22,8 @@ pub struct OpenWaits {
 }
 
 impl OpenWaits {
-    /// The kind under which questions about the outcome of a call are counted and looked for. [`WaitKind`] cannot grow,
-    /// and no other wait is counted under this one.
+    /// The kind under which the questions whether a call took effect are counted and searched. [`WaitKind`] is released
+    /// and cannot get a variant for them, so they use one under which no other wait is counted.
     pub const OUTCOME: WaitKind = WaitKind::IN_DOUBT;
 
     /// The kinds that are counted. Stores number them in this order.
@@ -32,7 +32,7 @@ impl OpenWaits {
         [signal, approval, ask, diverged, Self::OUTCOME]
     };
 
-    /// One of [`Self::KINDS`] as users read it.
+    /// The name that users see for one of [`Self::KINDS`].
     pub fn name(kind: WaitKind) -> &'static str {
         match kind == Self::OUTCOME {
             true => "outcome",
@@ -66,18 +66,22 @@ impl Run {
     /// The steps whose wait can be answered and has no answer yet, in order.
     pub fn open_waits(&self) -> impl Iterator<Item = (StepIndex, WaitKind)> {
         let asking = self.facts.agenda.asking.iter();
+        // A step in `unsettled` is about to move on by itself, because it has its answer or is being stopped.
         asking
             .filter(|(step, _)| !self.facts.agenda.unsettled.contains(*step))
             .map(|(step, kind)| (*step, *kind))
     }
 
-    /// The first function that is held for a decision about its changed code, whatever else the run does.
+    /// The step of the first workflow function that is *held*: it waits for a person's decision, usually because its
+    /// code no longer matches its recorded calls. Other steps may still be running, so the run's status does not show
+    /// this.
     pub fn first_held(&self) -> Option<StepIndex> {
         self.open_waits()
             .find_map(|(step, kind)| (kind == WaitKind::Diverged).then_some(step))
     }
 
-    /// How many open waits and questions about outcomes there are, by kind. Most runs have none, and then it costs nothing.
+    /// Counts the open waits and the questions about the outcomes of calls, by kind. Most runs have none, and nothing
+    /// is allocated for them.
     pub fn count_waits(&self) -> Box<[OpenWaits]> {
         if self.facts.agenda.asking.is_empty() && self.outcome_questions().next().is_none() {
             return Box::default();

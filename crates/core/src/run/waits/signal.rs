@@ -1,7 +1,15 @@
 //! Decides how waits begin and end: by a time, a signal or a person's answer.
 //!
-//! A signal is recorded first, and kept until a wait takes it. So it may arrive before its wait, and it ends only one
-//! wait. A *place* (`LinkPlace`) is the name of a wait, optionally narrowed to one item of a loop.
+//! Receiving a signal and ending a wait are separate decisions. A signal is recorded first, and buffered until a wait
+//! takes it. So the signal `paid` may arrive before the step that waits for it has begun, and it ends only one wait.
+//!
+//! ```text
+//!   begin_wait ──> step_waiting ────┬──> answered ──> step_completed, or step_failed for a rejected approval
+//!   signal ──────> signal_received ─┘
+//!   the deadline passes ───────────────> end_wait ──> step_completed, or step_failed if the wait has expired
+//! ```
+//!
+//! A *place* (`LinkPlace`) is the name of a wait, optionally narrowed to one item of a loop, as in `paid@page.3`.
 
 use std::sync::Arc;
 
@@ -46,6 +54,7 @@ impl Run {
         };
         let wrong =
             |problem: String| ToolError::new(ErrorKind::Expression, format!("wait: {problem}"));
+        // A wait in a plan has its timeout in its definition. A wait of a workflow's function has it in its input.
         let until = || {
             let written = || parse_duration(self.written_timeout(step)?.as_str()?).ok();
             let timeout = definition.timeout.or_else(written);
@@ -76,8 +85,9 @@ impl Run {
         Ok(Event::StepWaiting { kind, text, until })
     }
 
-    /// The waits that may take a signal sent to `to`: the wait of the addressed step, the one that is open under the
-    /// name, or else those that have not begun yet.
+    /// The definitions of the waits that may take a signal sent to `to`, so that its data can be validated against
+    /// them. They are the wait of the addressed step, the one that is open under the name, or else those that have not
+    /// begun yet.
     pub fn asked(&self, to: &SignalTo) -> Vec<&Wait> {
         if let SignalTo::Link(link) = to
             && let Some((step, _)) = link.place.question()
@@ -92,6 +102,7 @@ impl Run {
         if let Some(step) = address.and_then(|address| self.find(address.as_str())) {
             return Vec::from_iter(self.wait(step));
         }
+        // No step of the run is addressed, so look in the plan for the address, or else go by the name.
         let place = self.place_of(to);
         let mut open = self
             .open_waits()
@@ -110,7 +121,7 @@ impl Run {
         waits.collect()
     }
 
-    /// Folds a received signal.
+    /// Folds `signal_received`. The signal is for `step`, or else is buffered under `name`.
     pub(in crate::run) fn receive(
         &mut self,
         name: &Arc<str>,
@@ -119,6 +130,9 @@ impl Run {
         key: Option<u128>,
         record: &Record,
     ) {
+        // A run with a workflow accepts signals of any name, since its function may ask for them later. The function
+        // might instead ask a question with that name. Mark the signal so that it cannot answer one, because nobody has
+        // checked that its sender may.
         let is_mere_signal = self.plan.as_ref().is_some_and(|plan| {
             let is_answer =
                 plan.answers.questions.contains(&**name) && !plan.answers.signals.contains(&**name);
@@ -180,6 +194,7 @@ impl Run {
             return;
         }
         let Given { data, by, at, .. } = given;
+        // Anything but an explicit yes rejects an approval. Any other wait has the signal's data as its output.
         let fact = match &wait.on {
             WaitFor::Approval(_) => {
                 let said = self.payload(data).unwrap_or(data).to_value();
@@ -209,6 +224,7 @@ impl Run {
         cx.note(fact.by(by.clone()));
     }
 
+    /// The event that completes a wait which lasted until the time `until`.
     fn waited(&self, state: &StepState, output: Json, until: Timestamp) -> Event {
         let took = until.since(state.attempted_at).as_micros();
         Event::StepCompleted {
@@ -227,10 +243,12 @@ impl Run {
         state: &StepState,
     ) {
         if self.signal_for(step).is_some() {
-            // The signal arrived in time, but the run had no slot to act on it.
+            // The signal arrived in time, but the run was waiting for one of the node's slots for active runs, and
+            // could not act on it.
             return self.answered(cx, step, wait, state);
         }
         let until = state.until.unwrap_or(state.attempted_at);
+        // For a sleep, the deadline is the normal end. Any other wait has expired, and fails unless it has a default.
         let output = match (&wait.on, &wait.default) {
             (WaitFor::Duration(_) | WaitFor::Time(_), _) => Ok(Json::null()),
             (_, Some(default)) => self.resolve(step, "default", default).and_then(|output| {
@@ -252,6 +270,8 @@ impl Run {
 
     /// Decides on an incoming signal, in a phase in which the run accepts signals.
     pub(super) fn signal(&self, cx: &mut Context<'_>, signal: Signal) -> Result<(), Rejected> {
+        // A repeated request succeeds without a second signal. It is recognized by its idempotency key, or by the id of
+        // its chat message.
         let sent = signal.sender.message.as_ref();
         if (signal.key).is_some_and(|key| self.facts.signals.is_known(key))
             || sent.is_some_and(|sent| self.has_sent(&sent.id))
@@ -261,6 +281,7 @@ impl Run {
         let step = self.receiver(&signal)?;
         let place = self.place_of(&signal.to);
         self.check_sender(&signal, &place.name, step)?;
+        // A wait has only one answer. The same answer again counts as a repeated request, and another one is refused.
         let answer = match step {
             Some(step) => self.facts.signals.answer(step),
             None => self.early_answer(&place),
@@ -292,6 +313,8 @@ impl Run {
             Some((step, attempt)) => event.of(step, attempt),
             None => event.into(),
         };
+        // If a chat message has answered a step of a thread's run, record the message too. Its id is how a repeat is
+        // recognized above.
         let asked = fact.step.filter(|_| self.thread().is_some());
         cx.note(fact.by(signal.by));
         if let Some((sent, (step, attempt))) = signal.sender.message.zip(asked) {
@@ -311,12 +334,13 @@ impl Run {
         Ok(match &signal.to {
             SignalTo::Step(address) => self.addressed(address)?,
             SignalTo::Question(address, since) => Some(self.asking_since(address, *since)?),
+            // A plain signal always goes through the buffer, even if a step is waiting for it.
             SignalTo::Name(name) if plan.answers.signals.contains(&**name) => None,
             SignalTo::Name(name) if plan.answers.questions.contains(&**name) => {
                 self.questioned(name)?
             }
             SignalTo::Link(link) => self.linked(link)?,
-            // A function may still ask for any signal.
+            // A workflow's function may still ask for a signal of any name. It gets no approval in advance.
             SignalTo::Name(name)
                 if plan.uses().workflows
                     && signal.kind != SignalKind::Decision
@@ -334,7 +358,8 @@ impl Run {
         })
     }
 
-    /// The step with this address, which asks a person or has done so.
+    /// The step with this address, if it waits for a signal or an answer, or has got one. An answered step is returned
+    /// so that the caller can tell a repeated answer from a different one.
     pub(super) fn answerable(&self, address: &Address) -> Result<StepIndex, Rejected> {
         let step = self.find(address.as_str());
         let waits = |step: &StepIndex| {
@@ -352,7 +377,7 @@ impl Run {
         }
     }
 
-    /// The wait that is open at a place; `None` when the answer comes before it.
+    /// The step that an answer sent to this place is for; `None` if the answer is to be buffered for a later wait.
     pub(super) fn open_at(&self, place: &LinkPlace) -> Result<Option<StepIndex>, Rejected> {
         let signals = self.plan.as_deref().map(|plan| &plan.answers.signals);
         let is_signal = signals.is_some_and(|signals| signals.contains(&*place.name));
@@ -361,6 +386,8 @@ impl Run {
         match *open {
             [step] => Ok(Some(step)),
             [] if is_signal => Ok(None),
+            // No question is open. If one was asked here before, the answer is a repeat or too late, and must not be
+            // buffered for the next question.
             [] => match self.last_asked(place) {
                 Some(step) if self.facts.signals.answer(step).is_some() => Ok(Some(step)),
                 Some(step) => Err(Rejected::WaitIsOver(self.name_of(step))),
@@ -380,13 +407,13 @@ impl Run {
         status == Some(StepStatus::Waiting) && self.facts.signals.answer(step).is_none()
     }
 
-    /// The last step at a place whose wait has begun, in this round.
+    /// The last step at a place whose wait has begun, and has not been reset by a retry of the run.
     fn last_asked(&self, place: &LinkPlace) -> Option<StepIndex> {
         let mut steps = (0..self.steps.len()).map(StepIndex::from_position);
         steps.rfind(|step| self.has_asked(*step) && self.is_at(*step, place))
     }
 
-    /// Whether the wait of this step has begun, in this round.
+    /// Whether the wait of this step has begun, and has not been reset by a retry of the run. It may have ended since.
     pub(in crate::run) fn has_asked(&self, step: StepIndex) -> bool {
         let status = self.step(step).map(|state| state.status);
         status.is_some_and(|status| !matches!(status, StepStatus::Pending | StepStatus::Skipped))

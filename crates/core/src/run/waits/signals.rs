@@ -1,5 +1,9 @@
 //! The buffer of signals and answers that people and services have sent to a run. Each is kept until a wait takes it,
 //! and ends one wait.
+//!
+//! A signal that was sent to a name joins the queue of that name, and one that was sent to a step is put aside for that
+//! step. When a wait takes either, it is remembered as that step's answer, so that a second answer can be recognized as
+//! a repeat or refused.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
@@ -14,8 +18,8 @@ use crate::payload::PayloadHash;
 use crate::run::state::storage::Unused;
 use crate::time::Timestamp;
 
-/// Identifies a wait in the plan by its list of steps and its position there. All its instances in items, turns and
-/// calls have the same schema.
+/// Identifies a wait in the plan by its list of steps and its position there. A loop or a workflow can make many steps
+/// from one such wait, and all of them have the same schema.
 pub(in crate::run) type PlannedWait = (BodyIndex, u32);
 
 /// A signal or an answer that the run received.
@@ -27,8 +31,8 @@ pub(in crate::run) struct Given {
     pub(in crate::run) at: Timestamp,
     /// The event that brought it.
     pub(in crate::run) seq: Seq,
-    /// Whether a run with a workflow received it as a plain signal. A question that is added later must then not take
-    /// it.
+    /// Whether a run with a workflow received it as a plain signal. Nobody has checked that its sender may answer a
+    /// question, so a question that the function asks later must not take it.
     pub(in crate::run) is_mere_signal: bool,
     /// The waits that skipped it because it did not fit their schema. Each checks it once, however often the wait
     /// begins.
@@ -44,8 +48,9 @@ pub(in crate::run) struct Answer {
 }
 
 impl Answer {
-    /// Whether this is the same answer. Neither the order of members makes a difference, nor whether the comment
-    /// of a decision is missing or `null`; but an answer that is stored apart is compared by its hash.
+    /// Whether `data` is the same answer. The order of members makes no difference, nor does it matter whether the
+    /// comment of a decision is missing or `null`. An answer that is stored as a payload is compared by its hash, and
+    /// so must be the same byte for byte.
     pub(in crate::run) fn is(&self, data: &Json) -> bool {
         match self.data.reference() {
             Some(payload) => payload.hash == PayloadHash::of(data.as_str().as_bytes()),
@@ -80,14 +85,14 @@ impl From<&Given> for Answer {
 pub(in crate::run) struct Signals {
     /// The signals that no wait has taken, by name, oldest first.
     kept: BTreeMap<Arc<str>, VecDeque<Given>>,
-    /// The answers that were addressed to one specific step.
+    /// The answers that were addressed to one specific step, and that the step has not taken yet.
     direct: BTreeMap<StepIndex, Given>,
     /// The answers that ended a wait.
     answers: BTreeMap<StepIndex, Answer>,
-    /// Keys of the requests, so that a repeated one counts once.
+    /// The idempotency keys of the recorded requests, so that a repeated one counts once.
     keys: BTreeSet<u128>,
-    /// The approvers that each step asked, itself or in its child run. Steps that any operator may approve have no
-    /// entry.
+    /// Who may decide the approval that each step has asked for, itself or in its child run. Steps that any operator
+    /// may approve have no entry.
     pub(in crate::run) approvers: BTreeMap<StepIndex, Arc<Approvers>>,
 }
 
@@ -133,13 +138,13 @@ impl Signals {
         })
     }
 
-    /// What the next wait of this name takes.
+    /// The oldest buffered signal with this name, as the answer that a question of that name will get.
     pub(in crate::run) fn early(&self, name: &str) -> Option<Answer> {
         self.kept.get(name)?.front().map(Answer::from)
     }
 
-    /// The keys of the kept signals with this name that came through the link of a single loop item, such as
-    /// `paid@page.3`.
+    /// The names, such as `paid@page.3`, under which signals with this name are buffered that came through the link of
+    /// a single loop item.
     pub(in crate::run) fn kept_in_items(&self, name: &str) -> Vec<&Arc<str>> {
         if self.kept.is_empty() {
             return Vec::new();
@@ -155,14 +160,14 @@ impl Signals {
         self.keys.contains(&key)
     }
 
-    /// The answer that ended the wait of this step, or is about to. A run without a slot records an answer before it
-    /// can act on it.
+    /// The answer that ended the wait of this step, or is about to. A run that waits for one of the node's slots for
+    /// active runs records an answer before it can act on it.
     pub(in crate::run) fn answer(&self, step: StepIndex) -> Option<Answer> {
         let direct = self.direct.get(&step).map(Answer::from);
         direct.or_else(|| self.answers.get(&step).cloned())
     }
 
-    /// Records what was sent: to everybody who waits for this name, or to one step.
+    /// Stores a signal for `step`, or without one for the next wait with this name.
     pub(in crate::run) fn receive(
         &mut self,
         name: &Arc<str>,
@@ -177,18 +182,19 @@ impl Signals {
         }
     }
 
-    /// The step asks again, and its last answer does not count any more.
+    /// Forgets the last answer of a step, because the step asks again.
     pub(in crate::run) fn ask_again(&mut self, step: StepIndex) {
         self.direct.remove(&step);
         self.answers.remove(&step);
     }
 
-    /// What was sent to this very step.
+    /// The signal that was addressed to this step, if the step has not taken it yet.
     pub(in crate::run) fn sent_to(&self, step: StepIndex) -> Option<&Given> {
         self.direct.get(&step)
     }
 
-    /// What ends the wait of this step, which answers to `name`.
+    /// The signal that would end the wait of this step: the one addressed to it, or else the oldest that is buffered
+    /// under `name` and that the wait has not skipped.
     pub(in crate::run) fn for_step(
         &self,
         step: StepIndex,

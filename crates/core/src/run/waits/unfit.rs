@@ -1,5 +1,8 @@
-//! Handles signals whose data does not fit the schema of their wait. A signal that arrived before its wait was known
-//! could not be validated then. So the wait validates it, and leaves an unfit signal for a later wait.
+//! Handles buffered signals whose data does not fit the schema of their wait.
+//!
+//! A signal may arrive before the run knows its wait, for example before a workflow's function has asked for it. It
+//! cannot be validated then. So the wait validates the signal when it is about to take it. If the data does not fit,
+//! the wait goes on waiting, and the signal stays in the buffer for a later wait.
 
 use super::signals::Given;
 use crate::event::Event;
@@ -37,7 +40,8 @@ impl Run {
         true
     }
 
-    /// The first schema violation in the data. A signal that was addressed to this step was validated when it arrived.
+    /// The first schema violation in a buffered signal, as a JSON pointer and a message. A signal that was addressed to
+    /// this step is not checked, since it was validated when it arrived.
     fn misfit(&self, step: StepIndex, wait: &Wait, given: &Given) -> Option<(String, String)> {
         let is_kept = self.facts.signals.sent_to(step).is_none();
         let schema = wait.schema.as_ref().filter(|_| is_kept)?;
@@ -46,8 +50,10 @@ impl Run {
         findings.into_iter().next()
     }
 
-    /// The fold of `signal_passed`.
+    /// Folds `signal_passed`.
     pub(in crate::run) fn pass_signal(&mut self, step: StepIndex, signal: Seq) {
+        // The mark is for the wait in the plan, which all items of a loop share. So other waiting steps may have lost
+        // their next signal too, and the machine has to look at all of them again.
         let wait = self.planned_wait(step);
         if let Some(name) = self.facts.signals.pass(signal, wait) {
             self.note_waits(&name);

@@ -1,6 +1,12 @@
-//! Builds the node's replies to workflow functions at the end of a turn. A function that sent an *entry* (a message
-//! with its calls and results) gets an *answer* with the changes to its record of calls. Any other running function
-//! whose record changed is listed as having *news*. Both look only at what changed.
+//! Tells workflow functions, at the end of a turn, what has changed in their records of calls.
+//!
+//! A function keeps a copy of its record. Each *entry* that it sends (a message with its calls and results) has
+//! `after`, the last event that this copy reflects. The *answer* has the calls and values that changed since then, and
+//! says which local calls the function may now run in its process. So an answer costs only as much as it shows, however
+//! long the record is.
+//!
+//! A record can also change without an entry, for example when a timer fires. The turn then lists the running function
+//! as having *news*. In identifiers, `code` is the step that runs a function.
 
 use serde_json::json;
 
@@ -27,6 +33,8 @@ impl Run {
         let kind = state.error.as_ref().map(|error| error.kind);
         Some(match (state.status, state.wait_reason()) {
             (StepStatus::Running, _) => return None,
+            // The function is cancelled both by a cancel of the run and by the timeout of a step around it. Only the
+            // errors of those steps tell the two apart.
             (StepStatus::Cancelled, _) => {
                 let mut errors = self
                     .outward_steps(code)
@@ -37,6 +45,7 @@ impl Run {
                     false => OverReason::RunCancelled,
                 }
             }
+            // A pending function awaits its next attempt: here after a loss, and below after a suspension.
             (StepStatus::Pending, _) if state.was_lost => OverReason::Stale,
             _ if matches!(kind, Some(ErrorKind::Interrupted | ErrorKind::Poisoned)) => {
                 OverReason::Stale
@@ -68,7 +77,9 @@ impl Run {
                 .or_else(|| self.over_reason(entry.code, entry.attempt));
             let mut answer = match (over, self.record_around(entry.code)) {
                 (None, Some(record)) => {
-                    // An answer with `more` or `replay` makes the function read on by itself.
+                    // The answer brings the changes, so the function needs no news, unless the entry is a repeat or
+                    // overtaken and nobody waits for its answer. With `more` or `replay` the answer lacks some changes,
+                    // but the function then asks for them by itself.
                     if let Some(workflow) = self.parent_of(entry.code).filter(|_| entry.is_new) {
                         changed.remove(&workflow);
                     }
@@ -77,10 +88,12 @@ impl Run {
                 (over, _) => Answer::over(over.unwrap_or(OverReason::Stale)),
             };
             answer.unrecorded_tools = self.unrecorded_tools().cloned().collect();
+            // Send the warnings of the same events that the answer covers, so that the next answer repeats none.
             let last = if answer.more { answer.after } else { self.seq };
             answer.warnings = self.warnings_between(entry.after, last);
             cx.turn.answers.push(answer);
         }
+        // A function that is not running needs no news: its next attempt reads the whole record.
         let running = changed.into_iter().filter_map(|workflow| {
             self.record(workflow)
                 .filter(|record| record.is_running)?
@@ -89,28 +102,34 @@ impl Run {
         cx.turn
             .news
             .extend(running.map(|code| (code, self.last_attempt(code))));
+        // A function acts on what it is told, so the events must be durable first.
         cx.turn.eager |= !cx.turn.answers.is_empty() || !cx.turn.news.is_empty();
     }
 
+    /// The answer to an entry whose attempt is still running.
     fn answer(&self, record: &Workflow, entry: &Unanswered) -> Answer {
         let mut answer = Answer {
             status: entry.status,
             ..Answer::default()
         };
+        // The function starts again from the top, and will then read the whole record.
         if entry.status == AnswerStatus::Replay {
             return answer;
         }
-        let is_own = |seq| entry.events.0 < seq && seq <= entry.events.1;
+        let is_caused_by_entry = |seq| entry.events.0 < seq && seq <= entry.events.1;
         let (mut bytes, mut last) = (0, entry.after);
         for (seq, slot) in record.changed_after(entry.after) {
-            // The changes of one event stay together, since `after` cannot point between them.
+            // Stop when the answer is full. The changes of one event stay together, since `after` cannot point between
+            // them.
             if bytes > entry.room && seq > last {
                 answer.more = true;
                 break;
             }
             last = seq;
+            // Leave out what the function has just told the node: the values of this entry, and its new calls while
+            // those are in progress.
             let item = match slot {
-                Slot::Value(_) if is_own(seq) => None,
+                Slot::Value(_) if is_caused_by_entry(seq) => None,
                 Slot::Value(position) => record.values.get(position).map(|drawn| Item {
                     id: drawn.id.clone(),
                     parent: drawn.parent.clone(),
@@ -118,14 +137,14 @@ impl Run {
                     ..Item::default()
                 }),
                 Slot::Call(step) => record.calls.get(&step).and_then(|call| {
-                    let is_known =
-                        is_own(call.added) && !matches!(call.stage, Stage::Ended | Stage::Dormant);
+                    let is_known_to_function = is_caused_by_entry(call.added)
+                        && !matches!(call.stage, Stage::Ended | Stage::Dormant);
                     if call.stage == Stage::Ready && !self.is_paused() {
                         answer
                             .ready
                             .extend(self.recorded_call(step).map(|call| call.id.clone()));
                     }
-                    if is_known {
+                    if is_known_to_function {
                         return None;
                     }
                     self.item(record, step, call, entry.same.contains(&step))
@@ -135,6 +154,7 @@ impl Run {
             answer.record.extend(item);
         }
         answer.after = if answer.more { last } else { self.seq };
+        // Of the calls that the entry has sent, the function may run the local ones whose attempts have started.
         let mut started = entry.sent.clone();
         started.sort_unstable();
         started.dedup();
@@ -146,6 +166,8 @@ impl Run {
         answer
     }
 
+    /// Describes a recorded call to the function. `is_same` means that the call's output is stored as this entry has
+    /// sent it, so that it need not be sent back.
     fn item(
         &self,
         record: &Workflow,
@@ -153,10 +175,12 @@ impl Run {
         call: &CallState,
         is_same: bool,
     ) -> Option<Item> {
+        // After a person's answer `keep`, the result comes from the older call that this one has replaced.
         let answering = record.answering(step);
         let result = record.calls.get(&answering)?;
         let (recorded, state) = (self.recorded_call(step)?, self.step(answering)?);
         let id = recorded.id.clone();
+        // A replay run hides an end until those before it in its source have been shown (see `fold/end_order.rs`).
         let ended = (call.stage == Stage::Ended).then_some(result.ended);
         let seq = ended.and_then(|ended| self.shown_end(step, &id, ended));
         let is_hidden = ended.is_some() && seq.is_none();
@@ -175,7 +199,8 @@ impl Run {
         let detail = self.error_detail(answering);
         let changes = result.changes.as_ref().filter(|_| !is_hidden);
         Some(Item {
-            // A replay has no guard, but the SDK must still report every call that the function did not reach.
+            // The SDK must report a `guarded` call if the function does not make it again. A replay run has no guard
+            // against repeated effects, but needs that report for every call.
             guarded: self.is_replay()
                 || self.is_guarded(step, call)
                 // This includes a question that blocks no calls now: it may do so again without a change, and a new
@@ -198,6 +223,7 @@ impl Run {
                 data: detail.and_then(|detail| detail.data.clone()),
             }),
             changes: changes.map(|changes| changes.value.clone()),
+            // With `again`, the SDK sends the call once more when the function reaches it, and does not just wait.
             again: match call.stage {
                 Stage::Ended => false,
                 Stage::Open => self.needs_renewal(record, step),
@@ -227,8 +253,9 @@ impl Run {
         })
     }
 
-    /// An item with the input that a person approved, or that an earlier attempt used. It is needed because a call's id
-    /// does not cover default arguments.
+    /// An item with the recorded input of a starting local call, if a person has approved that input, or an earlier
+    /// attempt of a call with `reconcile` has used it. A call's id does not cover default arguments, so after an edit
+    /// of a default the body would otherwise run with other values.
     fn input_of_start(&self, step: StepIndex) -> Option<Item> {
         let is_bound = self.is_call_approved(step)
             || self.last_attempt(step).0 > 1 && self.reconcile(step).is_some();
@@ -240,6 +267,7 @@ impl Run {
         })
     }
 
+    /// The permission to run the current attempt of a local call, with its idempotency key.
     fn local_start(&self, step: StepIndex) -> Option<LocalStart> {
         let (state, address) = (self.step(step)?, self.address(step)?);
         Some(LocalStart {
@@ -251,6 +279,7 @@ impl Run {
     }
 }
 
+/// The approximate size of an item in an answer, in bytes.
 fn size(item: &Item) -> usize {
     let error = item.error.as_ref();
     let values = item

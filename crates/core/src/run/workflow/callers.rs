@@ -1,6 +1,9 @@
-//! Keeps an inner workflow and its caller on the same code version during a deployment. A workflow's input means what
-//! the caller's code meant by it. So another version of the same program may run the inner workflow only after that
-//! version has made the call itself, which *renews* the call.
+//! Keeps an inner workflow and its caller on the same code version during a deployment.
+//!
+//! Suppose that version 1 of `order` has called the workflow `refund` with an amount in euros, and version 2 changes
+//! both to cents. If a worker of version 2 ran that `refund`, it would misread the input. So another version of the
+//! same program may run the inner workflow only after its own `order` has made the same call, which *renews* the call.
+//! If it makes a different call, the guard against repeated effects holds `order` for a person.
 //!
 //! ```text
 //!   inner workflow                              its caller, in this run or in the parent
@@ -12,8 +15,9 @@
 //!
 //! A version that does not have the caller's workflow is another program, and needs none of this.
 //!
-//! An *order* is a parent's message to its child run, and a *report* is the child's response. A call's *maker* is the
-//! function and the version that made it. `code` is the step that runs a workflow's function.
+//! If the inner workflow is a child run, the two arrows cross between runs. The parent sends its child *orders*, and
+//! the child responds with *reports*. In identifiers, `code` is the step that runs a workflow's function, and a call's
+//! *maker* is the function and the version that made it.
 
 use std::sync::Arc;
 
@@ -26,12 +30,12 @@ use crate::run::state::workflows::{Stage, Workflow};
 use crate::run::{CallerWait, ChildOrder, Report, Run, StepStatus, WaitReason};
 use crate::workflow::{Call, Caller, IfChanged, RenewedCall, Version};
 
-/// The workflow of a child run.
+/// The step of the workflow in a child run, which is the first step of its plan.
 const OF_CHILD: StepIndex = StepIndex(0);
 
 impl Run {
-    /// Notes whether the code that is about to run a function also serves the workflow that called it. `has` tells
-    /// whether that code serves a workflow.
+    /// Notes whether the worker that is about to run the function `code` also serves the workflow that called it, and
+    /// so belongs to the same program. `has` tells whether that worker serves a workflow.
     pub fn meet_code(&mut self, code: StepIndex, has: impl FnOnce(&ToolName) -> bool) {
         let workflow = self.step(code).and_then(|_| self.parent_of(code));
         let caller = workflow.and_then(|workflow| self.caller_of(workflow));
@@ -62,7 +66,7 @@ impl Run {
         order.may_have_run.then_some(Report::AwaitsCaller(wait))
     }
 
-    /// Runs a function again because its child run waits for the call to be renewed.
+    /// Handles a child's report that it waits for `call` to be renewed, by running the calling function again.
     pub(in crate::run) fn follow_awaiting(
         &self,
         cx: &mut Context<'_>,
@@ -84,16 +88,20 @@ impl Run {
         }
     }
 
+    /// Whether `caller` is a later renewal than this child run knows of, and the child can still act on it.
     fn is_news(&self, caller: &Caller) -> bool {
         let known = self.caller_of(OF_CHILD);
         known.is_some_and(|known| known.renewed < caller.renewed) && self.takes_notes(OF_CHILD)
     }
 
+    /// Whether the workflow is running and its function can still make calls, so that a note in its record matters.
     fn takes_notes(&self, workflow: StepIndex) -> bool {
         self.runs_again(workflow) && self.status_of(workflow) == Some(StepStatus::Running)
     }
 
-    /// Whether a function has to send an open call again when it reaches it.
+    /// Whether a function has to send a call in progress again when it reaches it. That is so if a workflow inside the
+    /// call waits for a renewal. Except for the call of a tool, it is also so if the function has moved to another
+    /// version since it last sent the call.
     pub(super) fn needs_renewal(&self, record: &Workflow, call: StepIndex) -> bool {
         record.versions.calls.get(&call).is_some_and(|made| {
             let is_tool = (self.recorded_call(call)).is_some_and(|it| it.kind == CallKind::Tool);
@@ -104,9 +112,11 @@ impl Run {
         })
     }
 
-    /// The version that a workflow waits for its caller to run.
+    /// The version on which the caller has to renew its call before this workflow goes on; `None` if the workflow does
+    /// not wait for that.
     fn awaited_version(&self, workflow: StepIndex) -> Option<&Version> {
         let (version, caller) = self.record(workflow)?.versions.kept_back.as_ref()?;
+        // Every renewal changes the `Caller`, so an unchanged one means that there has been none since.
         (self.caller_of(workflow) == Some(caller) && self.runs_again(workflow)).then_some(version)
     }
 
@@ -117,6 +127,7 @@ impl Run {
         is_suspended.then(|| self.about(code, Event::StepRetryRequested))
     }
 
+    /// The fact that lets the function of a workflow run again, if it is suspended to wait for a renewal.
     fn release_awaiting(&self, workflow: StepIndex) -> Option<Fact> {
         self.awaited_version(workflow)?;
         self.wake_up(workflow)
@@ -127,6 +138,7 @@ impl Run {
         let made = self
             .record_around(call)
             .and_then(|it| it.versions.calls.get(&call));
+        // Ask only once for each version, since a child repeats its report while it waits.
         if made.is_some_and(|made| made.awaited.as_ref() != Some(&version))
             && let Some((workflow, call)) = self.parent_of(call).zip(self.recorded_call(call))
             && self.takes_notes(workflow)
@@ -139,34 +151,46 @@ impl Run {
 }
 
 impl Deciding<'_, '_> {
-    /// Ends an attempt at its first entry if the attempt's code version first has to make the call of this workflow
-    /// itself.
+    /// Checks, when a function starts from the top, that its code version may run this workflow. If the caller first
+    /// has to renew its call on this version, the function is suspended. If that was tried in vain, it is held for a
+    /// person.
     pub(super) fn check_caller(&mut self) -> Result<(), Dropped> {
-        let has_caller = (self.run.live.functions.with_caller).remove(&self.reply.code);
+        let serves_caller = (self.run.live.functions.with_caller).remove(&self.reply.code);
         let (run, record) = (&*self.run, self.record()?);
         let (versions, own) = (&record.versions, &record.versions.latest);
+        // Usually there is no caller, or it has the same version.
         let Some(caller) = run.caller_of(self.workflow).filter(|it| it.version != *own) else {
             return Ok(());
         };
+        // If this version has made the function's latest call, and the caller's version is the same as then, the work
+        // has begun on it and stays there.
         let worked = versions.worked.as_ref();
-        let has_worked = worked.is_some_and(|(by, under)| by == own && *under == caller.version);
-        // The caller ran again for this version, but the call still belongs to the old version.
-        let has_stayed = versions.kept_back.as_ref().is_some_and(|(kept, then)| {
+        let has_run_before =
+            worked.is_some_and(|(by, under)| by == own && *under == caller.version);
+        // This version was turned away before and the caller has run again since, but the call still belongs to the old
+        // version. Asking once more would go round in a circle.
+        let caller_has_stayed = versions.kept_back.as_ref().is_some_and(|(kept, then)| {
             kept == own && then.version == caller.version && then.renewed != caller.renewed
         });
-        let was_one_program = !has_stayed && worked.is_some_and(|(by, _)| *by == caller.version);
+        // This worker may not serve the caller. The two workflows still count as one program if the caller's version
+        // has made this function's latest call.
+        let was_one_program =
+            !caller_has_stayed && worked.is_some_and(|(by, _)| *by == caller.version);
+        // A person's answer `repeat` to the hold below is remembered under this key.
         let waiver: Arc<str> = format!("caller {}", own.as_deref().unwrap_or_default()).into();
+        // `new_code` is set in a rehearsal, which only predicts what a version would do.
         let is_exempt = run.is_replay() || run.live.new_code.is_some() || self.is_stopped();
         if is_exempt
-            || has_worked
-            || !(has_caller || was_one_program)
+            || has_run_before
+            || !(serves_caller || was_one_program)
             || record.holds.waived.contains(&waiver)
         {
             return Ok(());
-        } else if has_stayed {
+        } else if caller_has_stayed {
             let held = Event::CodeDiverged(Arc::new(held_for(caller, own, waiver)));
             return self.apply(held.of(self.reply.code, self.reply.attempt));
         }
+        // Ask a caller in this run directly. A caller in the parent run learns of the wait from this run's next report.
         let (own, call) = (own.clone(), versions.called_in);
         self.note(&Note::AwaitsCaller(own.clone()))?;
         if let Some(call) = call {
@@ -175,24 +199,30 @@ impl Deciding<'_, '_> {
         self.interrupt(false)
     }
 
-    /// Records that the function made an open call again. If the call waits for another version, interrupts the attempt
-    /// instead, so that the function moves there.
+    /// Handles a call in progress that the function has sent again: records the renewal, and wakes the workflows that
+    /// wait for it.
     pub(super) fn renew(&mut self, call: StepIndex, sent: &Call) -> Result<(), Dropped> {
         let versions = &self.record()?.versions;
-        let moves = (versions.wish.shared).is_some() && versions.wish.shared != versions.latest;
-        if moves && !self.run.runs_at_most_once(self.reply.code) {
+        // If the function is meant to move to another version, a renewal on this one would not help. End the attempt so
+        // that the next one can go there, unless that would cut off a local call that is at most once.
+        let wants_other_version =
+            (versions.wish.shared).is_some() && versions.wish.shared != versions.latest;
+        if wants_other_version && !self.run.runs_at_most_once(self.reply.code) {
             return self.interrupt(true);
         }
         let inside = self.run.called_in(call).into_iter();
         let released = inside.filter_map(|inner| self.run.release_awaiting(inner));
         self.cx.decision.events.extend(released);
+        // A call with another input does not show that this version means the same by the recorded input. The call then
+        // stays with its old version.
         match self.is_substitute(call, sent) {
             true => self.note(&Note::CallKept(sent.id.clone())),
             false => self.note(&Note::CallRenewed(sent.id.clone())),
         }
     }
 
-    /// Whether a call with another input has taken the id of a recorded one, by a person's answer or its own option.
+    /// Whether `sent` has another input than the recorded call whose id it has taken. A call may do that after a
+    /// person's answer `keep`, or with the option `if_changed: keep`.
     fn is_substitute(&self, call: StepIndex, sent: &Call) -> bool {
         let verdict = self.run.call_state(call).and_then(|it| it.verdict.as_ref());
         let may_keep = verdict.is_some_and(|verdict| verdict.keep_for.is_some())
@@ -202,6 +232,7 @@ impl Deciding<'_, '_> {
     }
 }
 
+/// The reason to hold a function on the version `own`, whose caller has not renewed the call on that version.
 fn held_for(caller: &Caller, own: &Version, waiver: Arc<str>) -> Divergence {
     let [theirs, own] = [&caller.version, own].map(|version| match version {
         Some(version) => format!("the code version {version}"),

@@ -1,6 +1,11 @@
-//! Decides the calls in an *entry*, the message that a workflow's function sends to the node. New calls are added to
-//! the record, each with a *form* (a one-step plan with its action and options). *Dormant* calls, which were withdrawn
-//! or reset by a retry, begin again. *Local* calls, which run in the function's own process, are started.
+//! Decides the calls in an *entry*, the message that a workflow's function sends to the node.
+//!
+//! The run's plan does not list a function's calls, but every step needs a definition. So each call gets a *form*, a
+//! one-step plan with its action and options, which is appended to the run's plan. From then on the call is a step like
+//! any other, and is in the workflow's *record* of calls.
+//!
+//! A function may also send a call that the record has. A *dormant* call, which was withdrawn or reset by a retry, then
+//! begins again. A *local* call runs in the function's own process, and so starts only when the function sends it.
 //!
 //! ```text
 //!   new ───────> form_added, if needed ──> call_added ─┬─ invalid ──> step_failed
@@ -8,8 +13,8 @@
 //!   recorded ──────────────────────────────────────────┴─ local and ready ──> step_started
 //! ```
 //!
-//! The *record* holds the function's calls so far. Before new calls are added, the *guard* checks whether changed code
-//! might repeat an effect or skip an approval, and if so *holds* the function until a person decides.
+//! Before new calls are added, the *guard* checks whether changed code might repeat an effect or skip an approval. If
+//! so, it *holds* the function: the attempt ends, and a person decides how it goes on.
 
 use std::sync::Arc;
 
@@ -27,6 +32,7 @@ use crate::tool::{ErrorKind, ToolError};
 use crate::workflow::{AnswerStatus, Call, ReceivedEntry, WorkflowEntry};
 
 impl Deciding<'_, '_> {
+    /// Adds the new calls of an entry to the record, reopens its dormant ones, and starts its local ones.
     pub(super) fn take_calls(&mut self, input: &ReceivedEntry) -> Result<(), Dropped> {
         let entry = &input.entry;
         if entry.calls.is_empty() {
@@ -38,6 +44,8 @@ impl Deciding<'_, '_> {
             limits: self.cx.limits,
             now: self.cx.now,
         };
+        // Parse the new and the dormant calls; any other call gets `None`. A dormant call inherits its earlier need for
+        // an approval, so that an edit of the code cannot remove that.
         let read = |call: &Call| match record.find(&call.id) {
             Some((step, state)) if state.stage == Stage::Dormant => Some(
                 reader
@@ -47,8 +55,11 @@ impl Deciding<'_, '_> {
             _ => (!record.ids.contains_key(&call.id)).then(|| reader.read(call)),
         };
         let mut requests = Vec::from_iter(entry.calls.iter().map(read));
+        // Check all calls before adding any, so that a held entry starts nothing. A stopped workflow adds no call
+        // anyway, and a replay run has no guard.
         if !self.is_stopped() && !self.run.is_replay() {
             let acts = |request: &Request| request.has_effect() || request.may_ask();
+            // An earlier answer of a person may have been about a result that new code has replaced.
             self.review(entry, requests.iter().flatten().any(acts))?;
             if let Some(divergence) = self.run.guard(self.workflow, entry, &mut requests) {
                 return self.hold(divergence, entry);
@@ -62,7 +73,9 @@ impl Deciding<'_, '_> {
             let Some((step, state)) = self.record()?.find(&call.id) else {
                 continue;
             };
+            // The task queues withhold a local call that has not been admitted yet.
             let may_start = state.stage == Stage::Ready && !input.withheld.contains(&call.id);
+            // The function awaits this call again, even if it had given it up.
             self.run.live.functions.given_up.remove(&step);
             if may_start && !self.is_stopped() && !self.run.is_paused() {
                 self.run.start_local(self.cx, step, call);
@@ -75,7 +88,8 @@ impl Deciding<'_, '_> {
         Ok(())
     }
 
-    /// The last event that the function has read. It cannot have read the events that this entry causes.
+    /// The last event that the function had read when it sent this entry. Whatever the entry claims, that cannot be an
+    /// event that the entry itself causes.
     fn read(&self) -> Seq {
         self.reply.after.min(self.reply.events.0)
     }
@@ -85,7 +99,8 @@ impl Deciding<'_, '_> {
         self.run.part_of(self.reply.code).is_stopped
     }
 
-    /// Holds the function for a person's decision. For a tentative entry, it only reports that the guard would do so.
+    /// Holds the function for a person's decision. An SDK marks an entry as tentative while another thread of the
+    /// function may still make the missing calls. For such an entry, the answer only says that the guard would hold it.
     pub(super) fn hold(
         &mut self,
         mut divergence: Divergence,
@@ -96,6 +111,8 @@ impl Deciding<'_, '_> {
             return Err(Dropped);
         }
         self.serving().warn_of_unused(&None);
+        // A model request that differed from the recorded one may be why the function took another path, so tell the
+        // person about it.
         let claims = self.run.live.requests.claims.get(&self.workflow);
         if let Some(difference) = claims.and_then(|claims| claims.difference.as_ref()) {
             divergence.reason = format!("{}. Before that, {difference}", divergence.reason).into();
@@ -105,6 +122,8 @@ impl Deciding<'_, '_> {
         )
     }
 
+    /// Adds a new call or reopens a dormant one. Then fails it if it is invalid, or asks for its approval if it needs
+    /// one.
     fn take_request(&mut self, mut request: Request) -> Result<(), Dropped> {
         let record = self.record()?;
         let step = match record.find(&request.id) {
@@ -122,9 +141,12 @@ impl Deciding<'_, '_> {
             // The entry contains this call twice.
             Some(_) | None => return Ok(()),
         };
+        // If a model request has failed earlier, this call may be the code's reaction to that. A replay has to get the
+        // same error from now on, or it might take a path without this call.
         if request.guard == Guard::AtMostOnce || self.run.asks_own_model(step) {
             self.serving().follow_errors_by_call(step);
         }
+        // Record the option `reconcile` before the call starts, so that the call can be looked up if it gets no answer.
         if let Some(terms) = request.reconcile.take()
             && self.run.reconcile(step).is_none()
             && self.run.delivery(step) == Delivery::AtMostOnce
@@ -136,7 +158,9 @@ impl Deciding<'_, '_> {
         if let Some(error) = request.refusal.filter(|_| is_new) {
             self.apply(failed(step, Attempt(0), error))
         } else if request.needs_approval && is_new && !self.may_be_kept(step) {
-            // A call that is made again keeps its recorded input, also if a default has been edited since.
+            // Ask about the input that the call will run with. A call that is made again keeps its recorded input, also
+            // if a default has been edited since. If that input is stored as a payload, use the one that was just sent,
+            // since an entry reads no payload.
             let recorded = self.run.recorded_call(step).map(|call| call.input.clone());
             let recorded = recorded.filter(|input| input.reference().is_none());
             let (input, own) = (recorded.as_ref().unwrap_or(&request.input), request.approve);
@@ -147,8 +171,8 @@ impl Deciding<'_, '_> {
         }
     }
 
-    /// Whether a completed call that a retry reconsiders may keep its result. If it does not, it asks for approval on
-    /// its recorded terms when it starts.
+    /// Whether this call had completed before a retry reopened it, and may keep that result without a new approval. If
+    /// it has to run after all, it asks when it starts, with the approval settings that it had before.
     fn may_be_kept(&self, step: StepIndex) -> bool {
         self.run.facts.undos.earlier.contains_key(&step)
             && self.run.approval_terms(step).is_some()
@@ -163,8 +187,10 @@ impl Deciding<'_, '_> {
             .plan
             .as_ref()
             .and_then(|plan| plan.form_number(&request.form));
+        // Without an attempt, the old step is of use only if it would do exactly what is asked for now.
         let is_same = |call: &RecordedCall| {
-            // The timeout and the default of a wait are in its input. A sleep keeps its length.
+            // The timeout and the default of a wait are in its input, and an approval is about the input. So for these,
+            // another input needs another step. A sleep keeps its length.
             let is_in_input = call.kind == CallKind::Wait && call.target.as_str() != SLEEP;
             let has_other_terms = (is_in_input || request.needs_approval)
                 && !round::is_same(&call.input, &request.input);
@@ -180,14 +206,16 @@ impl Deciding<'_, '_> {
 
     /// Adds a call to the record. A call that exceeds a limit of the run fails the workflow.
     fn add(&mut self, request: &mut Request) -> Result<StepIndex, Dropped> {
-        let mut words = request.word();
+        // Within its workflow, a call's address is its name and a number, after the address of the local call that made
+        // it: `charge.1`, or `pack.1.tag.1`. `prefix` is all of that but the last number.
+        let mut prefix = request.word();
         if let Some(id) = &request.parent {
             let parent = self.record()?.find(id).map(|(step, _)| step);
             match parent
                 .filter(|step| self.run.is_local(*step))
                 .and_then(|step| self.run.recorded_call(step))
             {
-                Some(parent) => words = format!("{}.{words}", parent.step),
+                Some(parent) => prefix = format!("{}.{prefix}", parent.step),
                 None => {
                     request.refuse(ToolError::invalid_input(format!(
                         "parent: no local call has the id \"{id:.96}\""
@@ -196,14 +224,14 @@ impl Deciding<'_, '_> {
                 }
             }
         }
-        if let Err(error) = self.check_limits(request, &words) {
+        if let Err(error) = self.check_limits(request, &prefix) {
             self.fail(error)?;
         }
         let form = self.form(request)?;
         let number = self
             .record()?
             .numbers
-            .get(&*words)
+            .get(&*prefix)
             .map_or(1, |highest| highest + 1);
         let call = RecordedCall {
             id: request.id.clone(),
@@ -211,7 +239,7 @@ impl Deciding<'_, '_> {
             kind: request.kind,
             target: request.site.target.clone(),
             name: request.site.name.clone(),
-            step: format!("{words}.{number}").into(),
+            step: format!("{prefix}.{number}").into(),
             form,
             guard: request.guard,
             input: request.input.clone(),
@@ -219,6 +247,7 @@ impl Deciding<'_, '_> {
             replaces: request.replaces.take(),
             after: self.read(),
         };
+        // The fold of `call_added` appends the call's step, so it will have this index.
         let step = StepIndex::from_position(self.run.steps.len());
         self.apply(
             self.run
@@ -227,15 +256,16 @@ impl Deciding<'_, '_> {
         Ok(step)
     }
 
-    /// Checks a new call against the run's limits. `words` is the call's address in its workflow, without its number.
-    fn check_limits(&self, request: &Request, words: &str) -> Result<(), ToolError> {
+    /// Checks a new call against the run's limits. `prefix` is the call's address in its workflow, without its number.
+    fn check_limits(&self, request: &Request, prefix: &str) -> Result<(), ToolError> {
         let (run, most) = (&*self.run, limits::WORKFLOW_LEVELS);
         let workflows = || {
             run.outward_steps(self.workflow)
                 .filter(|step| run.is_workflow(*step))
                 .count()
         };
-        let too_deep = if words.matches('.').count() / 2 >= most {
+        // Each local call around this one adds a name and a number to the address, and so two dots.
+        let too_deep = if prefix.matches('.').count() / 2 >= most {
             Some("steps")
         } else {
             (request.kind == CallKind::Workflow && workflows() >= most).then_some("workflows")
@@ -252,11 +282,13 @@ impl Deciding<'_, '_> {
             .map_or(Ok(()), Err)
     }
 
-    /// The number of the form of a call, which is compiled and added if it is new. A call whose form or input is wrong
-    /// is refused.
+    /// Returns the number of a call's form, after adding the form to the run's plan if it is new. Calls with the same
+    /// action and options share a form, so a loop compiles nothing. If the form or the input is wrong, `request`
+    /// becomes a refused call, which is recorded and then fails.
     fn form(&mut self, request: &mut Request) -> Result<u32, Dropped> {
         let plan = self.run.plan.as_deref().ok_or(Dropped)?;
         let (known, count) = (plan.form_number(&request.form), plan.limited_forms());
+        // A newly compiled form is left in `live.attached`, so that `form_added` need not compile it again.
         let checked = match known {
             Some(number) if request.kind == CallKind::Plan => {
                 plan.check_call_input(number, &request.input)
@@ -298,6 +330,7 @@ impl Deciding<'_, '_> {
         Err(ToolError::new(ErrorKind::Limit, problem))
     }
 
+    /// Compiles the form of a call, or says what is wrong with its options.
     fn compile(&self, request: &Request) -> Result<Plan, String> {
         if let Some(form) = super::form::precompiled(&request.form) {
             return Ok(form);

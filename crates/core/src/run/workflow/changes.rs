@@ -1,5 +1,8 @@
-//! Records how a local call (a step that runs in the function's process) mutated its arguments, so that a replay has
-//! those changes too. The run stores them beside the result, and reads only their paths.
+//! Records how a local call (a step that runs in the function's process) mutated its arguments.
+//!
+//! A step may append to a list that the function has passed to it. In a replay the step's body does not run, so the
+//! list would lack that item. The SDK therefore reports such changes with the result, and gets them back with it. The
+//! run stores them as they come, and reads only their paths, to show them to users.
 
 use std::sync::Arc;
 
@@ -48,6 +51,7 @@ impl Run {
             return Vec::new();
         }
         let recorded = |paths, changes| self.about(step, Event::ChangesRecorded { paths, changes });
+        // If this attempt records no changes, those of an earlier attempt must not be left standing as its own.
         let cleared = || {
             let earlier = self.changes(step);
             earlier.map(|_| recorded(Vec::new(), Json::null()))
@@ -63,6 +67,7 @@ impl Run {
             },
             Err(problem) => problem,
         };
+        // The changes cannot be stored. The result stands, so this is only a warning.
         let target = self.tool(step).map_or("", |target| target.as_str());
         let message = format!(
             "the changes that the step {target} has made to its arguments are not recorded, so a replay lacks them: \
@@ -72,7 +77,8 @@ impl Run {
         cleared().into_iter().chain(warning).collect()
     }
 
-    /// The limit that these changes exceed. It names no size, so that the warnings of a loop count as one.
+    /// The name of the limit that these changes exceed, if any. The text has no size in it, so that the warnings of a
+    /// loop are equal and count as one.
     fn lack_of_room(&self, changes: &Json, limits: &Limits) -> Option<&'static str> {
         let own = over_payload("changes", changes, limits).map(|_| "limits.payload_bytes");
         let of_run = || self.over_run(changes, limits);

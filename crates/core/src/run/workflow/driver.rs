@@ -1,6 +1,9 @@
-//! Plugs workflows into the machine as dynamic steps, whose inner steps a *driver* adds at run time. This driver adds a
-//! single step, which runs the function in a worker. The function's calls are not added here, but when its messages
-//! (*entries*) arrive.
+//! Presents a workflow to the rest of the machine as a *dynamic step*, whose inner steps are not in the plan. The
+//! machine asks such a step's *driver* what to do whenever nothing is left running inside it.
+//!
+//! For a workflow, that happens twice. At its start, the driver adds a single step, which runs the function in a
+//! worker. When the function and all of its calls have ended, the driver ends the workflow with the function's outcome.
+//! The calls are not added here, but by `calls.rs` when the function sends them.
 
 use serde_json::Value;
 
@@ -25,12 +28,14 @@ impl Drive for WorkflowDriver {
         Ok(resolved)
     }
 
-    /// The function is one of the open steps until it has ended for good.
+    /// The driver has nothing to decide while a step inside is open. The function counts as open until it has ended for
+    /// good, also while it is suspended.
     fn is_due(&self, open: u32) -> bool {
         open == 0
     }
 
     fn next(&self, run: &Run, step: StepIndex, _: bool) -> Result<Next, ToolError> {
+        // The workflow has just begun. The machine gets the step for its function from `new_steps`.
         let Some(code) = run.code_of(step).and_then(|code| run.step(code)) else {
             return Ok(Next::Add {
                 turn: 1,
@@ -92,9 +97,10 @@ impl Drive for WorkflowDriver {
 }
 
 impl Run {
-    /// The fact that sets the budget which a workflow declares, if the plan's step sets none. It is not needed for a
-    /// function's call, whose form has the budget already. Nor is it for a plan that only wraps this workflow, where
-    /// the request may have changed the budget.
+    /// The fact that gives a workflow step the budget which the workflow's code declares, unless the step has a budget.
+    ///
+    /// A workflow that a function calls does not need this, since the definition of that call has the budget already. A
+    /// plan that only wraps this workflow does not get it, because the request for the run may have changed the budget.
     pub(in crate::run) fn declared_budget(&self, step: StepIndex, limits: &Limits) -> Option<Fact> {
         let (plan, name) = (self.plan.as_deref()?, self.tool(step)?.as_str());
         let is_alone = plan.root.steps.len() == 1 && plan.name.as_deref() == Some(name);

@@ -1,9 +1,22 @@
-//! Decides an *entry*: a message from a workflow's function with its results, values, cancels and new calls, and
-//! perhaps its suspension or end. Each part is applied before the next is decided, so that a call can depend on a
-//! result in the same entry. None of these decisions reads a payload, so an entry never has to be repeated after a
-//! load.
+//! Decides what follows from an *entry*, the message in which a workflow's function tells the node what it has done and
+//! what it wants next. An entry has results, values, cancels and new calls, and perhaps the function's suspension or
+//! end.
 //!
-//! The *answer* is the node's reply to an entry. `code` is the step that runs the function.
+//! Suppose that the function has just finished its step `reserve`, and now calls its step `charge`. Both are *local
+//! calls*, which run in the function's own process:
+//!
+//! ```text
+//!   entry    results: [reserve], calls: [charge]
+//!   events   step_completed reserve, call_added charge, step_started charge
+//!   answer   start: [charge]
+//! ```
+//!
+//! The events add to the workflow's *record* of calls, and `answer.rs` builds the answer at the end of the turn. Each
+//! part of an entry is applied before the next is decided, so that a call can depend on a result in the same entry.
+//! None of these decisions reads a payload, so an entry never has to be decided again after a payload was loaded.
+//!
+//! In identifiers, `code` is the step that runs the function. A workflow is *stopped* when nothing new may begin in it,
+//! for example because another step has failed its run.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -32,6 +45,7 @@ use crate::workflow::{
 pub(super) struct Deciding<'t, 'l> {
     pub(super) run: &'t mut Run,
     pub(super) workflow: StepIndex,
+    /// What the answer to this entry will need, collected while the entry is decided.
     pub(super) reply: Unanswered,
     pub(super) cx: &'t mut Context<'l>,
 }
@@ -40,27 +54,34 @@ pub(super) struct Deciding<'t, 'l> {
 pub(super) struct Dropped;
 
 impl Run {
-    /// Decides and applies an entry. It is answered at the end of the turn.
+    /// Decides and applies an entry, and queues it to be answered at the end of the turn.
     pub(in crate::run) fn take_entry(&mut self, cx: &mut Context<'_>, input: &ReceivedEntry) {
+        // A rehearsal only predicts what new code would do to another run, and has its own rules.
         if self.rehearsed().is_some() {
             return self.rehearse_entry(cx, input);
         }
         let (code, attempt) = (input.step, input.attempt);
         // The function has read events that the store lost in a rewind, such as the restore of a backup. It would wait
         // for calls that the run does not have, so its attempt counts as lost.
-        let is_ahead = self
+        let has_read_lost_events = self
             .silent_since_rewind(code)
             .is_some_and(|first| input.entry.after >= first);
-        if is_ahead && self.phase == Phase::Running && self.over_reason(code, attempt).is_none() {
+        if has_read_lost_events
+            && self.phase == Phase::Running
+            && self.over_reason(code, attempt).is_none()
+        {
             self.reported(cx, code, Outcome::Lost, 0);
             self.commit(cx);
         }
+        // An entry that comes from an attempt that is over, or that a later entry has overtaken, changes nothing and is
+        // only answered. A repeat of the latest entry is decided again. That is harmless, because the record recognizes
+        // its calls, values and results by their ids.
         let workflow = self
             .parent_of(code)
             .filter(|_| self.over_reason(code, attempt).is_none());
-        let order = workflow.map_or(Ordering::Less, |_| self.count_entry(input));
+        let versus_highest = workflow.map_or(Ordering::Less, |_| self.count_entry(input));
         let mut reply = Unanswered {
-            is_new: order.is_gt(),
+            is_new: versus_highest.is_gt(),
             code,
             attempt,
             status: AnswerStatus::Ok,
@@ -71,7 +92,7 @@ impl Run {
             same: BTreeSet::new(),
             sent: Vec::new(),
         };
-        if let Some(workflow) = workflow.filter(|_| order.is_ge()) {
+        if let Some(workflow) = workflow.filter(|_| versus_highest.is_ge()) {
             self.live.payloads.forget_reads();
             let mut deciding = Deciding {
                 run: self,
@@ -83,13 +104,15 @@ impl Run {
             _ = deciding.decide(input);
             reply = deciding.reply;
         }
+        // Note now why the attempt is over, if it is. By the end of the turn the next attempt may have started, and a
+        // suspended attempt would then look merely stale.
         reply.events.1 = self.seq;
         reply.over = self.over_reason(code, attempt);
         self.live.functions.unanswered.push(reply);
     }
 
-    /// Compares an entry's attempt and number with the highest that its function has sent, and remembers the higher
-    /// one.
+    /// Compares an entry's attempt and number with the highest that its function has sent so far, and remembers the
+    /// higher of the two. `Greater` means that the entry is new, and `Equal` that it is a repeat.
     fn count_entry(&mut self, input: &ReceivedEntry) -> Ordering {
         let highest = self.live.functions.entries.entry(input.step).or_default();
         let own = (input.attempt, input.entry.n);
@@ -107,7 +130,8 @@ impl<'l> Deciding<'_, 'l> {
         if !is_cancelled {
             self.record_worker(input)?;
         }
-        // The function has read nothing yet, so its replay begins.
+        // The function has read nothing yet, so it is starting from the top. Forget how far it got the last time, and
+        // check that its code version may run this workflow at all.
         if !is_cancelled && entry.after.0 == 0 {
             self.run.live.functions.passed.remove(&self.workflow);
             self.run.live.functions.unreplaced.remove(&self.workflow);
@@ -116,6 +140,8 @@ impl<'l> Deciding<'_, 'l> {
         if let Some(warnings) = self.run.warnings_of(code, &entry.warnings, Some(entry.n)) {
             self.apply(warnings)?;
         }
+        // The entry may open the model proxy for this execution of the function, and report model requests that have
+        // bypassed the proxy.
         if !is_cancelled && (entry.proxy.is_some() || !entry.unrecorded.is_empty()) {
             let mut serving = self.serving();
             entry.proxy.iter().for_each(|opening| serving.open(opening));
@@ -125,12 +151,14 @@ impl<'l> Deciding<'_, 'l> {
         let mut must_replay = false;
         for result in &entry.results {
             let is_stored_as_sent = self.take_result(result)?;
-            // The function has gone on with an output that the record does not have, so the rest of the entry
-            // rests on a false result.
+            // With `ahead`, the function has gone on with its output without waiting for the node. If the record has a
+            // different output, the rest of the entry rests on a false result.
             if result.ahead && !is_stored_as_sent {
                 must_replay = true;
             }
         }
+        // With the results saved, there are three reasons to ignore the rest: the run is being cancelled; the proxy was
+        // closed for this attempt, which then may make no new call; or the function has to start again from the top.
         if is_cancelled {
             return self.apply(cancelled(code, input.attempt));
         } else if self.serving().is_closed() {
@@ -148,6 +176,8 @@ impl<'l> Deciding<'_, 'l> {
             .values
             .iter()
             .try_for_each(|value| self.take_value(value))?;
+        // A call can be cancelled only while it cannot have had an effect; any other call runs to its end. If the call
+        // has taken messages from the thread's inbox, they go back, since the function will not read them.
         for id in &entry.cancel {
             if let Some(step) = self.open_call(id, Run::has_not_started) {
                 self.apply(cancelled(step, self.run.last_attempt(step)))?;
@@ -156,7 +186,8 @@ impl<'l> Deciding<'_, 'l> {
             }
             self.return_cancelled(id)?;
         }
-        // Only these entries list what the function has not reached.
+        // A replay run records which of the calls that it copied from its source the function has made. It learns that
+        // from `unreached`, the recorded calls not made so far, which only entries with calls or an end list.
         if (entry.end.is_some() || !entry.calls.is_empty())
             && let Some(reused) = self.run.reused_calls(self.workflow, &entry.unreached)
         {
@@ -164,6 +195,7 @@ impl<'l> Deciding<'_, 'l> {
         }
         self.take_calls(input)?;
         match &entry.end {
+            // A replay run that has diverged from its source accepts neither an end nor a suspension.
             _ if self.run.miss().is_some() => Ok(()),
             Some(end) => self.end(end, entry),
             None if entry.suspend && !self.has_requests(entry) => self.suspend(entry),
@@ -171,7 +203,8 @@ impl<'l> Deciding<'_, 'l> {
         }
     }
 
-    /// Records which worker runs the attempt, unless the journal has that lease and there was no rewind since.
+    /// Records which worker runs the attempt, so that the attempt can outlive this node. Nothing is recorded if the
+    /// journal has that lease already, except for the function's first entry after a rewind of the store.
     fn record_worker(&mut self, input: &ReceivedEntry) -> Result<(), Dropped> {
         let code = input.step;
         let is_first_since_rewind = self.run.silent_since_rewind(code).is_some();
@@ -187,6 +220,7 @@ impl<'l> Deciding<'_, 'l> {
         self.apply(taken.of(code, input.attempt))
     }
 
+    /// The context for decisions about this function's requests to the model proxy.
     pub(super) fn serving(&mut self) -> Serving<'_, 'l> {
         Serving {
             run: self.run,
@@ -200,18 +234,19 @@ impl<'l> Deciding<'_, 'l> {
         self.run.record(self.workflow).ok_or(Dropped)
     }
 
-    /// Applies a fact behind what was decided so far.
+    /// Adds a fact to the pending decision, and commits all of it.
     pub(super) fn apply(&mut self, fact: impl Into<Fact>) -> Result<(), Dropped> {
         self.cx.note(fact);
         self.commit()
     }
 
-    /// Puts a note into the record.
+    /// Puts a note into the record. A note is a fact that the node keeps for itself, and that the function never sees.
     pub(super) fn note(&mut self, note: &Note) -> Result<(), Dropped> {
         self.apply(self.run.noted(self.workflow, note))
     }
 
-    /// Ends the attempt without a failure, though its function has not asked for that.
+    /// Suspends the function although it has not asked for that, which ends its attempt without a failure. With
+    /// `resumes`, the next attempt starts at once.
     pub(super) fn interrupt(&mut self, resumes: bool) -> Result<(), Dropped> {
         let ignored = Vec::new();
         self.apply(
@@ -219,7 +254,8 @@ impl<'l> Deciding<'_, 'l> {
         )
     }
 
-    /// Applies what was decided. The entry goes on as long as the attempt of its function does.
+    /// Applies the pending decision. Returns `Dropped` if it was not applied or has ended the function's attempt, so
+    /// that `?` skips the rest of the entry.
     pub(super) fn commit(&mut self) -> Result<(), Dropped> {
         let is_applied = self.run.commit(self.cx);
         let goes_on =
@@ -253,6 +289,8 @@ impl<'l> Deciding<'_, 'l> {
         output: Option<&Json>,
         error: Option<&CallError>,
     ) -> Result<(), Dropped> {
+        // Agent frameworks swallow the errors of model requests, so code that returns after one may have an incomplete
+        // result.
         if error.is_none() {
             let warning = self.run.warning_of_failed_model(self.workflow, step);
             self.cx.decision.events.extend(warning);
@@ -260,22 +298,27 @@ impl<'l> Deciding<'_, 'l> {
         self.report(step, outcome(output, error))
     }
 
-    /// Ends the attempt of a local call with its result. Returns whether the record has the very output that was sent.
+    /// Ends the attempt of a local call with its result. Returns whether the record now has exactly the output that was
+    /// sent.
     fn take_result(&mut self, result: &LocalResult) -> Result<bool, Dropped> {
         let record = self.record()?;
+        // A result counts only for the attempt that produced it.
         let Some((step, _)) = record
             .find(&result.id)
             .filter(|(step, _)| self.run.last_attempt(*step) == result.attempt)
         else {
             return Ok(false);
         };
+        // If the call is not running, its attempt has ended already, for example because this entry is a repeat.
         if record.running.contains(&step) {
             if !self.run.live.requests.claims.is_empty() {
                 self.serving().warn_of_unused(&Some(result.id.clone()));
             }
+            // If the call has met an outage of a model's provider, it may get another attempt instead of this result.
             if !self.waits_for_provider(step, result.error.is_some())? {
                 self.report_end(step, result.output.as_ref(), result.error.as_ref())?;
             }
+            // Record what the call has mutated in its arguments, or clear what an earlier attempt had mutated.
             if result.changes.is_some() || self.run.changes(step).is_some() {
                 let changes = result.changes.as_ref();
                 let facts = self.run.record_changes(step, changes, self.cx.limits);
@@ -283,6 +326,8 @@ impl<'l> Deciding<'_, 'l> {
                 self.commit()?;
             }
         }
+        // The answer need not repeat an output that the function has. The stored output can differ if it came from
+        // settling a call in doubt, or if the node has changed it, for example to hide a secret.
         let is_same = self.run.is_local(step)
             && self.run.status_of(step) == Some(StepStatus::Completed)
             && self.run.settlement(step).is_none()
@@ -291,10 +336,12 @@ impl<'l> Deciding<'_, 'l> {
         Ok(is_same)
     }
 
-    /// Records a value of the function, unless the record has it already.
+    /// Records a value that the function must get again in each replay, such as a time or a random number, unless the
+    /// record has it already.
     fn take_value(&mut self, drawn: &RecordedValue) -> Result<(), Dropped> {
         let record = self.record()?;
         match ValueId::unpack(&drawn.id) {
+            // This is no value to record: the SDK is reporting which recorded waits the function has got past.
             ValueId::PassedWaits => {
                 let ids: Vec<String> =
                     serde_json::from_str(drawn.value.as_str()).unwrap_or_default();
@@ -317,7 +364,8 @@ impl<'l> Deciding<'_, 'l> {
         )
     }
 
-    /// Notes that the function no longer awaits a call that is too late to withdraw.
+    /// Notes that the function no longer awaits a call that it is too late to cancel. If that call is at most once and
+    /// completes, the run warns that its effect stands although the workflow does not know.
     fn give_up(&mut self, id: &str) -> Result<(), Dropped> {
         let found = self.record()?.find(id).map(|(step, _)| step);
         let Some(step) = found.filter(|step| !self.run.is_wait(*step)) else {
@@ -331,17 +379,22 @@ impl<'l> Deciding<'_, 'l> {
         Ok(())
     }
 
-    /// The call with this id, if it is open and `may_end` holds of it.
+    /// The step of the call with this id, if the call is in progress and `may_end` returns true for it.
     fn open_call(&self, id: &str, may_end: fn(&Run, StepIndex) -> bool) -> Option<StepIndex> {
         let (step, call) = self.run.record(self.workflow)?.find(id)?;
         let is_open = !matches!(call.stage, Stage::Dormant | Stage::Ended);
         (is_open && may_end(self.run, step)).then_some(step)
     }
 
-    /// Ends the local calls of a stopped workflow that wait for a nested call which will never be made. An at-most-once
-    /// call keeps its chance to finish until it asks for such a call.
+    /// Ends the local calls of a stopped workflow that wait for a nested call which will never be made.
+    ///
+    /// A stopped workflow lets its running local calls finish, but makes no new call. If `pack` is running and then
+    /// calls `tag`, it would wait forever, and the workflow with it. An at-most-once call keeps its chance to finish
+    /// until it asks for such a call.
     fn end_stranded(&mut self, entry: &WorkflowEntry) -> Result<(), Dropped> {
         let (run, record) = (&*self.run, self.record()?);
+        // A call of this entry is refused unless it is running or has ended already. All local calls around a refused
+        // call are stranded.
         let is_refused = |call: &&Call| {
             let recorded = record.find(&call.id);
             recorded.is_none_or(|(_, call)| !matches!(call.stage, Stage::Open | Stage::Ended))
@@ -350,6 +403,8 @@ impl<'l> Deciding<'_, 'l> {
         let parents = refused.filter_map(|call| Some(record.find(call.parent.as_ref()?)?.0));
         let mut stranded =
             BTreeSet::from_iter(parents.flat_map(|step| run.callers(step).chain([step])));
+        // So are the local calls around a call that was cancelled since the function's last answer, but only up to the
+        // first one that may not be repeated.
         for (_, slot) in record.changed_after(entry.after) {
             if let Slot::Call(step) = slot
                 && run.status_of(step) == Some(StepStatus::Cancelled)
@@ -360,12 +415,14 @@ impl<'l> Deciding<'_, 'l> {
             }
         }
         stranded.retain(|step| record.running.contains(step));
+        // A nested call has a higher index than the call around it.
         let mut inside_out = stranded.into_iter().rev();
         inside_out.try_for_each(|step| self.report(step, Outcome::Released))
     }
 
-    /// Whether the function has proxied model requests in progress. Its SDK cannot see those of a child process, and
-    /// the end of such a call would not wake a suspended function.
+    /// Whether a model request of the function waits or runs in the proxy, or has ended since the function's last
+    /// answer. The function must then not be suspended, since the end of such a request would not wake it. Its SDK may
+    /// ask for that anyway, because it cannot see the requests of a child process.
     fn has_requests(&self, entry: &WorkflowEntry) -> bool {
         let proxy = self.run.proxy(self.workflow).filter(|_| !self.is_stopped());
         proxy.is_some_and(|proxy| proxy.running > 0 || proxy.changed > entry.after)
@@ -377,16 +434,21 @@ impl<'l> Deciding<'_, 'l> {
                 .contains_key(&self.reply.code)
     }
 
-    /// Suspends the function. First it withdraws the questions and waits that the function no longer reaches.
+    /// Ends the attempt of a function that has nothing to do until one of its calls ends or can start.
     fn suspend(&mut self, entry: &WorkflowEntry) -> Result<(), Dropped> {
+        // If new code has replaced a result that a person was asked about, this may ask again or hold the function.
         self.review(entry, false)?;
         self.serving().warn_of_unused(&None);
+        // Withdraw the questions and waits that the function no longer reaches, since it would not read their outcome.
         for id in &entry.unreached {
             if let Some(step) = self.open_call(id, Run::is_question_or_wait) {
                 self.apply(self.run.withdrawal(step))?;
             }
         }
         let record = self.record()?;
+        // A local call that becomes ready normally wakes the function, which has to run it. `ignored` collects the
+        // calls that must not. The first kind are those that the function has not reached: it would wake up and still
+        // not run them.
         let is_idle_local = |id: &&Arc<str>| {
             record
                 .find(id)
@@ -394,14 +456,16 @@ impl<'l> Deciding<'_, 'l> {
         };
         let mut ignored =
             BTreeSet::from_iter(entry.unreached.iter().filter(is_idle_local).cloned());
-        // The suspension interrupts the local calls around open calls. Starting them again would only make them wait
-        // again.
+        // The second kind are the local calls around a call in progress. The suspension interrupts them, and starting
+        // them again would only make them wait for that call again.
         let open = record
             .calls
             .iter()
             .filter(|(step, call)| call.stage.is_open() && !record.running.contains(step));
         let callers = open.flat_map(|(step, _)| self.run.callers(*step));
         ignored.extend(callers.filter_map(|step| Some(self.run.recorded_call(step)?.id.clone())));
+        // A call may have ended or become ready since the function's last answer. That change is past and would never
+        // wake the function, so it has to run again at once. Results that it has already used (`ahead`) do not count.
         let ahead = entry.results.iter().filter(|result| result.ahead);
         let ahead = BTreeSet::from_iter(ahead.map(|result| &result.id));
         let is_news = |(_, slot)| {
@@ -412,6 +476,8 @@ impl<'l> Deciding<'_, 'l> {
                 _ => false,
             }
         };
+        // It also runs again at once if no call is left that could wake it, or if an inner workflow waits for it to
+        // make its call again (see `callers.rs`).
         let event = Event::CodeSuspended {
             resumes: record.open == 0
                 || record.versions.must_run_again()
@@ -421,6 +487,8 @@ impl<'l> Deciding<'_, 'l> {
         self.apply(event.of(self.reply.code, self.reply.attempt))
     }
 
+    /// Handles a function that has returned or raised. Before that end is accepted, an outage can cause another
+    /// attempt, and the guard against repeated effects can hold the function for a person.
     fn end(&mut self, end: &WorkflowEnd, entry: &WorkflowEntry) -> Result<(), Dropped> {
         let code = self.reply.code;
         if self.waits_for_provider(code, end.error.is_some())? {
@@ -430,19 +498,28 @@ impl<'l> Deciding<'_, 'l> {
         let is_tried_again = error
             .as_ref()
             .is_some_and(|error| self.run.is_tried_again(code, error));
-        // Whoever gets the function's output or state may act on it, so returning can count as an effect.
-        let is_alone = self
+        // Code that gets the function's output or its thread's new state may act on it. So returning is checked like an
+        // effect, unless the workflow is all of a run without a parent and sets no state.
+        let is_only_step = self
             .run
             .plan
             .as_ref()
             .is_some_and(|it| it.root.steps.len() == 1);
-        let is_last = is_alone && self.workflow == StepIndex(0) && self.run.parent().is_none();
-        self.review(entry, error.is_none() && (!is_last || end.state.is_some()))?;
+        let is_whole_run =
+            is_only_step && self.workflow == StepIndex(0) && self.run.parent().is_none();
+        self.review(
+            entry,
+            error.is_none() && (!is_whole_run || end.state.is_some()),
+        )?;
+        // The function ends for good without having made all of its recorded calls, so its code has probably changed.
+        // The guard decides whether a person must look at that. If not, the skipped calls with effects are only
+        // reported.
         if !is_tried_again && !entry.unreached.is_empty() && !self.run.is_replay() {
             let record = self.record()?;
             let divergence = self.run.guard_end(record, &entry.unreached, error.as_ref());
             let steps = self.run.unmatched(record, &entry.unreached);
             if let Some(divergence) = divergence {
+                // Keep the traceback for that person. A tentative entry holds nothing, and will be sent again.
                 let trace = end.error.as_ref().and_then(CallError::trace);
                 let trace = trace.filter(|_| !entry.tentative).map(Box::new);
                 let traced = trace.and_then(|trace| self.run.trace_of(code, trace));
@@ -455,6 +532,8 @@ impl<'l> Deciding<'_, 'l> {
             }
         }
         self.serving().warn_of_unused(&None);
+        // A function that returns puts back the inbox messages that it has not read, and hands on its thread's state.
+        // The record of its caller notes whether it has asked a person.
         if error.is_none() {
             self.return_unread(entry)?;
             self.take_state(end.state.as_ref())?;
@@ -473,6 +552,7 @@ impl Run {
         is_new || self.is_question_or_wait(step)
     }
 
+    /// Whether the step is a wait, or a call that is still waiting for its approval.
     fn is_question_or_wait(&self, step: StepIndex) -> bool {
         self.is_wait(step)
             || self
@@ -481,6 +561,7 @@ impl Run {
     }
 }
 
+/// The outcome of an attempt that has returned `output` or raised `error`.
 fn outcome(output: Option<&Json>, error: Option<&CallError>) -> Outcome {
     if let Some(raised) = error {
         let failure = match raised.detail() {

@@ -1,5 +1,8 @@
-//! Applies events to a workflow's *record*, the calls and values that its function has produced so far. The machine
-//! calls this code for the events of workflows, and after each state change of a step inside one.
+//! Builds a workflow's *record* from the run's events. The record has the calls and values that the workflow's function
+//! has produced so far, so that the function gets the same results when it runs again from the top.
+//!
+//! The machine calls this code for the events of workflows, and after each state change of a step inside one. Begin
+//! with `track`, which follows the calls, and `code`, which follows the function itself.
 
 mod callers;
 mod code;

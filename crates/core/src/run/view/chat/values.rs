@@ -1,6 +1,8 @@
-//! Reads a run's inputs and outputs for the chat view, without doing I/O. If a value is stored apart as a payload, the
-//! read fails with `Wanted`. The caller then loads the payload and *lends* it to the view, which keeps it only while it
-//! updates one text or call.
+//! Reads a run's inputs and outputs for the chat view, without doing I/O.
+//!
+//! A large value is stored apart from the events as a payload, which this crate cannot load. A read of such a value
+//! fails with `Wanted`. The caller then loads the payload, *lends* it to the view, and tries again. The view keeps it
+//! only while it updates one text or call, and caches the little that it will need again.
 //!
 //! A *proxied* call is a model request that went through the model proxy. Its *manner* says how the model was asked to
 //! answer: as streamed text, as whole text or as data.
@@ -35,9 +37,10 @@ pub struct Wanted {
     pub bytes: usize,
 }
 
-/// What a view has read, and may need again.
+/// The payloads that are lent to a view, and a cache of what it has parsed.
 #[derive(Debug, Default)]
 pub(super) struct Values {
+    /// The beginning of each lent payload, by its hash and the number of bytes that were asked for.
     lent: BTreeMap<(PayloadHash, usize), String>,
     /// What the view needs of the model's task, for each `llm` or `agent` step.
     terms: BTreeMap<StepIndex, Terms>,
@@ -100,7 +103,7 @@ impl Values {
         }
     }
 
-    /// The route of a proxied call, without a look at the conversation behind it.
+    /// The API route of a proxied call's request. It is read without loading the conversation that follows it.
     fn route(&self, request: &Json) -> Result<String, Wanted> {
         self.start(request, ROUTE_BYTES).map(manner::route)
     }
@@ -111,10 +114,13 @@ impl Values {
         let (None, Some(call)) = (known, run.recorded_call(step)) else {
             return Ok(known.unwrap_or(Manner::Silent));
         };
+        // The settings come before the conversation, which may be huge, but their length is unknown. So read ever
+        // longer beginnings of the request until one has all of them.
         let mut bytes = ROUTE_BYTES;
         let manner = loop {
             match Start::read(self.start(&call.input, bytes)?) {
                 Some(Start::Own(manner)) => break manner,
+                // Equal settings are stored only once, by the first call that had them.
                 Some(Start::Like(id)) => {
                     let owner = request_before(run, step, &id);
                     return owner.map_or(Ok(Manner::Silent), |owner| self.manner(run, owner));
@@ -127,7 +133,7 @@ impl Values {
         Ok(manner)
     }
 
-    /// The terms of an `llm` or `agent` step; `None` before it has begun.
+    /// What the view needs of the input of an `llm` or `agent` step; `None` before the step has begun.
     pub(super) fn terms(&mut self, run: &Run, step: StepIndex) -> Result<Option<&Terms>, Wanted> {
         #[derive(Default, Deserialize)]
         #[serde(default)]
@@ -171,6 +177,8 @@ impl Values {
         Ok(grounds.map(Grounds::truncated))
     }
 
+    /// The answer of a model step with its reasoning and sources. The latest one is cached, so that reading its text
+    /// and then each of its tool calls parses it only once.
     fn grounded_reply(
         &mut self,
         run: &Run,
@@ -182,6 +190,8 @@ impl Values {
         };
         if self.reply.as_ref().is_none_or(|(read, _)| read != output) {
             let call = run.recorded_call(step);
+            // The output of a proxied call is the provider's response as it came, and its format depends on the route.
+            // Any other model step has a `Reply` as its output.
             let reply = match call.filter(|_| run.executor(step).stores_a_request()) {
                 Some(call) => {
                     let route = self.route(&call.input)?;
@@ -196,7 +206,8 @@ impl Values {
     }
 }
 
-/// The earlier proxied call of the same workflow with this id. A run that follows the event stream has no index of them.
+/// The earlier proxied call of the same workflow with this id. It has to be searched for, because a run that is folded
+/// from the event stream has no index of these calls.
 fn request_before(run: &Run, step: StepIndex, id: &str) -> Option<StepIndex> {
     let mut earlier = (0..step.position()).map(StepIndex::from_position);
     earlier.find(|other| {

@@ -1,6 +1,7 @@
-//! Draws the calls that a workflow's function made directly, with parallel ones side by side.
+//! Draws the calls that a workflow's function made directly, with parallel ones in the same column.
 //!
 //! The run does not record which call depends on which. So a call is drawn after those that had ended when it was made.
+//! If a function awaits `a`, then `b` and `c` together, and then `d`, the columns are `a`, `b` above `c`, and `d`.
 
 use std::collections::BTreeSet;
 
@@ -9,10 +10,10 @@ use crate::ids::{Seq, StepIndex};
 use crate::layout::ROW;
 use crate::run::state::workflows::Stage;
 
-/// The end of a call that is still open.
+/// Stands for the end of a call that is still open. It is later than every event.
 const OPEN: Seq = Seq(u64::MAX);
 
-/// A call with the events that have added and ended it.
+/// A call with the numbers of the events that added and ended it.
 #[derive(Clone, Copy)]
 struct Span {
     step: StepIndex,
@@ -33,6 +34,7 @@ impl Painter<'_> {
             .filter_map(|step| self.span(step));
         let columns = columns(spans);
         let (early, late) = columns.split_at(columns.len().saturating_sub(CALLS));
+        // `boxes` has the columns; each column has its boxes, and each box the calls that it stands for.
         let early = early.concat();
         let mut boxes: Vec<Vec<&[Span]>> = Vec::new();
         if !early.is_empty() {
@@ -45,6 +47,8 @@ impl Painter<'_> {
         let shapes = boxes
             .iter()
             .map(|column| Vec::from_iter(column.iter().map(|calls| self.box_of(workflow, calls))));
+        // Take only the positions from `chain`. Its edges would join all boxes of neighboring columns, also where a
+        // call was still running when the next one was made.
         let mut shapes = Siblings::chain(shapes).shapes;
         let edges = edges(&shapes, &boxes.concat());
         keep_rows(&mut shapes, &edges);
@@ -55,6 +59,7 @@ impl Painter<'_> {
         let call = self.run.call_state(step)?;
         let ended = match call.stage {
             Stage::Ended => call.ended,
+            // A call that was withdrawn or reset has no end, so its last change counts as one.
             Stage::Dormant => call.changed,
             Stage::Open | Stage::Asking | Stage::Blocked | Stage::Ready => OPEN,
         };
@@ -79,9 +84,12 @@ impl Painter<'_> {
     }
 }
 
-/// Puts each call into the first column behind all that ended before it. The calls come in the order of their events.
+/// Puts each call into the first column to the right of all calls that ended before it was made. The calls must come in
+/// the order in which they were made.
 fn columns(calls: impl Iterator<Item = Span>) -> Vec<Vec<Span>> {
     let mut columns: Vec<Vec<Span>> = Vec::new();
+    // `open` has the end and the column of each earlier call that had not ended when the previous call was made,
+    // ordered by end. `next` only grows, since a call that ended before one call also ended before all later ones.
     let mut open: BTreeSet<(Seq, usize)> = BTreeSet::new();
     let mut next: usize = 0;
     for call in calls {
@@ -106,6 +114,7 @@ fn keep_rows(shapes: &mut [Shape], edges: &[(usize, usize)]) {
             .map(|(from, _)| shapes[*from].top)
             .min()
             .unwrap_or(0);
+        // The boxes are ordered by column and then from the top. A box must stay below the previous one of its column.
         let above = &shapes[index - 1];
         let free = if above.column == shapes[index].column {
             above.top + ROW
@@ -116,7 +125,8 @@ fn keep_rows(shapes: &mut [Shape], edges: &[(usize, usize)]) {
     }
 }
 
-/// The edges from each box to those that follow it in the nearest column that has any.
+/// The edges from each box to the boxes that follow it, in the nearest column that has any. A box follows another if
+/// one of its calls was made after a call of the other had ended. `calls` has the calls of each shape.
 fn edges(shapes: &[Shape], calls: &[&[Span]]) -> Vec<(usize, usize)> {
     let added = Vec::from_iter(
         calls

@@ -8,10 +8,10 @@ use crate::layout::ROW;
 use crate::run::StepStatus;
 use crate::run::view::summary::StepCounts;
 
-/// The room for the label of a frame.
+/// The height of the strip at the top of a frame that has its label.
 const LABEL: u32 = ROW / 2;
 
-/// A box, or a frame around others. Until it is in a [`Drawing`], its place is relative to its siblings.
+/// A box, or a frame around other boxes. Until it is in a [`Drawing`], its position is relative to the frame around it.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Shape {
     pub(super) id: String,
@@ -19,6 +19,7 @@ pub(super) struct Shape {
     pub(super) kind: &'static str,
     pub(super) tool_name: Option<ToolName>,
     pub(super) column: u32,
+    /// The distance from the top. Like all heights here, it counts half rows.
     #[serde(rename = "row", serialize_with = "as_rows")]
     pub(super) top: u32,
     pub(super) columns: u32,
@@ -30,10 +31,12 @@ pub(super) struct Shape {
     pub(super) frame: bool,
     pub(super) status: StepStatus,
     pub(super) counts: StepCounts,
+    /// The steps of the run that the box stands for.
     pub(super) steps: Vec<Address>,
+    /// The address to ask for in order to get a drawing of the inside of this box.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) under: Option<String>,
-    /// The ids of the boxes in it, or of those that it replaces.
+    /// The ids of the boxes in this frame, or of the boxes that this shared box replaces.
     #[serde(skip)]
     pub(super) members: Vec<String>,
     #[serde(skip)]
@@ -56,7 +59,7 @@ impl Shape {
     }
 }
 
-/// Placed boxes and the edges between them.
+/// The positioned boxes of one frame or of the top level. An edge is a pair of indexes into `shapes`.
 #[derive(Debug, Default)]
 pub(super) struct Siblings {
     pub(super) shapes: Vec<Shape>,
@@ -66,27 +69,30 @@ pub(super) struct Siblings {
 impl Siblings {
     /// Columns of boxes, aligned at the top, with edges from all boxes of one column to those of the next.
     pub(super) fn chain(columns: impl IntoIterator<Item = Vec<Shape>>) -> Self {
-        let (mut chain, mut before) = (Self::default(), 0..0);
+        let (mut chain, mut previous_column) = (Self::default(), 0..0);
         for (shapes, column) in columns
             .into_iter()
             .filter(|shapes| !shapes.is_empty())
             .zip(0..)
         {
             for (shape, row) in shapes.into_iter().zip(0..) {
-                chain
-                    .edges
-                    .extend(before.clone().map(|from| (from, chain.shapes.len())));
+                chain.edges.extend(
+                    previous_column
+                        .clone()
+                        .map(|from| (from, chain.shapes.len())),
+                );
                 chain.shapes.push(Shape {
                     column,
                     top: row * ROW,
                     ..shape
                 });
             }
-            before = before.end..chain.shapes.len();
+            previous_column = previous_column.end..chain.shapes.len();
         }
         chain
     }
 
+    /// The width in columns and the height that the boxes take up together.
     fn size(&self) -> (u32, u32) {
         self.shapes.iter().fold((0, 0), |(columns, height), shape| {
             (
@@ -135,6 +141,8 @@ impl Drawing {
         drawing
     }
 
+    /// Flattens nested boxes into `nodes`, each frame before its contents, and makes their positions absolute. `parent`
+    /// is the index in `nodes` of the frame around them.
     fn add(&mut self, Siblings { shapes, edges }: Siblings, parent: Option<usize>) {
         let id = |index: usize| shapes[index].id.clone();
         self.edges.extend(edges.into_iter().map(|(from, to)| Edge {
@@ -165,6 +173,7 @@ impl Drawing {
     }
 }
 
+/// Writes a number of half rows as rows, with a fraction only where one is needed.
 fn as_rows<S: Serializer>(height: &u32, serializer: S) -> Result<S::Ok, S::Error> {
     match height % ROW {
         0 => serializer.serialize_u32(height / ROW),

@@ -1,8 +1,9 @@
 //! Tracks which code version made each call of an inner workflow (the call's *maker*). `workflow/callers.rs` uses that
-//! to keep the inner workflow on the same version as its caller.
+//! to keep the inner workflow on the same version as its caller, and explains why.
 //!
-//! A function's `wish` says which code version should get its next attempt. A call is *renewed* when the calling
-//! function makes it again, so that it belongs to that function's current version.
+//! When version 1 of `order` calls `refund`, this code notes version 1 as the maker, and sets the `wish` of `refund` so
+//! that the task queues prefer a worker of version 1 for it. If version 2 of `order` later makes the same call again,
+//! which *renews* it, both move to version 2.
 
 use crate::event::CallKind;
 use crate::ids::{Seq, StepIndex};
@@ -21,6 +22,8 @@ impl Run {
 
     /// The workflows of this run that have begun, and whose nearest enclosing call is `call`.
     pub(in crate::run::workflow) fn called_in(&self, call: StepIndex) -> Vec<StepIndex> {
+        // If the call is itself a workflow, only that workflow qualifies: anything inside it has a nearer call. A plan
+        // or an agent can contain any number of workflows, all with higher indexes than the call.
         let most = if self.is_workflow(call) {
             1
         } else {
@@ -42,7 +45,7 @@ impl Run {
         }
     }
 
-    /// Lets the next attempt of a workflow go to the version of its caller.
+    /// Makes the next attempt of a workflow's function prefer workers with the version of its caller.
     pub(super) fn follow_caller(&mut self, workflow: StepIndex) {
         let version = self.caller_of(workflow).and_then(|it| it.version.clone());
         if let Some(record) = self.record_mut(workflow) {
@@ -50,18 +53,25 @@ impl Run {
         }
     }
 
-    /// Records that the function's current version made this call: for the first time, or again at the event `renewed`.
+    /// Records that the function's current version has made this call. `renewed` is the event at which it made the call
+    /// again, or 0 for the first time.
     pub(super) fn note_maker(&mut self, workflow: StepIndex, call: StepIndex, renewed: Seq) {
-        let callers = self.caller_of(workflow).map(|it| it.version.clone());
+        let caller_version = self.caller_of(workflow).map(|it| it.version.clone());
         let kind = self.recorded_call(call).map(|call| call.kind);
-        let has_inside =
+        let may_contain_workflows =
             matches!(kind, Some(CallKind::Workflow | CallKind::Plan)) || self.is_dynamic(call);
-        let name = has_inside.then(|| self.tool(workflow).cloned()).flatten();
+        let name = may_contain_workflows
+            .then(|| self.tool(workflow).cloned())
+            .flatten();
+        // A fork copies calls before the function's step exists. No version of this run has made those.
         let Some(record) = self.record_mut(workflow).filter(|it| it.code.is_some()) else {
             return;
         };
         let versions = &mut record.versions;
-        versions.worked = callers.map(|callers| (versions.latest.clone(), callers));
+        // Every call shows which version is doing the function's work, but only a call that may contain workflows needs
+        // a maker.
+        versions.worked =
+            caller_version.map(|caller_version| (versions.latest.clone(), caller_version));
         let Some(name) = name else { return };
         let by = Caller {
             workflow: name,
@@ -71,7 +81,8 @@ impl Run {
         self.set_maker(workflow, call, by);
     }
 
-    /// Records that a function sent an open call with another input. The call still belongs to its old version.
+    /// Records that a function has sent a call in progress again, but with another input. The call still belongs to its
+    /// old version. Only `renewed` changes, which shows a waiting inner workflow that its caller has run again.
     pub(super) fn keep_maker(&mut self, workflow: StepIndex, call: StepIndex) {
         if let Some(by) = self.maker_of(call).cloned() {
             let renewed = self.seq;
@@ -79,6 +90,7 @@ impl Run {
         }
     }
 
+    /// Stores the maker of a call, which ends any wait for its renewal, and tells the workflows inside the call.
     fn set_maker(&mut self, workflow: StepIndex, call: StepIndex, by: Caller) {
         if let Some(versions) = self.record_mut(workflow).map(|it| &mut it.versions) {
             let (sent_by, awaited) = (versions.latest.clone(), None);
@@ -94,6 +106,7 @@ impl Run {
         for inner in self.called_in(call) {
             self.follow_caller(inner);
         }
+        // A child run learns of its new caller from the message that its parent sends at the end of the turn.
         if self.facts.children.open.contains(&call) {
             self.live.due_children.entry(call).or_default();
         }
@@ -107,6 +120,7 @@ impl Run {
             return;
         };
         if !is_held {
+            // Prefer the awaited version for the next attempt, and otherwise stay on the function's own.
             versions.wish.shared.clone_from(&version);
             versions.wish.pinned.clone_from(&versions.own.1);
             versions.is_awaited = true;

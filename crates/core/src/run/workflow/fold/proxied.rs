@@ -1,8 +1,15 @@
 //! Folds the events of a workflow's *proxied* calls, the model requests that its function sends through Crane's model
 //! proxy, and answers the machine's queries about them.
 //!
-//! Such a call starts only when a client sends the request, since no event holds its exact bytes. So Crane never
+//! Such a request comes from an ordinary client library, and has no call id. When the function runs again, the node has
+//! to recognize the request by its content in order to return the recorded answer. This code builds the indexes for
+//! that, and `workflow/proxy.rs` decides with them.
+//!
+//! A proxied call starts only when a client sends the request, since no event holds its exact bytes. So Crane never
 //! repeats it on its own. If it ends without an answer, its step fails, and the next equal request reopens that step.
+//!
+//! A request's *caller* is the function, or the local call in which it was sent. Its `terms` are the hashes by which it
+//! is matched.
 
 use std::sync::Arc;
 
@@ -18,18 +25,22 @@ use crate::time::Timestamp;
 use crate::tool::ErrorKind;
 
 impl Run {
-    /// The tools whose results models have read though no step has recorded them, and the addresses of model calls
-    /// that have missed the proxy; sorted.
+    /// The names of the tools whose results a model has read although no step recorded them, and the addresses of the
+    /// model requests that bypassed the proxy. They are sorted.
     pub fn unrecorded_tools(&self) -> impl Iterator<Item = &Arc<str>> {
         self.facts.workflows.unrecorded.iter()
     }
 
+    /// The proxy state of a workflow; `None` if the workflow has not needed the proxy.
     pub(super) fn used_proxy_mut(&mut self, workflow: StepIndex) -> Option<&mut Proxy> {
         self.record_mut(workflow)?.proxy.as_deref_mut()
     }
 
+    /// The proxy state of a workflow, which is created on first use.
     fn proxy_mut(&mut self, workflow: StepIndex) -> Option<&mut Proxy> {
         if self.proxy(workflow).is_none() {
+            // `step_names` is used to tell whether a step has recorded a tool that a model called. It is only kept up
+            // to date once the state exists, so begin with the calls made so far.
             let calls = self.record(workflow)?.calls.keys();
             let others = calls.filter(|step| !self.is_proxied(**step));
             let others = others.filter_map(|step| self.recorded_call(*step));
@@ -55,8 +66,8 @@ impl Run {
         self.status_of(step) == Some(StepStatus::Running) || self.recorded_answer(step).is_some()
     }
 
-    /// The *occasion* of a request: the current proxy session, and the attempt of the local call `caller` that sends
-    /// it. `None` means the function itself.
+    /// Identifies the current execution of a caller, which is called an *occasion*: the event that opened the proxy for
+    /// this execution of the function, and the attempt of the local call `caller`. `None` means the function itself.
     pub(in crate::run) fn occasion(&self, workflow: StepIndex, caller: Option<&str>) -> Occasion {
         let session = self
             .proxy(workflow)
@@ -68,7 +79,8 @@ impl Run {
         )
     }
 
-    /// The fold of `proxy_opened`.
+    /// Folds `proxy_opened`, with which an execution of the function gets a key for the proxy. The key that it replaces
+    /// is remembered, so that a late request with that key is told that its execution has ended.
     pub(in crate::run) fn open_proxy(&mut self, code: StepIndex, session: &Arc<ProxySession>) {
         let seq = self.seq;
         if let Some(proxy) = self
@@ -80,7 +92,7 @@ impl Run {
         }
     }
 
-    /// The fold of `proxy_closed`.
+    /// Folds `proxy_closed`. The current attempt of the function gets no new call from now on.
     pub(in crate::run) fn close_proxy(&mut self, code: StepIndex) {
         if let Some(proxy) = self
             .parent_of(code)
@@ -90,7 +102,8 @@ impl Run {
         }
     }
 
-    /// The fold of `request_received`, and of a proxied call that a fork takes over.
+    /// Folds `request_received`, or a proxied call that a fork takes over. `id` is the hash of the client's id for the
+    /// request. `terms` are needed only for the call's first request.
     pub(in crate::run) fn receive_request(
         &mut self,
         step: StepIndex,
@@ -106,6 +119,8 @@ impl Run {
         let Some(proxy) = self.proxy_mut(workflow) else {
             return;
         };
+        // A known call is sent again. Its tries count only within one occasion, because a replay repeats a recorded
+        // error as often as one execution has got it.
         if let Some(request) = proxy.requests.get_mut(&step) {
             request.tries = 1 + if request.asked == asked {
                 request.tries
@@ -116,6 +131,8 @@ impl Run {
             (request.versions, request.is_of_failure) = (versions, false);
             request.is_inherited = false;
         } else if let Some(terms) = terms.cloned() {
+            // A new call. Each message (a *link*) and each set of instructions and tools (a *head*) is stored only by
+            // the first call that has it. Note this call as their owner, so that later requests can refer to it.
             for link in &terms.links {
                 proxy.links.entry(*link).or_insert(step);
             }
@@ -158,8 +175,9 @@ impl Run {
         }
     }
 
-    /// On the retry of a failed run, marks its requests as inherited. Like a fork, such a retry is meant to try the new
-    /// prompt.
+    /// Prepares the proxied calls for a retry of the run. Outages are timed anew. Unless the run was cancelled, its
+    /// requests are also marked as inherited, which keeps their answers from going to requests with an edited prompt:
+    /// like a fork, the retry of a failed run is meant to try the new prompt.
     pub(in crate::run) fn inherit_own_requests(&mut self) {
         for workflow in Vec::from_iter(self.facts.workflows.all.keys().copied()) {
             self.restart_outages(workflow, |_| true);
@@ -173,8 +191,8 @@ impl Run {
         }
     }
 
-    /// Folds a `request_received` that was matched to this recorded call. A match without a prompt edit only adopts an
-    /// inherited call.
+    /// Folds a `request_received` that was given the answer of this recorded call, usually although its prompt was
+    /// edited. The edit 0 means that the prompt is unchanged, and only makes an inherited call the run's own.
     pub(in crate::run) fn note_match(&mut self, step: StepIndex, matched: &Arc<RequestMatch>) {
         let Some(workflow) = self.parent_of(step) else {
             return;
@@ -192,13 +210,14 @@ impl Run {
         }
     }
 
-    /// Notes the requests that this failed attempt of a function or of a local call has sent.
+    /// Marks the requests that were sent in the attempt of `ended`, a function or a local call, which has just failed.
     fn note_failed_attempt(&mut self, workflow: StepIndex, ended: StepIndex) {
         let caller = self.as_caller(ended);
         let (opened, attempt) = self.occasion(workflow, caller.as_deref());
         let Some(proxy) = self.used_proxy_mut(workflow).filter(|_| opened != Seq(0)) else {
             return;
         };
+        // A failed function covers all requests of this execution, also those of its local calls.
         if caller.is_none() {
             for request in proxy.requests.values_mut() {
                 request.is_of_failure |= request.asked.0 == opened;
@@ -212,7 +231,8 @@ impl Run {
         }
     }
 
-    /// The fold of `model_settled`, as far as later requests depend on it.
+    /// Folds what later requests need of `model_settled`: whether a budget cut the answer off, and the provider's id of
+    /// the response, by which a request can continue it.
     pub(in crate::run) fn note_response(&mut self, step: StepIndex, end: &Settlement) {
         let workflow = self.parent_of(step).filter(|_| self.is_proxied(step));
         let Some(proxy) = workflow.and_then(|workflow| self.used_proxy_mut(workflow)) else {
@@ -226,7 +246,8 @@ impl Run {
         }
     }
 
-    /// The function has made a new call, so it has handled the errors that providers have given it so far.
+    /// Notes that the function has made a new call. It has thus got past the error responses that were recorded so far,
+    /// and `end_requests` will no longer forget them.
     pub(super) fn note_progress(
         &mut self,
         workflow: StepIndex,
@@ -242,8 +263,8 @@ impl Run {
         }
     }
 
-    /// Updates the stage of a proxied call. Returns the new stage if the function was waiting for this change, which is
-    /// so only for a call that was held for a budget.
+    /// Updates the stage of a proxied call from the state of its step. Returns the new stage if a suspended function
+    /// may be waiting for this change, which is so only for a call that waited for a budget to be raised.
     pub(super) fn restage_proxied(
         &mut self,
         workflow: StepIndex,
@@ -257,6 +278,8 @@ impl Run {
         if before == stage {
             return None;
         }
+        // `record.open` counts the calls that can wake a suspended function. A proxied call is one of them only while
+        // it waits for a budget.
         let (is_held, was_held) = (stage == Stage::Blocked, before == Stage::Blocked);
         record.open = record.open + u32::from(is_held) - u32::from(was_held);
         if stage == Stage::Ended {
@@ -265,9 +288,11 @@ impl Run {
             call.is_kept = false;
             self.facts.workflows.details.remove(&step);
         }
+        // A recorded error response, such as a 400, counts as `unread` until the function makes another call.
         let is_refused = self.error_detail(step).is_some() && !self.is_kept(step);
         let proxy = self.proxy_mut(workflow)?;
         proxy.held = proxy.held + u32::from(is_held) - u32::from(was_held);
+        // The function is not suspended while a request runs, or if one has ended since its last answer.
         let (runs, ran) = (stage == Stage::Open, before == Stage::Open);
         proxy.running = proxy.running + u32::from(runs) - u32::from(ran);
         if runs || ran {
@@ -279,6 +304,8 @@ impl Run {
         was_held.then_some(stage)
     }
 
+    /// Keeps a call in `unanswered` exactly while it neither runs nor has an answer, so that an equal request can find
+    /// and reopen it.
     fn index_answer(&mut self, workflow: StepIndex, step: StepIndex) {
         let can_answer = self.can_answer(step);
         if let Some(proxy) = self.used_proxy_mut(workflow)
@@ -291,30 +318,34 @@ impl Run {
         }
     }
 
-    /// Cleans up after an attempt of a function or a local call. If the attempt failed, the provider errors that it did
-    /// not handle are forgotten, or each retry would get them again.
+    /// Cleans up after an attempt of `ended`, which is a function or a local call. If the attempt failed, the provider
+    /// errors that it did not handle are forgotten, or each retry would get them again.
     pub(super) fn end_requests(&mut self, workflow: StepIndex, ended: StepIndex) {
         let Some((proxy, state)) = self.proxy(workflow).zip(self.step(ended)) else {
             return;
         };
         let error = state.error.as_ref();
         let is_cancelled = state.status == StepStatus::Cancelled;
+        // An interrupted attempt is not the fault of the code, so it does not count as failed.
         let has_failed =
             is_cancelled || error.is_some_and(|error| error.kind != ErrorKind::Interrupted);
         let is_code = self.is_code(ended);
         let is_own = |step: &StepIndex| is_code || self.callers(*step).any(|step| step == ended);
+        // Drop the error responses after which no further call was made, so that their requests are sent anew.
         let unread = proxy.unread.iter().copied().take_while(|_| has_failed);
         let forgotten = Vec::from_iter(unread.filter(is_own));
         for step in &forgotten {
             self.facts.workflows.details.remove(step);
             self.index_answer(workflow, *step);
         }
+        // Do the same for errors that looked handled, but may be what the code has raised.
         if has_failed && !is_cancelled {
             for step in self.suspected_errors(workflow, &self.as_caller(ended)) {
                 self.forget_error(workflow, step);
             }
             self.note_failed_attempt(workflow, ended);
         }
+        // The proxy's keys end with the function's attempt. For a function, `forgotten` is all of `unread` or empty.
         if let Some(proxy) = self.used_proxy_mut(workflow).filter(|_| is_code) {
             proxy.unread.drain(..forgotten.len());
             (proxy.session, proxy.is_closed) = (None, false);
@@ -323,6 +354,7 @@ impl Run {
     }
 }
 
+/// A call's target and label, in the normalized form in which they are compared with the names of a model's tools.
 fn names(call: &RecordedCall) -> impl Iterator<Item = String> {
     let written = std::iter::once(call.target.as_str()).chain(call.name.as_deref());
     written.map(plain_name)
