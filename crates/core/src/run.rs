@@ -1,4 +1,6 @@
-//! A run and its state machine.
+//! A run and its state machine. `Run` is the state that the events of one run add up to. The run's actor gives it
+//! commands, and gets back events to store and effects to perform; `machine/turn.rs` is where that begins. This file
+//! has the type and its basic queries. A run goes through these phases:
 //!
 //! ```text
 //!            Submit            Start                      (all steps ended)
@@ -98,10 +100,11 @@ pub use values::link::{LINK, LinkPlace, LinkRef, LinkTarget};
 pub use view::read;
 pub use waits::open_waits::OpenWaits;
 
-/// A run: the fold of its events.
+/// The state of a run, which is built by applying (*folding*) its events in order.
 ///
-/// Its public fields are the facts that programs read. The other facts, the state of the live actor and what readers add
-/// to their copy are three separate parts, of which only the facts are compared.
+/// The public fields are the part of that state that other crates read, and `facts` is the rest of it. `live` has what
+/// only the run's actor knows, and `readers` has what a query adds to its own copy of the run. Neither of those two
+/// comes from events, so they are ignored when two runs are compared.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Run {
     /// Its identity.
@@ -127,7 +130,7 @@ pub struct Run {
     pub failure: Option<FailureReason>,
     /// When it was accepted.
     pub created_at: Timestamp,
-    /// When its first round got a slot.
+    /// When it first started, having got one of the node's slots for active runs. A retry does not change this.
     pub started_at: Option<Timestamp>,
     /// When it ended.
     pub completed_at: Option<Timestamp>,
@@ -191,15 +194,20 @@ impl Run {
     /// What users see of the run's progress.
     pub fn status(&self) -> RunStatus {
         match self.phase {
+            // Users see more than the phase. A run that is paused or delayed waits, whatever its steps could do.
             _ if self.is_paused() || self.delayed_until().is_some() => RunStatus::Waiting,
             Phase::Empty | Phase::Pending => RunStatus::Pending,
+            // A run that is queued for a concurrency key or behind other runs of its thread can start no step.
             Phase::Running if self.is_queued() => RunStatus::Pending,
+            // `running` includes the calls that are only queued for a worker or a tool. If there are no others, and
+            // nothing could start, no work is being done.
             Phase::Running
                 if self.facts.calls.running == self.facts.calls.queued
                     && self.rest() != Rest::Busy =>
             {
                 RunStatus::Waiting
             }
+            // A failing run cannot end before its calls in doubt are settled, and that may take a person.
             Phase::Failing
                 if self.facts.calls.running == 0
                     && self.calls_in_doubt().next().is_some()
@@ -241,7 +249,8 @@ impl Run {
         self.facts.graph.definition(self.plan.as_deref()?, step)
     }
 
-    /// The tool that a step calls, be it in a loop or chosen by a model. Of a [local](Run::is_local) call it is any name.
+    /// The tool that a step calls, whether the plan names it or a model chose it. For a [local](Run::is_local) call,
+    /// this is the name that the workflow gave the call, which need not be that of a tool.
     pub fn tool(&self, step: StepIndex) -> Option<&ToolName> {
         match self.facts.graph.call(step) {
             Some(call) => (!call.is_plan).then_some(&call.name),
@@ -250,7 +259,7 @@ impl Run {
         }
     }
 
-    /// The step and those around it, from the inside out.
+    /// The step itself, and then the steps that contain it (groups, loops, agents and workflows), innermost first.
     fn outward_steps(&self, step: StepIndex) -> impl Iterator<Item = StepIndex> {
         let around = |step: &StepIndex| {
             self.facts
@@ -281,7 +290,8 @@ impl Run {
         self.facts.graph.find_part(self.plan.as_deref()?, address)
     }
 
-    /// The progress of the part (the run itself, a group, or a loop's item or turn) that contains the step.
+    /// The progress of the part that contains the step. A *part* is a list of steps that came into the run together:
+    /// the plan's top level (part 0), a group, or one item or iteration of a loop.
     fn part_of(&self, step: StepIndex) -> Progress {
         self.part(self.facts.graph.part_of(step))
     }
@@ -294,19 +304,20 @@ impl Run {
             .unwrap_or_default()
     }
 
-    /// The first failure that the plan does not allow for.
+    /// The first top-level step whose failure fails the run. Failures that the plan tolerates do not count.
     fn first_failure(&self) -> Option<StepIndex> {
         self.part(PartIndex(0)).failed
     }
 
-    /// The calls that are running, in the order of their steps. Local ones are a part of the attempt of their function,
-    /// and are left out.
+    /// The calls that are running, in the order of their steps. Local calls, which execute inside the process of their
+    /// workflow's function, belong to that function's attempt and are left out.
     pub fn running_calls(&self) -> impl Iterator<Item = (StepIndex, &StepState)> {
         let running = self.steps_that_are(StepStatus::Running);
         running.filter(|(step, _)| self.has_own_attempts(*step))
     }
 
-    /// Whether the attempts of a step that has begun are carried out by an actor or as a task.
+    /// Whether a step that has begun has attempts that a step actor or a worker carries out. A group only contains
+    /// other steps, and a local call executes within the attempt of its function.
     fn has_own_attempts(&self, step: StepIndex) -> bool {
         !self.facts.groups.contains_key(&step) && !self.executor(step).is_inline()
     }

@@ -1,12 +1,19 @@
-//! The agent loop. An agent is a dynamic step: each answer of its model adds steps to the run. [`driver`] connects it
-//! to the run machine. A *turn* of an agent is one model call and the tool calls that the model asks for.
+//! The agent loop: call a model, make the tool calls that it asks for, give it their results, and repeat until it
+//! answers without calls. One model call together with its tool calls is a *turn* of the agent.
+//!
+//! Each of these calls is an ordinary step, which the agent adds to the run as it goes, so a crash loses none that has
+//! completed. Here the model of the agent `solve` asks for two tools in turn 1, and answers in turn 2:
 //!
 //! ```text
 //!   solve ──> solve.1 ── calls ──> solve.1.1, solve.1.2 ── all ended ──> solve.2 ── no calls ──> solve is done
 //! ```
 //!
-//! Here is what follows of the agent itself. Its tool calls start in [`call`]. A call of a model, of an agent or as
-//! `llm`, starts in [`request`] and ends in [`answer`].
+//! Whenever all added steps have ended, the run machine asks through [`driver`] what comes next, and `continue_agent`
+//! in this file decides that. A tool call starts in [`call`]. A model call, whether of an agent or of a single `llm`
+//! step, starts in [`request`] and ends in [`answer`].
+//!
+//! The run's graph has one `Part` for each added step. Its `first` is the step, its `number` is the turn, and its
+//! `call` is 0 for the model call and counts the tool calls from 1.
 
 mod answer;
 mod call;
@@ -63,16 +70,17 @@ impl Run {
     /// The parsed input (model, messages and tools) of an agent, or of an `llm` step that has started. An error may
     /// also mean that a payload is not loaded.
     fn task(&self, step: StepIndex) -> Result<Arc<ModelTask>, ToolError> {
-        let kept = self.facts.groups.get(&step).map(|group| &group.task);
-        if let Some(task) = kept.and_then(|task| task.get()) {
+        // An agent needs its input for every call, so the parsed form is cached. An `llm` step has no such cache.
+        let cache = self.facts.groups.get(&step).map(|group| &group.task);
+        if let Some(task) = cache.and_then(|task| task.get()) {
             return Ok(task.clone());
         }
         let input = self
             .step(step)
             .and_then(|state| self.payload(state.input.as_ref()?));
         let task = read_task(input.unwrap_or(&Json::null()))?;
-        Ok(kept
-            .map_or(&task, |kept| kept.get_or_init(|| task.clone()))
+        Ok(cache
+            .map_or(&task, |cache| cache.get_or_init(|| task.clone()))
             .clone())
     }
 
@@ -85,7 +93,8 @@ impl Run {
         checked.map_err(|problem| ToolError::invalid_input(format!("schema {problem}")))
     }
 
-    /// Checks the input of an agent, and replaces the names and patterns in its `tools` with the tools that they grant.
+    /// Checks the input of an agent, and replaces the names and patterns in its `tools` with the tools that they
+    /// grant.
     fn input_of_agent(&self, step: StepIndex, input: Json) -> Result<Json, ToolError> {
         let plan = self.plan.as_deref();
         let Some((plan, agent)) =
@@ -112,7 +121,7 @@ impl Run {
         Ok(input)
     }
 
-    /// The answer of an agent's model step, once it is completed.
+    /// The model's answer in the output of a model step; `None` until the step has completed.
     pub(super) fn reply(&self, step: StepIndex) -> Option<Reply> {
         let output = self.payload(self.output(step)?)?;
         // A user who has assumed the step to be done may have given any output.
@@ -122,7 +131,8 @@ impl Run {
         )
     }
 
-    /// The model and tool calls of an agent that count in this round.
+    /// The model and tool calls of an agent, without those that were finished before the run was last retried. The
+    /// agent's limits, such as `max_turns`, apply only to these.
     fn parts_of_round(&self, agent: StepIndex) -> Vec<Part> {
         let before = self
             .facts
@@ -147,25 +157,35 @@ impl Run {
 
     /// Decides what an agent does once all its steps have ended: make the calls that its model asked for, begin its
     /// next turn, or end.
+    ///
+    /// `is_replay` is set in a fork that will take the next turn from its source run. The source got past this point,
+    /// so the agent's limits are not checked again.
     fn continue_agent(&self, agent: StepIndex, is_replay: bool) -> Result<Next, ToolError> {
         let task = self.task(agent)?;
         let last = self.facts.graph.parts_inside(agent).next_back();
         let turn = last.map_or(0, |part| part.number);
         let is_answer = |part: &Part| part.call == 0 && !self.is_summary(part.first);
+        // Adding no calls means adding the model step of that turn.
         let add = |turn, calls| Ok(Next::Add { turn, calls });
         let Some(answer) = last.filter(is_answer) else {
+            // The last step is not an answer: the agent has just begun, or its tool calls, its inbox step or a summary
+            // have ended. So the model is called next. If a budget has run out, that call is the agent's chance for a
+            // final answer, which neither failed calls nor new messages may get in the way of.
             let is_finishing = self
                 .budget_owners(agent)
                 .any(|owner| self.facts.ledger.account(owner).exhausted.is_some());
             if !is_finishing && !is_replay {
                 self.check_progress(&self.parts_of_round(agent))?;
             }
+            // An agent with `steer` first fetches its thread's new messages, so that the model sees them with the
+            // results. That inbox step has the position `STEERING`, so it is not added a second time.
             let has_results = last.is_some_and(|part| (1..STEERING).contains(&part.call));
             return match has_results && !is_finishing && self.is_steered(agent) {
                 true => add(turn, vec![AddedCall::inbox()]),
                 false => add(turn + 1, Vec::new()),
             };
         };
+        // The model has answered. An answer without tool calls is the agent's result.
         let reply = self.reply(answer.first).unwrap_or_default();
         if reply.calls.is_empty() {
             let output = task
@@ -173,6 +193,7 @@ impl Run {
                 .map_err(|problem| ToolError::new(ErrorKind::InvalidAnswer, problem))?;
             return Ok(Next::Complete(Json::from_value(&output)));
         }
+        // The calls of the last turn are not made, since no model call would follow to read their results.
         if self.is_in_last_turn(agent, &task) && !is_replay {
             return Err(ToolError::permanent(format!(
                 "{} (max_turns)",
@@ -189,7 +210,8 @@ impl Run {
         )
     }
 
-    /// Fails an agent whose last turns had nothing but failed calls.
+    /// Fails an agent whose last `USELESS_TURNS` turns had nothing but failed tool calls. A failed call does not fail
+    /// the agent by itself, so a model that keeps making the same mistake would otherwise use up all its turns.
     fn check_progress(&self, parts: &[Part]) -> Result<(), ToolError> {
         let error = |part: &Part| {
             let state = self
@@ -226,6 +248,8 @@ fn read_task(input: &Json) -> Result<Arc<ModelTask>, ToolError> {
         .map_err(ToolError::invalid_input)
 }
 
+/// Describes a tool call for the event that adds its step. `grant` is the agent's entry for that tool, and is `None`
+/// if the model named a tool that the agent does not have. Such a step is added too, and fails when it starts.
 fn agent_call(name: &str, grant: Option<&Grant>) -> AddedCall {
     let timeout = grant.and_then(|grant| parse_duration(grant.timeout.as_deref()?).ok());
     AddedCall {

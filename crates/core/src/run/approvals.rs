@@ -1,10 +1,11 @@
-//! Approvals: whether a call must ask a person before it starts, what it asks, and how long the consent holds. The
-//! *terms* of an approval say who may approve, what they are shown, and how long the call waits. A call that waits
-//! before it starts is *held*, and is *released* when it may start.
+//! Makes a call wait for a person's approval before it starts. For example, a tool `refund` declares that the group
+//! `finance` must approve amounts above 100. A call with 250 then records a question and waits. It starts if somebody
+//! in that group approves, and fails if they reject it or its time runs out. Who may approve, what they are shown and
+//! how long the call waits are the *terms* of the approval.
 //!
-//! Two parties can demand an approval: the caller (an agent or a workflow's function) and the tool's declaration. They
-//! share one question, unless the tool's approvers may be outside the caller's groups. In that case the caller's
-//! question comes first, and the tool's follows.
+//! Two parties can demand an approval: the caller (an agent or a workflow's function) and the tool's declaration. One
+//! question serves both if everybody who may approve for the tool may also approve for the caller. Otherwise the
+//! caller's question comes first, and the tool's follows.
 //!
 //! ```text
 //!   a call is ready ── are all terms met? ── yes ──> step_started
@@ -15,8 +16,9 @@
 //!         └── step_released <┘ approved
 //! ```
 //!
-//! [`terms`] finds the terms that a call has not met, and [`question`] asks for them. [`validated`] judges a call again
-//! after a worker has validated its input. [`state`] has the state and its transitions, and [`fold`] feeds it the events.
+//! [`terms`] finds the terms that a call has not met, and [`question`] asks for them. [`validated`] judges a call
+//! again after a worker has validated its input. [`state`] has the state and its transitions, and [`fold`] feeds it
+//! the events.
 //! The wait itself is a [hold](super::machine::hold), like the wait for a budget.
 
 mod arguments;

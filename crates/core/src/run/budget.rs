@@ -1,10 +1,14 @@
-//! What happens when a call does not fit into the budgets around it, and how budgets are raised. A budget's *owner* is
-//! the step that has it, or `None` for the run. A call in progress reserves its estimated cost, and *settles* when it
-//! ends and the real cost is known. A *held* call waits before it starts.
+//! Decides what happens when a call does not fit into a budget, and how budgets are set and raised. The check itself
+//! is in `machine/spending.rs`, and gives a `Shortfall`.
+//!
+//! A call counts against the budgets of the steps around it and against that of the run. Each is named by its *owner*:
+//! the step that has it, or `None` for the run. A call in progress reserves its estimated cost until it ends and
+//! *settles* at the real cost, which is usually lower. So a call that does not fit now may fit soon. If it cannot, the
+//! budget's `on_exhausted` says what follows:
 //!
 //! ```text
 //!   fits ───────────────────────────────────────────────> it starts
-//!   fits when calls in progress have settled ───────────> step_waiting; looked at again in each turn
+//!   may fit when calls in progress have settled ────────> step_waiting; `room.rs` tries it again
 //!   does not fit ──> budget_exhausted ─┬─ fail, finish ─> step_failed
 //!                                      └─ ask ──────────> step_waiting ──> budget_set, step_released
 //! ```
@@ -31,6 +35,7 @@ impl Run {
         if !self.may_have_budget() || self.is_undoing() || !self.executor(step).is_charged() {
             return None;
         }
+        // A call counts once, however many attempts it takes. Asking for one microsecond checks that any time is left.
         let calls = Amounts::of(
             BudgetKind::ToolCalls,
             u64::from(!self.step(step)?.is_counted),
@@ -51,7 +56,10 @@ impl Run {
                 },
             )
         };
+        // Wait without a question if calls in progress may make room, or if another step is already asking a person
+        // about this budget.
         if short.may_pass || self.budget_questions().any(|(_, asked)| asked == owner) {
+            // A waiting call is tried again and again, so record the wait only when it begins or its reason changes.
             if !self.facts.agenda.held.contains(&step) || self.is_held_for_parent(step) {
                 cx.note(wait(None));
             }
@@ -61,6 +69,8 @@ impl Run {
             .budget(owner)
             .and_then(|budget| budget.limit(short.kind));
         let raised = self.raised(owner, None, cx.limits).limit(short.kind);
+        // Do not ask if the node's maximum allows no higher limit, or if this budget has already failed a step, as it
+        // does when a person refuses to raise it.
         let can_be_raised =
             raised > limit && self.facts.ledger.account(owner).exhausted != Some(OnExhausted::Fail);
         let mut around = self
@@ -68,7 +78,8 @@ impl Run {
             .take_while(|step| Some(*step) != owner);
         let action = match self.on_exhausted(owner) {
             OnExhausted::Ask if can_be_raised => OnExhausted::Ask,
-            // When an agent's call fails, the model gets the error as a result and can still give a last answer.
+            // `finish` applies only within an agent's tool call. The model gets the error as that call's result, and
+            // can still give a last answer. Anywhere else there is nobody to finish, so it acts like `fail`.
             OnExhausted::Finish if around.any(|step| self.facts.graph.call(step).is_some()) => {
                 OnExhausted::Finish
             }
@@ -98,6 +109,7 @@ impl Run {
         });
     }
 
+    /// Says which limit is reached and how much was spent, for an error or a question.
     fn describe_shortfall(
         &self,
         Shortfall {
@@ -129,7 +141,7 @@ impl Run {
         ))
     }
 
-    /// The steps that ask a person for more, each with the owner of the budget.
+    /// The steps that are asking a person to raise a budget, each with the owner of that budget.
     pub(super) fn budget_questions(&self) -> impl Iterator<Item = (StepIndex, BudgetOwner)> {
         self.facts
             .agenda
@@ -148,11 +160,14 @@ impl Run {
         more: Option<Budget>,
         limits: &Limits,
     ) -> Budget {
+        // More may have been spent than the limit allowed. Add to what was spent, or the excess would eat up the
+        // raise.
         let budget = self
             .budget(owner)
             .unwrap_or_default()
             .at_least(self.facts.ledger.account(owner).spent);
         match (owner, &self.plan) {
+            // A child run's original amount is what its parent gave it. The node's maximum caps only the run's budget.
             (None, Some(plan)) => budget
                 .plus(
                     &more
@@ -168,16 +183,17 @@ impl Run {
         }
     }
 
-    /// The budget of a run that has not started. A planner can lower the node's default, and only a person can raise it.
+    /// The budget of a run that has not started. A planner can lower the node's default, and only a person can raise
+    /// it.
     fn starting_budget(&self, plan: Option<&Plan>, limits: &Limits) -> Budget {
         if let Some(order) = self.parent() {
             return order.budget;
         }
         let own = self.own_budget(plan, limits);
-        let given = self.replay_options().and_then(|options| options.usd);
-        // If the evaluation's limit is the lower one, reaching it fails the replay. An answer that this limit cut short
-        // must not look like the plan's own.
-        match given.filter(|usd| own.limit(BudgetKind::Usd).is_none_or(|own| usd.0 < own)) {
+        let replay_usd = self.replay_options().and_then(|options| options.usd);
+        // If the evaluation's limit is the lower one, reaching it fails the replay. An answer that this limit cut
+        // short must not look like the plan's own.
+        match replay_usd.filter(|usd| own.limit(BudgetKind::Usd).is_none_or(|own| usd.0 < own)) {
             Some(usd) => Budget::of(
                 |kind| {
                     (kind == BudgetKind::Usd)
@@ -190,7 +206,7 @@ impl Run {
         }
     }
 
-    /// The budget of the plan, with the defaults and the limits of the node.
+    /// The budget of the plan, combined with the node's default and capped by its maximum.
     fn own_budget(&self, plan: Option<&Plan>, limits: &Limits) -> Budget {
         let given = self
             .facts
@@ -199,6 +215,7 @@ impl Run {
             .get(&None)
             .unwrap_or(&limits.default_budget);
         let planned = plan.and_then(|plan| plan.budget).unwrap_or_default();
+        // A plan that a person wrote overrides the default. One that a planner made can only lower it.
         let budget = if self.is_written() {
             planned.or(given)
         } else {
@@ -219,11 +236,13 @@ impl Run {
         is_new.then(|| self.budget_set(None, budget, limits))
     }
 
-    /// Adds to the budget of the run, and to those of steps that are used up. Steps that have asked for that continue.
+    /// Adds `more`, which a user sent with a retry, to the run's budget and to the exhausted budgets of its steps.
+    /// Returns the events that do so, and that release the steps which were asking for a raise.
     pub(super) fn add_budget(&self, more: &Budget, limits: &Limits) -> Result<Vec<Fact>, Rejected> {
         let mut facts = Vec::new();
         for owner in self.facts.ledger.exhausted_steps().map(Some).chain([None]) {
             let budget = match (self.started_at, &self.plan) {
+                // A run's budget is recorded when it starts, so before that it has to be computed.
                 (None, plan) => self.starting_budget(plan.as_deref(), limits),
                 _ => self.budget(owner).unwrap_or_default(),
             };
@@ -242,7 +261,7 @@ impl Run {
         Ok(facts)
     }
 
-    /// Gives up everything under a budget whose time limit has run out.
+    /// Fails the step or the run whose budget has run out of time, and aborts whatever is in progress inside it.
     pub(super) fn run_out_of_time(&self, cx: &mut Context<'_>, owner: BudgetOwner) {
         let (kind, action) = (BudgetKind::Time, OnExhausted::Fail);
         let problem = self.describe_shortfall(
@@ -255,6 +274,7 @@ impl Run {
             cx.now,
         );
         let Some((step, state)) = owner.and_then(|step| Some((step, self.step(step)?))) else {
+            // The budget is the run's own.
             cx.note(Event::BudgetExhausted {
                 kind,
                 action,
@@ -265,6 +285,7 @@ impl Run {
         let attempt = state.attempt;
         cx.note(self.exhaustion(step, owner, kind, action));
         self.give_up(cx, &self.active_inside(step));
+        // The step may be a call itself, and not a group of steps.
         if state.status == StepStatus::Running && self.has_own_attempts(step) {
             cx.decision
                 .effects

@@ -1,6 +1,9 @@
-//! Child runs, which a step of a parent run starts and waits for. The parent sends an *order*, an idempotent message
-//! that says what the child should be doing, and the child responds with a *report* of its state. The parent repeats
-//! the order until the child has ended, so every message may be lost, duplicated or late.
+//! Child runs, which a step of a parent run starts and waits for. The two runs may be on different nodes, so any
+//! message between them can be lost, duplicated or late.
+//!
+//! The parent therefore never sends a change, but an *order*, which says what state the child should be in. The child
+//! responds with a *report* of the state that it is in. The parent repeats its order until a report says that the
+//! child has ended. A child that ends also sends a *hint*, but that only makes the parent ask sooner.
 //!
 //! ```text
 //!   parent                                          child
@@ -11,10 +14,12 @@
 //!   child_ended, step_completed <───── report
 //! ```
 //!
-//! This file has the fold. A child outlives a step that is given up, but never its run.
+//! A step can end before its child, for example by its timeout. The child is then ordered to cancel, and the parent
+//! run does not end before it has.
 //!
-//! A *hint* only tells the parent to ask again. The child's *grant* is its share of the parent's budget, and a *slice*
-//! is a range of a loop's items that one child executes.
+//! This file has the fold of the parent's events. `start` has the parent's decisions, `orders` sends its orders, and
+//! `obey` is the child's side. `grant` computes the child's share of the parent's budget, and `slice` divides the
+//! items of a loop among several children.
 
 mod grant;
 mod obey;
@@ -46,6 +51,8 @@ impl Run {
     ) {
         // An earlier child of this step is still open only if the run was poisoned twice.
         self.close_child(step, &ChildEnd::default(), at);
+        // If the step is being retried, the same child continues. Carry over that it exists, what it has spent, and
+        // how often it was restarted.
         let earlier = self.facts.children.all.remove(&step);
         let spent = earlier
             .as_ref()
@@ -72,9 +79,11 @@ impl Run {
         };
         self.facts.children.all.insert(step, child);
         self.facts.children.open.insert(step);
+        // If a workflow's function called this child, index it by that call too.
         if let call @ (_, Some(_)) = self.identity(step) {
             self.facts.children.by_call.insert((call, step));
         }
+        // Send an order at the end of this batch of commands. `true` allows that order to create the child.
         self.live.due_children.insert(step, true);
     }
 
@@ -96,6 +105,7 @@ impl Run {
         else {
             return;
         };
+        // The child had ended before, and was reopened only to run its undos. So this is the end of the step's undo.
         if child.command.0 == Command::Undo {
             self.end_undo(
                 step,
@@ -109,8 +119,10 @@ impl Run {
         } else {
             self.settle_grant(step, &mut child.grant, end.spent, at);
             child.end = end.clone();
-            // A slice's items are steps of this plan, so the child undoes them. A completed call of another plan is
-            // undone by the undo of its step.
+            // Note whether the child has steps left to undo, in case the parent fails later. A slice's items are steps
+            // of this plan, so the child undoes them. A completed call of another plan is undone by the `undo` of its
+            // step instead. A child that did not complete has already tried its undos, and repeats them only on
+            // request.
             let by = match end.is_done {
                 true => self
                     .definition(step)
@@ -135,6 +147,8 @@ impl Run {
         if !self.facts.children.open.contains(&step) {
             return;
         }
+        // The child follows its step. `Cancel` aborts its running calls, and `Stop` lets them end but starts no more,
+        // as happens to the parent's own steps after a failure.
         let command = if self.phase == Phase::Cancelling || !self.awaits_child(step) {
             Command::Cancel
         } else if self.part_of(step).is_stopped {
@@ -151,6 +165,8 @@ impl Run {
             .get_mut(&step)
             .filter(|child| ![command, Command::Undo].contains(&child.command.0))
         {
+            // The command has changed, and is not `Undo`, which is never interrupted. The number of this event lets
+            // the child recognize older orders that arrive late.
             child.command = (command, self.seq);
             self.live.due_children.entry(step).or_default();
         }

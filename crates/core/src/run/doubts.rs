@@ -21,8 +21,8 @@
 //!   step_completed, step_attempt_failed (another attempt follows) or step_failed
 //! ```
 //!
-//! The kernel ends the attempt, and then each of the four stages has one file, which holds its decisions and the fold of its
-//! events. Read them in this order:
+//! The kernel ends the attempt, and then each of the four stages has one file, which holds its decisions and the fold
+//! of its events. Read them in this order:
 //!
 //! | file | what happens | how the kernel gets there |
 //! |---|---|---|
@@ -32,10 +32,11 @@
 //! | [`answer`] | A person decides, or the attempt's own output arrives. | A signal to the step calls [`take_answer`], and a late output calls [`take_late_output`]. |
 //! | [`settle`] | The verdict is recorded, and the attempt ends as if it had reported that outcome. Retries and undos follow as usual. | The two stages above call it. |
 //!
-//! The kernel's part in the last column is one call each, with no logic about doubts. A cancel, or the timeout of a step
-//! around the call, ends a doubt without a settlement. The call then has an [unknown outcome](unknown).
+//! The kernel's part in the last column is one call each, with no logic about doubts. A cancel, or the timeout of a
+//! step around the call, ends a doubt without a settlement. The call then has an [unknown outcome](unknown).
 //!
-//! The events of a doubt are [additions](crate::event::AddedEvent). A released client skips them, and sees one slow attempt.
+//! The events of a doubt are [additions](crate::event::AddedEvent). A released client skips them, and sees one slow
+//! attempt.
 //!
 //! # The rest of the folder
 //!

@@ -1,7 +1,10 @@
-//! Starts a tool call that an agent's model asked for: builds its arguments, checks them against the tool's schema, and
-//! asks for approval if needed. *Fixed* arguments are set by the agent's definition, and neither the model nor a person
-//! can change them. A *grant* is the agent's permission to use one tool, with its fixed arguments and its approval
-//! rule. The *terms* of an approval say who may approve, what they are shown, and how long the call waits.
+//! Prepares a tool call that an agent's model asked for. The model may have named a tool that the agent does not have,
+//! or written invalid arguments. Such a call fails here without being made, and the model gets the error as its
+//! result. A valid call either starts, or first waits for a person's approval.
+//!
+//! The agent's entry for one tool is its *grant*. It can require an approval, and it can fix arguments. For example,
+//! an agent for one customer fixes the `customer` of `refund`. Neither the model nor a person who edits the call can
+//! change a fixed argument, since it is applied on top of whatever they wrote.
 
 use serde_json::Value;
 
@@ -28,6 +31,7 @@ impl Run {
         self.unless_missing(fixed)
     }
 
+    /// The arguments that the agent's grant fixes for this call; empty if it has no grant.
     pub(super) fn fixed(&self, step: StepIndex) -> FixedArguments {
         self.granted(step, |grant| Some(grant.input.clone()))
             .unwrap_or_default()
@@ -44,8 +48,8 @@ impl Run {
         read(task.grant(name.as_str())?)
     }
 
-    /// The input of an agent's call: what the model or a person wrote, with the fixed arguments. `None` if it waits for
-    /// approval instead.
+    /// Builds the input of an agent's tool call from what the model or a person wrote, and the fixed arguments.
+    /// Returns `None` if the call now waits for an approval instead of starting.
     pub(super) fn input_of_call(
         &self,
         cx: &mut Context<'_>,
@@ -53,6 +57,7 @@ impl Run {
     ) -> Result<Option<Json>, ToolError> {
         let agent = self.agent_of(step).unwrap_or(step);
         let task = self.task(agent)?;
+        // A person changed the arguments while approving the call. The tool may still demand an approval of its own.
         if let Some(input) = self.edited_input(step) {
             let is_held = self.hold_for_approval(cx, step, &input, None);
             return Ok((!is_held).then_some(input));
@@ -66,6 +71,8 @@ impl Run {
             .apply(arguments(&call.arguments).map_err(ToolError::invalid_input)?);
         let catalog = self.catalog()?;
         let spec = catalog.spec(&grant.name).filter(|_| grant.plan.is_none());
+        // If the grant has the tool's own schema, use the catalog's check for that tool. Otherwise, as for a plan,
+        // check the model's part of the input against the schema that the model was offered.
         let findings = match spec {
             Some(spec) if spec.input_schema == grant.schema => {
                 catalog.check_input(&grant.name, &input)
@@ -74,12 +81,14 @@ impl Run {
         };
         sentences(findings)
             .map_err(|all| ToolError::invalid_input(format!("invalid arguments: {all}")))?;
+        // The call is valid. It starts unless the agent or the tool demands an approval that it has not got.
         let is_destructive = spec.is_some_and(|spec| spec.destructive);
-        let own = grant.terms(&input, is_destructive, self.declared_rule(step));
+        let agent_terms = grant.terms(&input, is_destructive, self.declared_rule(step));
         let whole = Json::from_value(&input);
-        let Some(mut terms) = self.missing_approval(step, &whole, own) else {
+        let Some(mut terms) = self.missing_approval(step, &whole, agent_terms) else {
             return Ok(Some(whole));
         };
+        // A model can ask for the same action twice, so tell the approver if this call may be such a repetition.
         let warning = self.unknown_call(agent, step).map(|earlier| {
             format!("Warning: the earlier call {earlier} may already have had its effect.")
         });
@@ -92,6 +101,7 @@ impl Run {
         ) {
             shown.extend(fixed);
         }
+        // If a worker has validated this input before, show the validated arguments, which the tool will run with.
         if terms.validated_from.is_some() {
             input = crate::tool::cut_each(&terms.arguments).into();
         }
@@ -114,7 +124,7 @@ impl Run {
         reply.calls.into_iter().nth(position)
     }
 
-    /// Whether an agent's call was made with this input: by a person's edit, or else by the model.
+    /// Whether an earlier call of the agent had exactly this input; `None` if its input cannot be read.
     fn was_called_with(&self, agent: StepIndex, step: StepIndex, input: &Value) -> Option<bool> {
         let edited = self.facts.approvals.edited_input(step);
         let fixed = self.fixed(step);
@@ -126,6 +136,7 @@ impl Run {
             // Compare the sizes first, since one decision may load only a limited number of payload bytes.
             Some(used) if used.size() != Json::from_value(input).size() => return Some(false),
             Some(used) => self.payload(used)?.to_value(),
+            // The step has no recorded input, so rebuild it from the model's answer.
             None => fixed.apply(arguments(&self.asked_call(agent, step)?.arguments).ok()?),
         };
         Some(used == *input)
@@ -165,7 +176,8 @@ impl Run {
     }
 }
 
-/// The result of a call of a tool that the agent does not have.
+/// The error for a call of a tool that the agent does not have. It lists the real tools, so that the model can correct
+/// itself.
 fn invented(name: &str, task: &ModelTask) -> ToolError {
     let known: Vec<String> = task
         .tools

@@ -1,7 +1,13 @@
-//! Reads the conversation of an `llm` or `agent` step, so that users can see it and a later run can continue it.
+//! Reads the conversation of an `llm` or `agent` step from a copy of its run, either to show it to a user or to let an
+//! agent of a later run continue it.
 //!
-//! An agent's `continue` names an earlier step, its *predecessor*, so a chat over several runs is a chain of steps. A
-//! step that never began still passes on its predecessor, or reports that the history is lost.
+//! In a chat, each message of the user starts a run, whose agent names the agent of the run before in `continue`. That
+//! earlier step is its *predecessor*. Each step gives only its own messages and its predecessor, and the reader
+//! follows the chain back.
+//!
+//! The hard case is an agent that never began, for example because its run was cancelled. It has no recorded input,
+//! but the chain must not silently end there. So its `continue` is evaluated now, and if that is impossible, the
+//! conversation says that its history is lost.
 
 use serde::Deserialize;
 
@@ -79,6 +85,7 @@ impl Run {
         if let Some(step) = self.find(address) {
             return self.conversation(step, is_whole);
         }
+        // The run has no step with this address. The plan may still have an agent there that the run did not reach.
         let has_stopped = matches!(self.status(), RunStatus::Failed | RunStatus::Cancelled);
         // The run may have stopped before its planner or its function added this step. Users who ask to see the whole
         // conversation are told that there is none.
@@ -91,13 +98,14 @@ impl Run {
         let has_ended = self.status().is_ended();
         let mut conversation = predecessor.map(|predecessor| predecessor.passed_on(has_ended));
         if let Some(conversation) = &mut conversation {
+            // The run failed before the agent got the user's message, so that message is missing from the chat.
             conversation.history_lost |= self.status() == RunStatus::Failed;
         }
         self.unless_missing(conversation)
     }
 
-    /// The conversation of an `llm` or `agent` step, or of the agent that a model step belongs to; `None` for any other
-    /// step. It begins at the last summary unless `is_whole` is set. Only for a read-only copy of the run.
+    /// The conversation of an `llm` or `agent` step, or of the agent that a model step belongs to; `None` for any
+    /// other step. It begins at the last summary unless `is_whole` is set. Only for a read-only copy of the run.
     ///
     /// # Errors
     /// The references whose payloads it needs first: see [`Run::lend`].
@@ -121,21 +129,25 @@ impl Run {
             Err(_) if self.step(step).is_some_and(|state| state.input.is_some()) => {
                 Predecessor::Unknown.passed_on(has_ended)
             }
+            // The step has no input, so it has not begun.
             Err(_) => self.conversation_before_start(step, has_ended),
         };
         self.unless_missing(Some(conversation))
     }
 
+    /// The conversation of a step that has begun. `is_whole` asks for the form that users see, and otherwise it is the
+    /// form that a later agent continues.
     fn own_conversation(&self, step: StepIndex, task: &ModelTask, is_whole: bool) -> Conversation {
         let extent = Extent {
             is_whole,
             stubs_before: 0,
             result_bytes: limits::RESULT_BYTES,
         };
+        // A summary stands for everything before it, so neither the thread's messages nor the predecessor are needed.
         let is_summed_up = !is_whole && self.last_summary(step).is_some();
         let of_thread = (task.continues_thread && !is_summed_up).then(|| self.thread_before(step));
         let mut messages = of_thread.and_then(Result::ok).unwrap_or_default();
-        let own = messages.len();
+        let own_start = messages.len();
         messages.extend(self.transcript(step, task, extent));
         if is_whole {
             // Users are shown the names of the files.
@@ -144,9 +156,10 @@ impl Run {
                     *data = "".into();
                 }
             }
-        } else if messages.len() == own + task.opening.len() {
-            // No model has answered, perhaps because of one of these files. It would fail every later turn, too.
-            messages[own..].iter_mut().for_each(leave_out_files);
+        } else if messages.len() == own_start + task.opening.len() {
+            // No model has answered, perhaps because it refused one of the input's files. Passing that file on would
+            // make every later request of the chat fail too.
+            messages[own_start..].iter_mut().for_each(leave_out_files);
         } else {
             limit_files(&mut messages);
         }
@@ -181,9 +194,12 @@ impl Run {
         conversation
     }
 
+    /// Recovers the user's message from a step that failed before it began; `None` if it cannot be evaluated or is too
+    /// large.
     fn message_of_failed(&self, step: StepIndex) -> Option<Vec<Message>> {
         let definition = self.definition(step)?;
         let agent = self.plan.as_deref()?.agent(definition);
+        // For an agent of a plan, evaluate only the message, since another part of the input may be what failed.
         let input = match agent.filter(|_| self.recorded_input(step).is_none()) {
             Some(agent) => self.resolve(step, "input", &agent.message),
             None => self.resolve_input(step, definition),
@@ -195,6 +211,7 @@ impl Run {
 
     /// The predecessor of a step that has not begun.
     fn predecessor(&self, step: StepIndex) -> Predecessor {
+        // A workflow's function has recorded the input with its call. A step of a plan has only a template.
         if let Some(input) = self.recorded_input(step) {
             return self
                 .payload(input)
@@ -208,7 +225,8 @@ impl Run {
             .is_some_and(|state| matches!(state.status, StepStatus::Failed | StepStatus::Skipped));
         let resolved = self.resolve(step, "continue", template).ok();
         match Predecessor::of(resolved.as_ref().map(Json::as_str)) {
-            // A default may stand in for the output of a step that has not run.
+            // The template names no predecessor, but it reads other steps, which may not have run. A default may have
+            // stood in for their output, so this does not prove that the chat begins here.
             Predecessor::None if !was_reached && !template.uses_only_input() => {
                 Predecessor::Unknown
             }
@@ -216,14 +234,16 @@ impl Run {
         }
     }
 
-    /// The predecessor of an agent inside a group or a plan that has not begun. Returns `None` if the plan has no agent
-    /// at `address`.
+    /// The predecessor of an agent inside a group or a plan that has not begun. Returns `None` if the plan has no
+    /// agent at `address`.
     fn planned_predecessor(&self, address: &str) -> Option<Predecessor> {
         let (plan, step) = (self.plan.as_deref()?, self.planned_step(address)?);
         plan.agent(step)?;
         let Some(template) = self.continued(step) else {
             return Some(Predecessor::None);
         };
+        // Without a step there is no scope, so `continue` can be evaluated only if it reads nothing but the run's
+        // input. Inside a called plan, `input` means that plan's input instead, which is not known.
         let mut around = address
             .match_indices('.')
             .filter_map(|(end, _)| self.planned_step(&address[..end]));
@@ -235,7 +255,7 @@ impl Run {
         Some(Predecessor::of(resolved.as_ref().map(Json::as_str)))
     }
 
-    /// The `continue` of an agent, if it is written.
+    /// The template of an agent's `continue`, if the plan gives it one.
     fn continued(&self, step: &Step) -> Option<&Template> {
         self.plan.as_deref()?.agent(step)?.continued.as_ref()
     }

@@ -1,13 +1,15 @@
-//! Builds the request of a model step, and shortens the conversation so that it fits into the model's context window. A
-//! *turn* here is one model call of an agent, with the tool calls that it asks for. The `task` is the parsed input of
-//! the `llm` or `agent` step, and its `opening` is the messages before the first answer.
+//! Builds the request of a model step, and makes it fit into the model's context window.
+//!
+//! An agent sends its whole conversation with each request, so the requests grow with every turn (a model call and the
+//! tool calls that it asks for). A request is too long if it exceeds the model's configured `context`, or if the
+//! provider has refused one of that size. It is then shortened in two stages:
 //!
 //! ```text
 //!   the conversation ── too long ──> old results become stubs ── still too long ──> this step asks for a summary
 //! ```
 //!
-//! A request is too long if it exceeds the configured `context`, or if the provider refused it as too long. A *stub* is
-//! a short placeholder for a tool's result. Stubs stay stubs, so that later requests begin with the same bytes again.
+//! A *stub* is a one-line placeholder for a tool's result. Stubs stay stubs, so that later requests begin with the
+//! same bytes again. A summary takes a model step of its own, and the agent's next request continues from it.
 
 use super::state::ModelState;
 use super::transcript::Extent;
@@ -25,10 +27,11 @@ use crate::tool::ErrorKind;
 /// Bytes for each token of ordinary text.
 const TYPICAL_TOKEN_BYTES: u64 = 4;
 
-/// Makes the request of one attempt.
+/// Builds the request for one attempt of a model step, once its model is chosen.
 pub(super) struct Prompter<'a> {
     pub(super) run: &'a Run,
     pub(super) step: StepIndex,
+    /// The parsed input of the `llm` or `agent` step.
     pub(super) task: &'a ModelTask,
     /// The conversation that the agent continues.
     pub(super) earlier: &'a [Message],
@@ -37,10 +40,11 @@ pub(super) struct Prompter<'a> {
     pub(super) price: Option<TieredPrice>,
 }
 
-/// A request whose output is not limited yet.
+/// A request for which the maximum length of the answer is not chosen yet.
 pub(super) struct Draft {
     pub(super) request: ModelRequest,
     pub(super) purpose: Purpose,
+    /// The results of the turns before this one are stubs. The conversation that the agent continues counts as turn 0.
     pub(super) stubs_before: u32,
     pub(super) bytes: u64,
 }
@@ -70,8 +74,10 @@ impl Run {
 }
 
 impl Prompter<'_> {
-    /// The longest request that is likely to fit.
+    /// Drafts the most complete request that is likely to fit. That is a request for a summary if stubs are not
+    /// enough.
     pub(super) fn fitting(&self) -> Draft {
+        // Begin with the stubs that earlier requests already had.
         let stubs = self
             .known()
             .map(|state| state.request.stubs_before)
@@ -82,22 +88,27 @@ impl Prompter<'_> {
             self.refused_bytes()
                 .is_some_and(|refused| draft.bytes >= refused)
         };
+        // Send the request as it is if it fits, or if it has no history that could be shortened.
         if !(is_refused(&whole) || self.passes_context(&whole))
             || !self.run.has_history(self.step, self.task)
         {
             return whole;
         }
-        // The model has not seen the results of the last turn yet.
+        // Turn all results into stubs, except those of the previous turn, which the model has not seen yet.
         let short = self.draft(
             Purpose::Answer,
             (self.run.turn_of(self.step) - 1).max(stubs).max(1),
         );
-        let history = conversation::bytes(&short.request.messages)
+        // A summary costs a model call, and cannot replace the instructions, the tools or the step's own input
+        // (`opening`). If those make up three quarters of the request, send the short one, unless the provider has
+        // refused that size.
+        let history_bytes = conversation::bytes(&short.request.messages)
             .saturating_sub(conversation::bytes(&self.task.opening));
-        let is_worth_a_summary = history as u64 > short.bytes / 4;
+        let is_worth_a_summary = history_bytes as u64 > short.bytes / 4;
         if !(is_refused(&short) || self.passes_context(&short) && is_worth_a_summary) {
             return short;
         }
+        // The request for the summary must itself fit, so it is cut to half of the smallest size known to be too long.
         let context = self
             .spec
             .context
@@ -117,7 +128,7 @@ impl Prompter<'_> {
         }
     }
 
-    /// The request for an answer.
+    /// Drafts a request for an answer, in which the results of the turns before `stubs_before` are stubs.
     pub(super) fn draft(&self, purpose: Purpose, stubs_before: u32) -> Draft {
         let mut messages = for_wire(self.messages(stubs_before));
         let is_last_turn = self
@@ -145,17 +156,18 @@ impl Prompter<'_> {
         }
     }
 
-    /// The input tokens to reserve.
+    /// The number of input tokens to reserve in the budgets. The estimate is deliberately high.
     pub(super) fn input_tokens(&self, draft: &Draft) -> u64 {
         self.tokens(draft, SMALL_TOKEN_BYTES)
     }
 
-    /// The maximum number of tokens in the answer.
+    /// The maximum number of tokens in the answer, before any budget lowers it.
     pub(super) fn output_tokens(&self, draft: &Draft) -> u64 {
         let room = self.spec.room_for_output(self.input_tokens(draft));
         self.wanted_output().min(room)
     }
 
+    /// The lower of the step's and the model's `max_output`, or else a default that leaves room for reasoning.
     fn wanted_output(&self) -> u64 {
         self.task
             .max_output
@@ -165,6 +177,8 @@ impl Prompter<'_> {
             .unwrap_or(limits::ANSWER_TOKENS + self.task.reasoning.map_or(0, Reasoning::tokens))
     }
 
+    /// Whether the request probably exceeds the model's configured context. Up to a quarter of the context is left
+    /// free for the answer.
     fn passes_context(&self, draft: &Draft) -> bool {
         let room = |context: u64| context - self.wanted_output().min(context / 4);
         self.spec
@@ -175,6 +189,7 @@ impl Prompter<'_> {
     /// Estimates the input tokens: the count that the provider last reported, plus an estimate for the bytes added
     /// since.
     fn tokens(&self, draft: &Draft, token_bytes: u64) -> u64 {
+        // A reported count helps only if the same model made it, for a request of which this one is an extension.
         let is_alike = |state: &&ModelState| {
             *state.request.model == *self.model && state.request.purpose != Purpose::Summary
         };
@@ -188,7 +203,7 @@ impl Prompter<'_> {
         reported.saturating_add(added.div_ceil(token_bytes))
     }
 
-    /// The last request of this step, and that of the turn before.
+    /// The states of this step and of the previous turn's model step, in that order, if they have made a request.
     fn known(&self) -> impl Iterator<Item = &ModelState> {
         let steps = [self.step]
             .into_iter()
@@ -196,7 +211,7 @@ impl Prompter<'_> {
         steps.filter_map(|step| self.run.facts.models.calls.get(&step))
     }
 
-    /// The shortest request of this step that the model has refused as too long.
+    /// The size of the smallest request of this step that this model has refused as too long.
     fn refused_bytes(&self) -> Option<u64> {
         let failures = self.run.facts.models.calls.get(&self.step)?.failures.iter();
         let refused = failures
@@ -204,6 +219,7 @@ impl Prompter<'_> {
         refused.map(|call| call.request_bytes).min()
     }
 
+    /// The messages of a request: the conversation that the agent continues, and then its own.
     fn messages(&self, stubs_before: u32) -> Vec<Message> {
         // One result may have as many bytes as the context has tokens, which is about a quarter of the context.
         let result_bytes = self

@@ -1,16 +1,22 @@
-//! Carries the work of agents over from a thread's turn (one run of the thread) that was stopped or failed, so that the
-//! model of a later turn knows what was said and which tools were called.
+//! Tells a model what happened in the interrupted turns of its thread. In this file a *turn* is one run of the thread.
+//!
+//! A turn stores its conversation in the thread's state only when it completes. Suppose that an agent refunds an
+//! order, and then the user stops the turn. The next turn's model would know nothing of the refund, and might make it
+//! again. So the agent's messages are saved in the thread's list `interrupted`, with a *mark* such as "done" or
+//! "undone" for each tool call. Later agents get them in their requests, until a turn completes and they become a part
+//! of the state.
 //!
 //! ```text
-//!   the ended run ── settling ──> `agents` of an item of `interrupted` ──> requests of a later turn ──> the state
+//!   the ended run ──> `agents` of its item in `interrupted` ──> requests of later turns ──> the thread's state
 //! ```
 //!
-//! The saved messages may themselves be why the turn failed. So each later agent that gets no answer from its model can
-//! add *strikes* against them. With enough strikes the messages that no model accepted are dropped, and in the end only
-//! a note is left. A *mark* is a label such as "done" or "undone" that tells the model what became of a call.
+//! The saved messages may themselves be why the turn failed, for example if the provider refuses a file in them. They
+//! would then fail every later turn too. So each later agent that gets no answer from its model can add *strikes*
+//! against them. At `REFUSAL_STRIKES` the messages that no model accepted are dropped, and at `NOTE_ONLY_STRIKES` only
+//! a note about the calls is left.
 //!
-//! Architecture Invariant: what is handed on cannot fail a thread for good. Only a completed turn clears `interrupted`,
-//! so the strikes add up until a turn completes.
+//! Architecture Invariant: what is handed on cannot fail a thread for good. Only a completed turn clears
+//! `interrupted`, so the strikes add up until a turn completes.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -56,6 +62,7 @@ impl CutOff {
         } else if strikes >= REFUSAL_STRIKES {
             withhold(&mut messages, self.accepted);
         }
+        // The results are in the same order as `calls`. Put each call's mark in front of its result.
         let mut calls = self.calls.iter();
         for message in &mut messages {
             if let Message::Tool(result) = message
@@ -64,7 +71,8 @@ impl CutOff {
                 result.text = format!("[{mark}] {}", result.text);
             }
         }
-        // The note repeats the marks, since results may become stubs.
+        // End with a note that the turn was cut off. It repeats the marks, since a long conversation's results may be
+        // replaced by placeholders.
         let calls = self.calls.iter().take(limits::INTERRUPTED_STEPS);
         let calls = Vec::from_iter(calls.map(|(tool, mark)| format!("{tool} ({mark})")));
         let calls = match calls.is_empty() {
@@ -125,9 +133,10 @@ impl Run {
     /// # Errors
     /// The references whose payloads it needs first: see [`Run::lend`].
     pub fn cut_off_agents(&mut self) -> Result<Option<Json>, Vec<Json>> {
+        // All agents share one limit on the size of their messages.
         let mut room = limits::INTERRUPTED_WORK_BYTES;
         let mut agents = self.thread_agents();
-        // Skip agents that were undone and that a retry left behind.
+        // Skip agents that were undone and that a retry left behind: their address no longer leads to them.
         agents.retain(|(_, _, agent)| self.find(&self.name_of(*agent)) == Some(*agent));
         agents.sort_unstable_by_key(|(_, added, _)| *added);
         let agents = agents.into_iter();
@@ -135,17 +144,20 @@ impl Run {
         self.unless_missing((!all.is_empty()).then(|| Json::from_value(&json!(all))))
     }
 
-    /// Whether this turn adds the messages of interrupted turns to the conversation.
+    /// Whether Crane is to add the messages of interrupted turns to this turn's conversation. The SDK records that as
+    /// a value of the workflow.
     pub(super) fn continues_cut_off(&self) -> bool {
         let record = self.facts.workflows.all.get(&StepIndex(0));
-        // An SDK that records no such value cannot tell whether the function has read those turns itself.
+        // An SDK that records no such value cannot tell whether the function has read those turns itself. Adding them
+        // might then give the model the same messages twice, so they are left out.
         let id = ValueId::InterruptedTurns.pack();
         let said = record.and_then(|it| it.values.iter().find(|it| *it.id == *id));
         said.and_then(|said| self.payload(&said.value))
             .is_some_and(|value| value.as_str() == "true")
     }
 
-    /// The messages of the interrupted turns as of the event `before`, with at least `strikes` strikes against them.
+    /// The messages of the interrupted turns, as of this run's event `before`. `strikes` is added to the strikes that
+    /// they have collected.
     pub(super) fn cut_off_messages(&self, before: Seq, mut strikes: u32) -> Vec<Message> {
         let list = self.handover().and_then(|it| it.interrupted.as_ref());
         let list = list.filter(|_| self.continues_cut_off());
@@ -153,6 +165,8 @@ impl Run {
             return Vec::new();
         };
         let list: Vec<Interrupted> = serde_json::from_str(list.as_str()).unwrap_or_default();
+        // Agents of this run that failed earlier had these messages too, so their strikes count. Stop at the first
+        // agent that completed, since its model accepted the messages as they were then.
         for (ended, _, agent) in self.thread_agents() {
             if ended >= before || self.still_counts(agent) {
                 break;
@@ -160,6 +174,8 @@ impl Run {
                 strikes += self.strikes(agent);
             }
         }
+        // An agent's strikes count against the agents before it, whose messages were in its request. So go from the
+        // newest to the oldest, and then restore the order.
         let mut pieces = Vec::new();
         for agent in list.iter().flat_map(|item| &item.agents).rev() {
             pieces.push(agent.told(strikes));
@@ -172,7 +188,8 @@ impl Run {
     /// have rejected it.
     fn cut_off(&self, agent: StepIndex, room: &mut usize) -> Option<CutOff> {
         let mut messages = self.task(agent).ok()?.opening.clone();
-        let (mut accepted, mut calls) = (0, Vec::new());
+        let mut accepted = 0;
+        let mut calls = Vec::new();
         let marks = Marks::of(self);
         let extent = Extent {
             is_whole: true,
@@ -180,6 +197,7 @@ impl Run {
             result_bytes: limits::INTERRUPTED_VALUE_BYTES,
         };
         for step in self.model_steps(agent) {
+            // A model that had begun to stream its answer had accepted the messages so far.
             if self.stopped_text(step).is_some() && !self.is_summary(step) {
                 accepted = messages.len();
             }
@@ -189,6 +207,7 @@ impl Run {
             let (turn, asked) = (self.turn_of(step), reply.calls.clone());
             messages.extend((!asked.is_empty()).then_some(Message::Assistant(reply)));
             accepted = messages.len();
+            // Every call needs a result in a later request, even if it never started or never ended.
             for (call, position) in asked.into_iter().zip(1_u32..) {
                 let made = self.facts.graph.added_at(agent, turn, position);
                 let mut files = Vec::new();
@@ -207,6 +226,7 @@ impl Run {
             messages.extend(self.steering(agent, turn));
         }
         let strikes = self.strikes(agent);
+        // This agent's own request was refused or too expensive, so do not save the part that no model accepted.
         if strikes >= REFUSAL_STRIKES || self.was_refused_by_model(agent) {
             withhold(&mut messages, accepted);
         }
@@ -218,6 +238,7 @@ impl Run {
         })
     }
 
+    /// The steps in which an agent calls its model, in their order.
     fn model_steps(&self, agent: StepIndex) -> Vec<StepIndex> {
         let parts = self.facts.graph.parts_inside(agent);
         Vec::from_iter(parts.filter(|part| part.call == 0).map(|part| part.first))
@@ -240,16 +261,19 @@ impl Run {
             return 0;
         }
         let mut budgets = self.budget_owners(agent).chain([Some(agent)]);
-        let is_too_dear = budgets.any(|owner| self.facts.ledger.account(owner).exhausted.is_some());
+        let is_over_budget =
+            budgets.any(|owner| self.facts.ledger.account(owner).exhausted.is_some());
         let has_failed = self.status_of(agent) == Some(StepStatus::Failed);
-        match is_too_dear || self.was_refused_by_model(agent) {
+        // A refusal or an exhausted budget points to the messages, and would probably happen again. Any other failure
+        // is weak evidence, and a turn that was merely stopped is none.
+        match is_over_budget || self.was_refused_by_model(agent) {
             true => REFUSAL_STRIKES,
             false => u32::from(has_failed || self.status() == RunStatus::Failed),
         }
     }
 }
 
-/// Says what has become of the calls of an ended run.
+/// Works out the mark of each tool call of an ended run, which tells a later model whether the call's effect stands.
 struct Marks<'a> {
     run: &'a Run,
     undone: Vec<StepIndex>,
@@ -272,6 +296,8 @@ impl<'a> Marks<'a> {
     fn of_call(&self, call: StepIndex) -> Option<&'static str> {
         let run = self.run;
         let state = run.step(call)?;
+        // A call of a plan or a workflow has steps inside it, and the call may itself be inside a step that was
+        // undone. Both change what is left of its effect.
         let is_inside = |step: &StepIndex| run.outward_steps(*step).any(|it| it == call);
         let is_around = |step: &StepIndex| run.outward_steps(call).any(|it| it == *step);
         let is_undone = (run.outward_steps(call))

@@ -1,10 +1,12 @@
-//! Implements `Drive` for agents. Through this trait the run machine asks a dynamic step, one that adds steps while it
-//! runs, what to add next and with which input.
+//! Connects agents to the run machine. The machine knows an agent only as a dynamic step, one that adds steps while it
+//! runs. It asks through the trait `Drive` what to add next and with which input, and this file answers for agents.
 //!
-//! A *turn* here is one model call, with the tool calls that the model asks for. An agent adds one step for the model
-//! call, named by the turn (`solve.2`), and one for each tool call, named by the turn and its position (`solve.2.1`).
-//! With the option `steer`, it also adds *inbox* steps, which fetch the new messages of its thread. A `body` is the
-//! compiled definition of an added step, and a *grant* is the agent's permission to use one tool.
+//! In each turn, the agent `solve` adds one step for the model call (`solve.2`), and then one for each tool call that
+//! the model asks for (`solve.2.1`, `solve.2.2`). With the option `steer`, it also adds an *inbox* step after them,
+//! which fetches the new messages of its thread.
+//!
+//! Added steps are not written in the plan. Their definitions (*bodies*) were compiled with the agent: one for its
+//! model calls, one for its tool calls, one for its inbox, and one for each plan that it may call.
 
 use serde_json::{Value, json};
 
@@ -41,6 +43,7 @@ impl Drive for AgentDriver {
         let Some((agent, body)) = plan.agent(step).zip(step.body()) else {
             return Vec::new();
         };
+        // No calls means the model step with which a turn begins.
         if calls.is_empty() {
             return vec![NewStep {
                 name: turn.to_string().into(),
@@ -57,6 +60,7 @@ impl Drive for AgentDriver {
                 call: Some((STEERING, call.clone())),
             }];
         }
+        // A call of a plan gets the body of that plan. All other calls share one body, and differ by the tool's name.
         let new = |(call, position): (&AddedCall, u32)| {
             let of_plan = agent.plans.get(call.name.as_str()).filter(|_| call.is_plan);
             NewStep {

@@ -1,5 +1,6 @@
-//! Records the *grounds* of a model's answer: its reasoning and the sources that it cites. The step's output lacks
-//! them, so Crane's own model calls in a thread's turn store them in a separate event.
+//! Records the *grounds* of a model's answer: its reasoning and the sources that it cites, which a chat page can show.
+//! They are not a part of the step's output. So when an `llm` or `agent` step gets an answer in a run of a thread,
+//! they are stored in a separate event.
 
 use std::sync::Arc;
 
@@ -20,6 +21,7 @@ impl Run {
     ) -> Option<Outcome> {
         let grounds = outcome.take_grounds().map(|it| Arc::new(it.truncated()));
         let outcome = self.settle_model(cx, step, outcome, duration_us)?;
+        // The grounds are only for display. A run that has used up its room for them goes on without.
         if let Some(grounds) = grounds
             && matches!(outcome, Outcome::Completed(_))
             && self.phase != Phase::Cancelling

@@ -1,11 +1,12 @@
-//! Starts a model call: chooses the best of the step's models, limits the length of the answer to what the budgets
-//! allow, and reserves the estimated cost.
+//! Starts a model call. It chooses the best of the step's models, builds the request, and reserves the most that the
+//! request is expected to cost: its input, and an answer of the maximum length. If the budgets have no room for that,
+//! the maximum length is lowered until they have.
 //!
-//! Under a budget whose `on_exhausted` is `finish`, an agent also keeps room for a *last answer*: one more request,
-//! without tool calls, that it makes when the budget runs out.
+//! Under a budget whose `on_exhausted` is `finish`, an agent must not simply run out of money between two tool calls.
+//! So each of its requests also sets aside enough for a *last answer*. When an ordinary request no longer fits beside
+//! that, the agent makes one final request, in which the model may call no tools.
 //!
-//! A *turn* here is one model call of an agent, with the tool calls that it asks for. A budget's *owner* is the step or
-//! the run that has it, and a *round* is the run's first execution or a later one, as after a retry.
+//! Budgets are nested, and each is named by its *owner*: the step that has it, or `None` for the run.
 
 use std::sync::Arc;
 
@@ -29,7 +30,9 @@ use crate::tool::{ErrorKind, ToolError};
 /// A model that a step may still call.
 pub(super) struct Candidate {
     model: Arc<str>,
+    /// The earliest time at which the step may call it.
     pub(super) ready_at: Timestamp,
+    /// How often it has failed. Of two models that are ready at the same time, the one with fewer failures is chosen.
     failures: usize,
     /// Whether this model's last failure in the step was a refusal by its circuit breaker or by a pause.
     was_unavailable: bool,
@@ -60,15 +63,20 @@ impl Run {
                 .into_iter()
                 .flat_map(|state| &state.failures)
         };
+        // Each model step of an agent gives all models a new chance, except one whose account was out of money in an
+        // earlier step. That lasts until the run is retried.
         let turns = self
             .agent_of(step)
             .map(|agent| self.parts_of_round(agent))
             .unwrap_or_default();
-        let lasting = turns
+        let out_of_money = turns
             .iter()
             .flat_map(|turn| failures_of(turn.first))
             .filter(|call| call.kind == ErrorKind::OutOfMoney);
-        let failures: Vec<&FailedCall> = lasting.chain(failures_of(step)).chain(latest).collect();
+        let failures: Vec<&FailedCall> = out_of_money
+            .chain(failures_of(step))
+            .chain(latest)
+            .collect();
         let candidate = |model: Arc<str>| {
             let own = || failures.iter().filter(|call| call.model == model);
             let last = own().next_back();
@@ -80,6 +88,7 @@ impl Run {
                 )
             };
             Some(Candidate {
+                // A last failure without `not_before` rules the model out.
                 ready_at: last.map_or(Some(now), |call| call.not_before)?.max(now),
                 failures: own().filter(|call| counts(call.kind)).count(),
                 was_unavailable: last.is_some_and(|call| call.kind == ErrorKind::Unavailable),
@@ -91,6 +100,8 @@ impl Run {
             .named(&task.model)
             .map_err(ToolError::invalid_input)?;
         let names = Vec::from_iter(names.into_iter().map(|name| self.swapped(name)));
+        // A limit in dollars cannot be enforced for a model without a price. Check the fallbacks too, so that the
+        // mistake shows now and not during an outage.
         if self.budget_owners(step).any(|owner| {
             self.budget(owner)
                 .is_some_and(|budget| budget.limit(BudgetKind::Usd).is_some())
@@ -100,6 +111,7 @@ impl Run {
                 .map_err(ToolError::invalid_input)?;
         }
         let mut candidates: Vec<Candidate> = names.into_iter().filter_map(candidate).collect();
+        // The sort is stable, so equally good models stay in the order in which the step names them.
         candidates.sort_by_key(|candidate| (candidate.ready_at, candidate.failures));
         Ok(candidates)
     }
@@ -118,6 +130,7 @@ impl Run {
         step: StepIndex,
         task: &ModelTask,
     ) -> Result<Option<Arc<History>>, ToolError> {
+        // Once the agent has a summary, that stands for the earlier conversation too.
         let agent = self
             .agent_of(step)
             .filter(|agent| self.last_summary(*agent).is_none());
@@ -128,6 +141,8 @@ impl Run {
         let Some((agent, earlier)) = agent.zip(task.earlier.clone()) else {
             return Ok(Some(Arc::default()));
         };
+        // The conversation is in other runs, which the machine cannot read. The run's actor fetches it, and the step
+        // is started again when it has arrived.
         let recalled = self.live.recalled.get(&agent).cloned();
         if recalled.is_none() {
             cx.decision.effects.push(Effect::Recall(agent, earlier));
@@ -135,8 +150,8 @@ impl Run {
         recalled.transpose()
     }
 
-    /// Starts an attempt of a model step, unless it has to wait for an earlier conversation. Returns the limit that keeps
-    /// it from starting, if there is one.
+    /// Starts an attempt of a model step, unless an earlier conversation has to be loaded first. If a budget has no
+    /// room for the request, nothing starts, and the limit that is in the way is returned.
     pub(in crate::run) fn start_model(
         &self,
         cx: &mut Context<'_>,
@@ -176,6 +191,7 @@ impl Run {
             Ok(allowance) => allowance,
             Err(short) => return Ok(Some(short)),
         };
+        // If this is the last answer, record which budget has run out.
         cx.decision.events.extend(
             last_for
                 .map(|short| self.exhaustion(step, short.owner, short.kind, OnExhausted::Finish)),
@@ -191,7 +207,8 @@ impl Run {
             reasoning: task.reasoning,
             ..draft.request
         };
-        // A step that returns to an unavailable model found no better one, and so waits for this one.
+        // With a fallback, the runtime refuses the call at once if the model is unavailable, so that the step can move
+        // on. A step that returns to an unavailable model found no better one, and so waits for this one.
         let has_fallback = matches!(&*candidates, [first, _, ..] if !first.was_unavailable);
         let call = Box::new(ModelCall {
             model: model.clone(),
@@ -219,12 +236,13 @@ fn estimate(input: u64, output: u64) -> TokenUsage {
 }
 
 impl Prompter<'_> {
+    /// Describes a request for its `model_called` event: what it reserves, and what stays set aside for a last answer.
     fn reservation(&self, draft: &Draft, estimate: &TokenUsage) -> Reservation {
-        let last = self.cost(
+        let last_answer_cost = self.cost(
             estimate.input.saturating_add(limits::LAST_ANSWER_TOKENS),
             limits::LAST_ANSWER_TOKENS,
         );
-        let keeps = self.keeps_room() && draft.purpose != Purpose::LastAnswer;
+        let sets_aside = self.keeps_room() && draft.purpose != Purpose::LastAnswer;
         Reservation {
             model: self.model.into(),
             purpose: draft.purpose,
@@ -233,21 +251,23 @@ impl Prompter<'_> {
             is_shortened: estimate.output < self.output_tokens(draft),
             reserved_tokens: estimate.total(),
             reserved_usd: self.price.as_ref().map(|price| price.at_most(estimate)),
-            kept_tokens: keeps.then_some(last[BudgetKind::Tokens]),
+            kept_tokens: sets_aside.then_some(last_answer_cost[BudgetKind::Tokens]),
             kept_usd: self
                 .price
                 .as_ref()
-                .filter(|_| keeps)
-                .map(|_| Usd(last[BudgetKind::Usd])),
+                .filter(|_| sets_aside)
+                .map(|_| Usd(last_answer_cost[BudgetKind::Usd])),
             ..Reservation::default()
         }
     }
 
+    /// Whether this budget lets agents give a last answer when it runs out.
     fn finishes(&self, owner: Option<StepIndex>) -> bool {
         self.run.on_exhausted(owner) == OnExhausted::Finish
     }
 
-    /// Whether a budget keeps room for the last answer of this agent.
+    /// Whether room for a last answer must be set aside. A step without tools needs none, since its first answer is
+    /// final.
     fn keeps_room(&self) -> bool {
         !self.task.tools.is_empty()
             && self
@@ -256,10 +276,12 @@ impl Prompter<'_> {
                 .any(|owner| self.finishes(owner))
     }
 
-    /// The request that the budgets allow.
+    /// Chooses the request and the longest answer that the budgets allow, or returns the limit that is in the way.
     fn allowance(&self, now: Timestamp) -> Result<Allowance, Shortfall> {
         let draft = self.fitting();
-        let (input, time) = (self.input_tokens(&draft), Amounts::of(BudgetKind::Time, 1));
+        let input = self.input_tokens(&draft);
+        // Nobody knows how long the call will take. Asking for one microsecond checks that any time is left.
+        let time = Amounts::of(BudgetKind::Time, 1);
         let call = |output| self.cost(input, output).plus(time);
         if self.keeps_room() {
             // The budget must also have room for one tool call, and for the last answer, whose input includes this
@@ -278,16 +300,19 @@ impl Prompter<'_> {
                         last_for: None,
                     });
                 }
+                // Calls in progress may cost less than they reserved, so wait for them before giving up on tools.
                 Err(short) if short.may_pass => return Err(short),
                 // Once the time is used up, only agents that are past their first turn get a last answer.
                 Err(short)
                     if short.kind == BudgetKind::Time && self.run.turn_of(self.step) == 1 => {}
                 Err(short) if self.finishes(short.owner) => {
+                    // If even the last answer does not fit, try it with placeholders for all results of tools.
                     let all_stubs = |_| self.last_answer(self.run.turn_of(self.step), short, now);
                     return self
                         .last_answer(draft.stubs_before, short, now)
                         .or_else(all_stubs);
                 }
+                // The budget in the way has no last answers, so only the request itself has to fit.
                 Err(_) => {}
             }
         }
@@ -299,6 +324,7 @@ impl Prompter<'_> {
         })
     }
 
+    /// Drafts the agent's final request, which forbids tool calls. `cause` is the limit that has made it necessary.
     fn last_answer(
         &self,
         stubs_before: u32,
@@ -315,6 +341,7 @@ impl Prompter<'_> {
         })
     }
 
+    /// What a request with so many input and output tokens takes from a budget, at most.
     fn cost(&self, input: u64, output: u64) -> Amounts {
         let estimate = estimate(input, output);
         Amounts::of_call(
@@ -323,9 +350,7 @@ impl Prompter<'_> {
         )
     }
 
-    /// The largest number of output tokens whose `cost` fits into the budgets. Before a call accepts fewer tokens than
-    /// it wants, it waits for other calls to release their reservations. Once a lowered limit has cut its answer off,
-    /// the call no longer accepts fewer tokens.
+    /// The largest number of output tokens whose `cost` fits into the budgets.
     fn longest_output(
         &self,
         draft: &Draft,
@@ -351,10 +376,13 @@ impl Prompter<'_> {
                 .any(|call| call.kind == ErrorKind::Budget)
         });
         let mut too_long = self.output_tokens(draft);
+        // Try the full length first. A shorter answer is no option while other calls may yet release their
+        // reservations, or if a lowered limit has already cut off an answer of this step.
         match check(too_long) {
             Err(short) if !short.may_pass && !was_cut_off => {}
             decided => return decided,
         }
+        // Give up if not even the shortest useful answer fits. Otherwise, do a binary search between the two lengths.
         let mut fits = check(too_long.min(limits::SHORTEST_ANSWER_TOKENS))?;
         while fits + 1 < too_long {
             match check(fits.midpoint(too_long)) {

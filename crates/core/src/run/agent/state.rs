@@ -1,5 +1,7 @@
-//! The state of a run's model calls, and the fold of their events: what was reserved and paid, and which models failed.
-//! A request *reserves* its estimated cost in the budgets, and *settles* when its end replaces that with the real cost.
+//! What a run remembers of its model calls, and how their two events change that. `model_called` *reserves* a
+//! request's estimated cost in the budgets, so that parallel calls cannot spend the same money. `model_settled`
+//! replaces the reservation with the real cost, and notes a failure, from which the step's next attempt chooses its
+//! model.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -51,7 +53,7 @@ pub(super) struct FailedCall {
     pub(super) model: Arc<str>,
     pub(super) kind: ErrorKind,
     pub(super) at: Timestamp,
-    /// As [`Settlement::not_before`].
+    /// When the step may call this model again; `None` for never. It comes from [`Settlement::not_before`].
     pub(super) not_before: Option<Timestamp>,
     pub(super) request_bytes: u64,
 }
@@ -100,7 +102,7 @@ impl ModelCalls {
         self.calls.get(&step).map(|state| &state.request)
     }
 
-    /// Adds a call that was billed with `cost`.
+    /// Adds a billed call to the totals of its model. The list is bounded, so a model that does not fit is left out.
     fn count(&mut self, model: Arc<str>, cost: Amounts, usage: TokenUsage) {
         let more = Consumption {
             tokens: cost[BudgetKind::Tokens],
@@ -146,6 +148,7 @@ impl Run {
             self.facts.ledger.account(None).spent,
         );
         let named = (own.iter()).fold(Consumption::default(), |sum, (_, part)| sum.plus(*part));
+        // What no listed model accounts for, such as the planner's calls and child runs, is reported without a name.
         let rest = Consumption {
             tokens: spent[BudgetKind::Tokens].saturating_sub(named.tokens),
             cost: spent[BudgetKind::Usd].saturating_sub(named.cost),
@@ -213,6 +216,7 @@ impl Run {
         }));
         used.stop = end.stop;
         if let Some(usage) = end.usage {
+            // The step's cost is the sum over its attempts. It is unknown as soon as one of them has no price.
             let before = used.usage.map_or(Some(Usd(0)), |_| used.cost_usd);
             used.cost_usd = before
                 .zip(end.cost_usd)
@@ -220,6 +224,7 @@ impl Run {
             used.usage = Some(used.usage.unwrap_or_default().plus(usage));
         }
         let reserved = request.amounts();
+        // A billed request whose usage the provider did not report costs its whole reservation.
         let cost = end.cost(reserved);
         let is_unpriced = end.is_billed && request.reserved_usd.is_none();
         if end.is_billed {

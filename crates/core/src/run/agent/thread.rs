@@ -1,16 +1,18 @@
-//! Connects an agent to the thread of the run in which a workflow's function calls it. With `steer`, the agent takes
-//! the messages that wait in the thread (its *inbox*) before each further request to its model. It can also continue
-//! the conversation that is kept in the thread's state.
+//! Connects an agent that a workflow calls to the thread of its run. There are two options.
+//!
+//! With `steer`, a user can redirect an agent while it works. After each batch of tool calls, an *inbox* step takes
+//! the messages that have arrived in the thread, and the model sees them in its next request:
 //!
 //! ```text
 //!   solve.1 ──> solve.1.1, solve.1.2 ──> solve.1.inbox ──> solve.2
 //! ```
 //!
-//! A *turn of the thread* is one of its runs. A *turn of the agent* is one model call, with the tool calls that it asks
-//! for.
+//! With `continue` set to the thread, the agent's requests begin with the conversation in the thread's state. The new
+//! state is stored only once in each run, when the workflow completes. Until then the conversation is computed from
+//! the state that the run started with, and from the steps of the agents that have completed since.
 //!
-//! The conversation is stored once in each turn of the thread, when the workflow completes. Until then it is computed
-//! from the state that the turn started with, and from the steps of its agents.
+//! A *turn of the thread* is one of its runs. A *turn of the agent* is one model call, with the tool calls that it
+//! asks for.
 
 use serde_json::Value;
 
@@ -30,7 +32,8 @@ use crate::tool::{ErrorKind, ToolError};
 /// The position of the inbox call within an agent's turn: after all the calls that its model asked for.
 pub(super) const STEERING: u32 = u32::MAX;
 
-/// A message of the thread for the model: its `text` and `files`, or else all of its input.
+/// Converts a message of the thread for the model. Its `text` and `files` are used, or its whole input if it has no
+/// text.
 fn steering_message(input: &Value) -> Message {
     let text = input["text"].as_str().filter(|it| !it.trim().is_empty());
     let text = text.map_or_else(|| text_of(input.clone()), str::to_owned);
@@ -45,8 +48,8 @@ fn steering_message(input: &Value) -> Message {
 }
 
 impl Run {
-    /// The input of an agent without the options `steer` and `continue` of a thread. Only a workflow's function may use
-    /// them, and only in a run that has a thread.
+    /// Removes the thread options `steer` and `continue` from an agent's input, so that the rest can be checked
+    /// against the schema of agents. Only a workflow's function may use them, and only in a run that has a thread.
     pub(super) fn without_thread(
         &self,
         step: StepIndex,
@@ -104,12 +107,15 @@ impl Run {
         let given = self.turn_facts().and_then(TurnFacts::initial_state);
         let given = given.and_then(|state| self.payload(state));
         let given = state::read(&given.map(Json::to_value).unwrap_or_default());
+        // Each piece has the event at which it was complete. The first two are older than anything in this run.
         let mut pieces = vec![(Seq(0), given.map_err(ToolError::invalid_input)?)];
         pieces.push((Seq(0), self.cut_off_messages(before, strikes)));
         for (ended, added, agent) in self.thread_agents() {
             if ended >= before || !self.still_counts(agent) {
                 continue;
             } else if self.last_summary(agent).is_some() {
+                // This agent's summary covers what existed when it was called. It does not cover an agent that ran
+                // beside it and ended later.
                 pieces.retain(|(ended, _)| *ended > added);
             }
             pieces.push((ended, self.contribution(agent)));
@@ -135,6 +141,7 @@ impl Run {
             };
             return self.transcript(agent, &task, extent);
         }
+        // The agent has no steps in this run, so rebuild the exchange from its input and its output.
         let input = self.recorded_input(agent).and_then(|it| self.payload(it));
         let mut messages = input
             .and_then(ModelTask::opening_of_failed)
@@ -147,7 +154,8 @@ impl Run {
         messages
     }
 
-    /// Notes the thread's new state, if agents of this turn or of interrupted ones have continued its conversation.
+    /// Records the conversation as the thread's new state when the workflow completes, if agents of this turn or of
+    /// interrupted ones have continued it.
     pub(in crate::run) fn keep_conversation(&self, cx: &mut Context<'_>) -> Result<(), ToolError> {
         let Some((turn, code)) = self.turn_facts().zip(self.code_of(StepIndex(0))) else {
             return Ok(());
@@ -157,7 +165,8 @@ impl Run {
             self.note_state(cx, code, self.conversation_state(0, cx.limits)?);
         } else if turn.new_state().is_none()
             && self.continues_cut_off()
-            // No model has tried these messages, and one that it refuses would stay in the state.
+            // No agent has completed, but the end of this turn clears the interrupted turns, so save their messages
+            // now. Leave out those that no model accepted: one that a model refuses would stay in the state.
             && let Ok(state) = self.conversation_state(limits::REFUSAL_STRIKES, cx.limits)
         {
             self.note_state(cx, code, state);
@@ -165,6 +174,7 @@ impl Run {
         Ok(())
     }
 
+    /// Serializes the whole conversation as a thread's state. Fails if it is too large even with its files limited.
     fn conversation_state(&self, strikes: u32, limits: &Limits) -> Result<Json, ToolError> {
         let mut conversation = Conversation {
             messages: self.thread_conversation(self.seq.next(), strikes)?,

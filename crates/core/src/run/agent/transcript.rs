@@ -1,8 +1,11 @@
-//! Rebuilds the conversation of an `llm` or `agent` step from its input and the outputs of the steps that it has added.
+//! Rebuilds the conversation of an `llm` or `agent` step. Requests are never stored, since each would repeat the one
+//! before. The messages are instead put together from the step's input (its `opening`) and the outputs of the steps
+//! that it has added. For each turn of an agent, they are:
 //!
-//! A *turn* here is one model call of an agent, with the tool calls that it asks for. Each of these calls is a *part*
-//! of the run's step graph, with the turn as its `number`, and with `call` 0 for the model call. `opening` is the
-//! messages in the step's input, and `steering` the messages that the agent took from its thread.
+//! 1. the answers that could not be used, each with the request to repair it,
+//! 2. the model's answer,
+//! 3. the result of each tool call in that answer,
+//! 4. the messages that the agent took from its thread (`steering`).
 //!
 //! Architecture Invariant: in a request, every call has exactly one result, however its step has ended.
 
@@ -50,6 +53,7 @@ impl Run {
         extent: Extent,
     ) -> Vec<Message> {
         let mut messages = task.opening.clone();
+        // An `llm` step has a single answer. With a schema, its output is the parsed value and not a reply.
         if !self.is_agent(step) {
             self.add_repairs(step, &mut messages);
             let structured = || {
@@ -65,6 +69,7 @@ impl Run {
             messages.extend(reply.map(Message::Assistant));
             return messages;
         }
+        // Skip the turns that the last summary replaces. A part with `call` 0 is the model step of the turn `number`.
         let first = self
             .last_summary(step)
             .filter(|_| !extent.is_whole)
@@ -91,6 +96,8 @@ impl Run {
                 let mut files = Vec::new();
                 let result = called
                     .and_then(|called| self.result_text(called, turn.number, extent, &mut files));
+                // Providers refuse a call without a result, and an ended agent will never produce one. So a call lacks
+                // a result only while its agent is still waiting for it, and no request is made then.
                 let not_run = || {
                     self.has_ended(step)
                         .then(|| Err("not run: the agent has ended".to_owned()))
@@ -112,7 +119,7 @@ impl Run {
         messages
     }
 
-    /// The answers of a model step that could not be used, each with the request to repair it.
+    /// Appends the answers of a model step that could not be used, each followed by the request to repair it.
     fn add_repairs(&self, step: StepIndex, messages: &mut Vec<Message>) {
         let rejected = self
             .facts
@@ -136,7 +143,8 @@ impl Run {
         }
     }
 
-    /// The output or error of a call for the model; `None` until it has ended. Its images go into `files`.
+    /// The text that the model gets for a tool call: its output as `Ok`, or its error as `Err`. It is `None` until the
+    /// call has ended. Images in the output are put into `files`.
     pub(super) fn result_text(
         &self,
         step: StepIndex,
@@ -146,9 +154,11 @@ impl Run {
     ) -> Option<Result<String, String>> {
         let state = self.step(step).filter(|state| state.status.is_ended())?;
         let is_old = turn < extent.stubs_before;
+        // A placeholder needs only the size, so an old or a very large result does not have to be loaded.
         let stub_of = |value: &Json| {
             stub(value.size()).filter(|_| is_old || value.size() > limits::READ_RESULT_BYTES)
         };
+        // A JSON string is given as plain text, without its quotes and escapes.
         let cut = |text: &str| {
             let plain = serde_json::from_str::<String>(text);
             excerpt(plain.as_deref().unwrap_or(text), extent.result_bytes)
@@ -157,6 +167,8 @@ impl Run {
             let text = self.payload(value).map_or("", Json::as_str);
             cut(media::noted(text).as_deref().unwrap_or(text))
         };
+        // If a person changed the arguments, say so, or the model would take the result for that of its own call. The
+        // fixed arguments and credentials stay hidden from it.
         let edited = self.facts.approvals.edited_input(step);
         let edited = edited.map_or_else(String::new, |input| {
             let own = self
@@ -179,6 +191,8 @@ impl Run {
             };
             return Some(Ok(text + &edited));
         }
+        // The call failed or was cancelled. The model must learn if it may have had its effect, or it would simply ask
+        // for it again.
         let error = match state
             .error
             .as_ref()

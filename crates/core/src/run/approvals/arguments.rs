@@ -10,7 +10,8 @@ use crate::limits::QUESTION_BYTES;
 use crate::payload::PayloadHash;
 use crate::run::values::hide;
 
-/// The arguments in an input by name, without credentials.
+/// Lists the arguments of an input by name, with credentials hidden. Positional arguments become `argument 1`,
+/// `argument 2` and so on.
 pub(in crate::run) fn by_name(input: &Json) -> Map<String, Value> {
     match hide::json(input).to_value() {
         Value::Object(members) => members,

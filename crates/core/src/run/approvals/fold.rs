@@ -1,6 +1,9 @@
-//! Applies the events about a call's approval to the run's state. A call asks on *terms* (who may approve, and what
-//! they are shown), and is *held* until a person decides. Their yes is its *consent*, which *lapses* when the call must
-//! ask again.
+//! Applies the events about a call's approval to the run's state. `approval_asked` notes the terms on which the call
+//! asks (who may approve, and what they are shown), and `step_released` notes the person's consent.
+//!
+//! A consent is for one effect. It *lapses* when the call is about to be made anew, as in the next iteration of a poll
+//! or after an undo, and the call then asks again. Only the consent to a short form, such as `approve: true`, never
+//! lapses.
 
 use std::sync::Arc;
 
@@ -16,9 +19,10 @@ impl Run {
         self.facts.approvals.ask(step, terms.clone());
     }
 
-    /// The fold of `step_released`, which records the consent. It must run before the step's status changes, while the
-    /// step is still held.
+    /// The fold of `step_released`, which records who approved the call. It must run before the step's status changes,
+    /// since it reads what the step was waiting for.
     pub(in crate::run) fn note_consent(&mut self, step: StepIndex) {
+        // The same event ends other waits, such as one for a budget. Only an answer to an approval is a consent.
         let Some(decision) = self.facts.signals.sent_to(step) else {
             return;
         };
@@ -41,11 +45,13 @@ impl Run {
         }
     }
 
-    /// Whether a call that starts over keeps its consent. It does if it only continues an unanswered attempt: with the
-    /// same input, and under an idempotency key that its target honors.
+    /// Whether a call keeps its consent when a retry of the run starts it over. It does if it only continues an
+    /// attempt that got no answer, with the same input and under an idempotency key that its target honors. The effect
+    /// then still happens only once.
     pub(in crate::run) fn keeps_approval(&self, step: StepIndex) -> bool {
         self.step(step).is_some_and(|state| state.is_unanswered)
             && self.delivery(step) == Delivery::AtLeastOnce
+            // The input of an agent's or a function's call is on record. A step of a plan evaluates its input again.
             && self.driver_around(step).is_some()
     }
 }

@@ -1,5 +1,6 @@
-//! Builds and records the question with which a call asks people for approval, and reads back their decision. The
-//! *terms* of an approval say who may approve, what they are shown, and how long the call waits.
+//! Records the question with which a call asks for approval, such as `Call refund with {"amount":250}?`, and reads
+//! back the decision. The question is built from the approval's *terms*, which say who may approve, what they are
+//! shown, and how long the call waits.
 
 use std::sync::Arc;
 
@@ -39,7 +40,8 @@ impl Run {
             .map_or("", ToolName::as_str)
     }
 
-    /// Whether an approval may change the input. It may for an agent's call that nobody has approved before.
+    /// Whether the approver may change the call's input. That is allowed only for an agent's tool call that has
+    /// neither started nor been approved before, since an earlier approval was for the input as it is.
     pub(in crate::run) fn is_input_editable(&self, step: StepIndex) -> bool {
         self.facts.graph.call(step).is_some()
             && self.step(step).is_some_and(|state| state.input.is_none())
@@ -94,10 +96,12 @@ impl Run {
         if let Some(approvers) = terms.approvers.clone() {
             events.push(Event::ApproversNamed(approvers.into()));
         }
+        // The terms of a short form, such as `approve: true`, are not recorded.
         if !terms.is_short {
             events.push(AddedEvent::ApprovalAsked(Arc::new(terms)).into());
         }
-        // Either all of the events are recorded, or none.
+        // The question is recorded whole or not at all, so check that the run has room for each event before noting
+        // any.
         for event in &events {
             self.check_room(event, cx.limits)?;
         }

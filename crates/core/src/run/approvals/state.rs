@@ -1,7 +1,15 @@
-//! The approval state of each call, and its transitions: what the call asked, and what people granted.
+//! Remembers, for each call, which approval it has asked for and which it has been given.
 //!
-//! The *terms* of an approval say who may approve and what they are shown. Both the caller (an agent or a workflow's
-//! function) and the tool's declaration can demand terms, so a call may have to ask twice.
+//! Both the caller (an agent or a workflow's function) and the tool's declaration can demand an approval, each on its
+//! own *terms* (who may approve, and what they are shown). So a call may have to ask twice, and `Granted` says how far
+//! it has come:
+//!
+//! ```text
+//!   Nothing ── the caller's question is approved ──> Caller ── the tool's question is approved ──> All
+//! ```
+//!
+//! If one question serves both, the call goes straight to `All`. It returns to `Nothing` when its consent lapses, or
+//! when it asks again because validation has changed its arguments.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,7 +38,7 @@ struct Approval {
     /// The terms of the last question. Short forms, such as `approve: true`, are not recorded.
     last_terms: Option<Arc<ApprovalTerms>>,
     granted: Granted,
-    /// The consent to the last question, while it holds.
+    /// The approval of the last question. A new question or a lapse clears it.
     consent: Option<Consent>,
 }
 
@@ -76,6 +84,7 @@ enum ApprovalEvent {
 }
 
 impl Approval {
+    /// Whose question the call asked last, which decides what an approval grants.
     fn question(&self) -> Question {
         match &self.last_terms {
             None => Question::Unrecorded,
@@ -133,12 +142,13 @@ impl Approvals {
         self.released.get(&step)?.as_ref()
     }
 
-    /// Notes that the call of an agent or a function was released from a hold. Only the first release can edit it.
+    /// Notes that the call of an agent or a function may start after a wait. Only its first release can edit its
+    /// input.
     pub(in crate::run) fn release(&mut self, step: StepIndex, edited: Option<&Json>) {
         self.released.entry(step).or_insert_with(|| edited.cloned());
     }
 
-    /// Notes the edited input of a call that a fork keeps from its source.
+    /// Notes the edited input of a call whose result a fork takes from its source run.
     pub(in crate::run) fn inherit_edit(&mut self, step: StepIndex, edited: Json) {
         self.released.insert(step, Some(edited));
     }
@@ -147,6 +157,8 @@ impl Approvals {
         self.released.contains_key(&step)
     }
 
+    /// Whether the call has a valid consent. For a call with neither recorded terms nor a recorded consent, having
+    /// been released counts as one.
     pub(super) fn is_approved(&self, step: StepIndex) -> bool {
         match self.calls.get(&step) {
             Some(approval) => approval.consent.is_some(),

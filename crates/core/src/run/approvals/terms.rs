@@ -1,6 +1,10 @@
-//! Works out which approval a call still needs before it may start. Its caller and its tool's declaration can each
-//! demand one, with *terms* that say who may approve and what they are shown. The two become one question if the tool's
-//! approvers also satisfy the caller. Otherwise the caller's question comes first.
+//! Works out which approval a call still needs before it may start. This is asked each time the call is about to
+//! start, so also after each approval, until nothing is missing.
+//!
+//! The caller (an agent or a workflow's function) and the tool's declaration can each demand one, on *terms* that say
+//! who may approve and what they are shown. If the caller accepts any approver and the tool wants `finance`, one
+//! question to `finance` serves both. If the caller wants `support`, it asks `support` first, and the tool's question
+//! follows.
 
 use super::arguments::recorded_arguments;
 use super::state::Granted;
@@ -37,7 +41,7 @@ impl Run {
         self.facts.approvals.last_terms(step)
     }
 
-    /// The recorded terms of a call's caller.
+    /// The terms on which the caller, rather than the tool, last asked for this call's approval.
     pub(in crate::run) fn caller_terms(&self, step: StepIndex) -> Option<&ApprovalTerms> {
         self.facts.approvals.caller_terms(step)
     }
@@ -54,6 +58,7 @@ impl Run {
     }
 
     /// The terms of the question that a call must ask before it starts with this input; `None` if it may start.
+    /// `caller` is what its agent or function demands.
     pub(in crate::run) fn missing_approval(
         &self,
         step: StepIndex,
@@ -71,8 +76,8 @@ impl Run {
             let mut forms = validated.iter().chain([input]);
             forms.find_map(|form| rule.terms(form))
         });
-        // Once the tool has asked, an edit of the input does not release the call from those terms. Only a step of a
-        // plan whose arguments have changed is judged afresh.
+        // Once the tool has asked, its terms stay in force even if its rule no longer matches. Otherwise an edit of
+        // the input could get around them. Only a step of a plan whose arguments have changed is judged afresh.
         let last = self.approval_terms(step);
         let declared_earlier = last.filter(|last| {
             last.declared
@@ -87,6 +92,7 @@ impl Run {
         };
         let mut terms = self.unmet_terms(step, demands, granted)?;
 
+        // A question is needed. What remains is to choose the arguments that it shows.
         if let Some(last) = last.filter(|_| validated.is_some()) {
             // The person sees the validated arguments again.
             terms.arguments.clone_from(&last.arguments);
@@ -95,10 +101,11 @@ impl Run {
             return Some(terms);
         }
         if terms.validated_from.take().is_some() {
-            // These arguments were validated from another input.
+            // These terms come from an earlier question, whose arguments were validated from another input.
             terms.arguments.clear();
         }
         terms.input_bytes = input.size();
+        // Arguments that came with the terms are shown in place of the input, but are hidden and cut in the same way.
         terms.arguments = if terms.arguments.is_empty() {
             recorded_arguments(input)
         } else {
@@ -118,19 +125,21 @@ impl Run {
             return None;
         }
         let declared = match (demands.declared, demands.declared_earlier) {
-            // Within a round, a call keeps the terms that it began with.
+            // The call has begun, and the tool's declaration may have changed since. Until the run is retried, the
+            // earlier terms are merged into the current ones.
             (Some(current), Some(earlier)) if self.step(step)?.input.is_some() => {
                 Some(current.with(earlier))
             }
             (current, earlier) => current.or_else(|| earlier.cloned()),
         };
-        // Any consent satisfies a short form. Recorded terms apply even if the caller no longer sends them.
+        // Any consent satisfies a short form, such as `approve: true`. Recorded terms apply even if the caller no
+        // longer sends them. Once the caller's terms are granted, they are not asked for again.
         let caller = demands
             .caller
             .filter(|terms| !(terms.is_short && self.is_call_approved(step)))
             .or_else(|| self.caller_terms(step).cloned())
             .filter(|_| granted == Granted::Nothing);
-        let (terms, declared) = match (caller, declared) {
+        let (terms, is_declared) = match (caller, declared) {
             (None, declared) => (declared?, true),
             // All of the tool's approvers satisfy the caller too, so one question serves both.
             (Some(caller), Some(declared)) if declared.covers(&caller) => {
@@ -143,6 +152,9 @@ impl Run {
                 (caller, false)
             }
         };
-        Some(ApprovalTerms { declared, ..terms })
+        Some(ApprovalTerms {
+            declared: is_declared,
+            ..terms
+        })
     }
 }

@@ -1,6 +1,9 @@
 //! Checks again whether a call needs approval, after the worker's input validation has changed an argument that the
-//! approval's `when` condition reads. The *terms* of an approval say who may approve and what they are shown, and a
-//! `Grant` has an agent's rules for one of its tools.
+//! approval's `when` condition reads.
+//!
+//! Suppose that refunds above 100 need approval, a model sends 90, and the tool's validator converts that to 120 in
+//! another currency. The node saw only 90, and let the call start. So the worker sends the validated input back before
+//! it runs the tool's body, and the run decides here whether it may go on:
 //!
 //! ```text
 //!   step_started ──> the validated input ─┬─ needs no approval, or has it ──> the attempt goes on, without an event
@@ -8,9 +11,10 @@
 //!        └───────────────────────────────────────── step_released <─────────────────────────────────┘
 //! ```
 //!
-//! The tool's body has not begun, so the attempt counts as no failure and leaves no doubt. The next attempt has a new
-//! number, since a worker that missed the answer must not act on it. That attempt gets the input as it was sent, so the
-//! worker applies each transform once, and the call keeps its reference.
+//! The tool's body has not begun, so the ended attempt does not count as a failure, and cannot have had an effect. The
+//! next attempt has a new number, since a worker that missed the answer must not act on it. That attempt gets the
+//! original input, so the worker applies each transform only once, and the call keeps its reference (its idempotency
+//! key).
 
 use serde_json::{Map, Value};
 
@@ -29,7 +33,8 @@ use crate::run::{Phase, Rejected, Run, ValidatedInput};
 use crate::tool::{ApprovalRule, ApprovalTerms, ErrorKind, ToolError, cut_each};
 
 impl Run {
-    /// The paths into the input of a call that the conditions of its approvals read. `declared` is the rule of its tool.
+    /// The paths of the arguments that the `when` conditions of a call's approvals read. `declared` is the rule of its
+    /// tool.
     #[doc(hidden)]
     pub fn condition_reads(
         &self,
@@ -44,6 +49,7 @@ impl Run {
 
     fn paths_read(&self, step: StepIndex, declared: Option<&ApprovalRule>) -> Vec<Vec<String>> {
         let mut reads = declared.map_or_else(Vec::new, ApprovalRule::reads);
+        // The call of an agent can have a second rule, in the agent's entry for that tool (its grant).
         if self.facts.graph.call(step).is_some() {
             let paths_of = |grant: &Grant| Some(grant.rule().map(|rule| rule.reads()));
             match self.read_grant(step, paths_of) {
@@ -66,11 +72,13 @@ impl Run {
     ) -> Result<(), Rejected> {
         let ValidatedInput { step, attempt, .. } = *sent;
         self.check_current(step, attempt)?;
+        // The worker is waiting to begin the body. In a run that is being cancelled, it must not.
         if self.phase == Phase::Cancelling {
             cx.note(cancelled(step, attempt));
             return Ok(());
         }
         let stored = self.step(step).and_then(|state| state.input.as_ref());
+        // If the input is not in memory, the commit notices that, loads it, and refuses the command for now.
         let Some(input) = stored.and_then(|input| self.payload(input)) else {
             return Ok(());
         };
@@ -85,12 +93,14 @@ impl Run {
             let message = format!("the validated input needs an approval, {reason}");
             ToolError::new(kind, message)
         };
+        // The call needs an approval, but nothing new may start here any more, so asking would be pointless.
         if self.phase != Phase::Running || self.part_of(step).is_stopped {
             let reason = "and the call was not made because its run has given it up";
             cx.note(self.failure(step, not_made(ErrorKind::Rejected, reason)));
             return Ok(());
         }
-        // The attempt must end before the question is asked, but only if the question can be asked.
+        // The end of the attempt must be recorded before the question. But if the question cannot be asked, the step
+        // fails instead. So the question is drafted separately, and appended once it is known to work.
         let mut question = cx.draft();
         match self.ask_validated(&mut question, step, terms, input) {
             Ok(()) => {
@@ -111,8 +121,8 @@ impl Run {
         Ok(())
     }
 
-    /// The approval that a call must ask for before it runs with `validated` in place of `input`, or `None` if it needs
-    /// none.
+    /// The approval that a call must ask for before it runs with `validated` in place of `input`, or `None` if it
+    /// needs none.
     fn terms_for_validated(
         &self,
         step: StepIndex,
@@ -131,14 +141,15 @@ impl Run {
         if declared.is_none() && !(caller_has_rule && caller.is_some()) {
             return None;
         }
-        // Consent holds only for the values that the person saw.
+        // An approval covers only the values that the person saw: the validated ones of an earlier question, or else
+        // the input. If any value that a condition reads differs from those, the call counts as not approved.
         let seen = self.validated_arguments(step, input);
         let seen = Value::Object(seen.unwrap_or_else(|| by_name(input)));
         let arguments = Value::Object(by_name(&whole));
         let is_unchanged =
             |path: &Vec<String>| is_same(value_at(&seen, path), value_at(&arguments, path));
-        let is_seen = self.paths_read(step, rule).iter().all(is_unchanged);
-        let granted = if is_seen {
+        let is_as_seen = self.paths_read(step, rule).iter().all(is_unchanged);
+        let granted = if is_as_seen {
             self.facts.approvals.granted(step)
         } else {
             Granted::Nothing
@@ -149,14 +160,17 @@ impl Run {
             declared_earlier: None,
         };
         let mut terms = self.unmet_terms(step, demands, granted)?;
+        // The tool's declaration may have changed since its last question, so merge in the terms of that question.
         let earlier = self.approval_terms(step).filter(|it| it.declared);
         if let Some(earlier) = earlier.filter(|_| terms.declared) {
             terms = terms.with(earlier);
         }
-        if !is_seen && self.is_call_approved(step) {
+        if !is_as_seen && self.is_call_approved(step) {
             let warning = "Warning: the tool's validation has changed the approved arguments.";
             terms.warning = Some(warning.into());
         }
+        // These terms must be recorded, and so cannot be a short form. The next attempt will bring the same validated
+        // values, and the hash lets it find that they are the ones that were approved.
         terms.arguments = by_name(&whole);
         terms.input_bytes = whole.size();
         terms.is_short = false;
@@ -187,7 +201,8 @@ impl Run {
         self.ask_approval(cx, step, terms, &shown)
     }
 
-    /// The whole arguments of the last question of a call, if they were validated from this input.
+    /// The validated arguments that a call's last question showed, uncut; `None` unless they were validated from this
+    /// input.
     pub(in crate::run) fn validated_arguments(
         &self,
         step: StepIndex,
@@ -217,7 +232,8 @@ impl Run {
     }
 }
 
-/// Cuts the long arguments that the input has too, so that they are not stored twice.
+/// Shortens the long arguments that validation left unchanged. The input has them in full, so they need not be stored
+/// twice.
 fn cut_unchanged(arguments: &mut Map<String, Value>, input: &Json) {
     for (name, sent) in by_name(input) {
         if let Some(shown) = arguments.get_mut(&name).filter(|shown| **shown == sent) {
@@ -226,7 +242,8 @@ fn cut_unchanged(arguments: &mut Map<String, Value>, input: &Json) {
     }
 }
 
-/// Puts the references to secrets back. A secret that a validator has changed would not be recognized and masked.
+/// Replaces the secrets in a validated input with the `secret://` references that were sent. The validated input is
+/// recorded and shown, and a secret that a validator has changed would not be recognized and masked.
 fn keep_secrets(sent: &Value, validated: &mut Value) {
     match (sent, validated) {
         (Value::String(text), validated) if text.contains("secret://") => *validated = sent.clone(),

@@ -7,7 +7,8 @@ use crate::run::machine::context::Context;
 use crate::run::{Phase, PlannerCall, Rejected, Run};
 
 impl Run {
-    /// Records the beginning or the end of a call; refuses one that does not fit.
+    /// Records the beginning or the end of one of the planner's model calls. A call that does not fit into the budget
+    /// is refused.
     pub(in crate::run) fn planner_call(
         &self,
         cx: &mut Context<'_>,
@@ -54,7 +55,8 @@ impl Run {
             })
     }
 
-    /// The fold of the planner's request. Its reservation counts as spent until the real cost is known.
+    /// The fold of the planner's request. Its estimated cost counts as spent right away, so it stays charged if a
+    /// crash loses the end of the request.
     pub(in crate::run) fn reserve_planning(&mut self, request: &Reservation) {
         self.facts.ledger.planning = request.amounts();
         let account = self.facts.ledger.account_mut(None);

@@ -1,8 +1,12 @@
-//! At-most-once tasks that are cancelled before any worker has taken them.
+//! Records that an at-most-once task had no effect, if it is cancelled before any worker has taken it.
 //!
-//! Such a task leaves its node only once `step_taken` is durable. Without that event it has had no effect, so its outcome is
-//! known and nothing is to be undone. The fold cannot see declarations, so the turn records that as a wait in the
-//! [queue of the tool](super::tool_queue), which every release reads in the same way.
+//! Cancelling a running call normally leaves its outcome unknown, and a person has to check it. But an at-most-once
+//! task is handed to a worker only once `step_taken` is durable. Without that event it never ran, and there is nothing
+//! to check or to undo.
+//!
+//! The fold cannot draw this conclusion, because only the tool's declaration may say that the task is at most once,
+//! and declarations are not in the events. So the decision adds an event that puts the call into the [queue of its
+//! tool](super::tool_queue). Every release already knows that a call which is cancelled there has not begun.
 
 use crate::event::{Event, Fact, WaitKind};
 use crate::ids::StepIndex;
@@ -11,7 +15,8 @@ use crate::run::machine::context::Context;
 use crate::run::{Phase, Run, StepStatus};
 
 impl Run {
-    /// For each untaken task that a decision cancels, inserts a wait in the tool's queue at the start of that decision.
+    /// For each untaken task that a decision cancels, inserts a wait in the tool's queue at the start of that
+    /// decision.
     /// The wait must come first, since a run that is cancelling accepts no such event.
     pub(in crate::run) fn record_untaken(&self, cx: &mut Context<'_>) {
         let cancels = |fact: &Fact| {
@@ -27,6 +32,7 @@ impl Run {
         }
         let mut steps = std::collections::BTreeSet::new();
         for fact in cx.decision.events.iter().filter(|fact| cancels(fact)) {
+            // An event without a step cancels the whole run, and so every running call.
             match fact.step {
                 Some((step, _)) => steps.extend([step]),
                 None => steps.extend(self.running_calls().map(|(step, _)| step)),
@@ -37,17 +43,23 @@ impl Run {
             .splice(..0, steps.into_iter().filter_map(|step| self.untaken(step)));
     }
 
+    /// The event that puts a step into its tool's queue, if it is an at-most-once task that no worker has taken.
     fn untaken(&self, step: StepIndex) -> Option<Fact> {
-        let (state, tool, catalog) = (self.step(step)?, self.tool(step)?, self.live.catalog.get()?);
+        let state = self.step(step)?;
+        let tool = self.tool(step)?;
+        let catalog = self.live.catalog.get()?;
+        // This is `None` for a tool that runs in the node, and so has no tasks.
         let delivery_since = catalog.delivery_since(tool.as_str())?;
         let is_once = match self.planned_delivery(step) {
             Some(delivery) => delivery == Delivery::AtMostOnce,
-            // Under an earlier declaration of the tool, the task may have gone to a worker without a `step_taken`.
+            // The tool's declaration counts only if it is older than the attempt. Under an earlier declaration, the
+            // task may have gone to a worker without a `step_taken`.
             None => {
                 delivery_since <= state.attempted_at && !catalog.spec(tool.as_str())?.idempotent
             }
         };
         let is_task = self.definition(step)?.is_call() && self.executor(step).waits_for_a_slot();
+        // `step_taken` would have given the attempt a deadline.
         let is_queued =
             state.status == StepStatus::Running && state.lease.is_none() && state.until.is_none();
         let event = Event::StepWaiting {

@@ -1,13 +1,15 @@
-//! Records in the journal where an attempt that a worker carries out is: waiting in a task queue (`step_waiting`), or
-//! taken by a worker (`step_taken`).
+//! Records where an attempt is that a worker carries out: waiting in a task queue (`step_waiting`), or taken by a
+//! worker (`step_taken`). After either event the attempt outlives a crash of its node, and its run needs no actor
+//! while it waits for the result. Each event costs a write, so a quick task has neither.
 //!
 //! ```text
 //!   step_started ──┬──────────────────────────────────┬──> the outcome      a quick task has no other event
 //!                  ├──> step_waiting ──┬──────────────┤                     no worker has taken it for a while
-//!                  └───────────────────┴> step_taken ─┘                     long, or at most once
+//!                  └───────────────────┴> step_taken ─┘                     it takes long, or is at most once
 //! ```
 //!
-//! After either event the attempt needs no actor, and it outlives its node.
+//! The commands about the queues of the node's own tools lead to the same events, and are decided here too. They are
+//! `CallQueued` and `CallAdmitted`, while those about workers are `StepQueued` and `StepTaken`.
 
 use std::sync::Arc;
 
@@ -28,7 +30,7 @@ impl Run {
         cx: &mut Context<'_>,
         command: Command,
     ) -> Result<(), Rejected> {
-        let has_actor = matches!(
+        let is_in_step_actor = matches!(
             command,
             Command::CallQueued { .. } | Command::CallAdmitted { .. }
         );
@@ -37,16 +39,24 @@ impl Run {
         };
         self.check_current(step, attempt)?;
         match (self.phase, event) {
-            // Its actor is being killed, and that cancels the step.
-            (Phase::Cancelling, _) if has_actor => return Err(Rejected::Stale { step, attempt }),
-            // The attempt was to be aborted, and its report would be ignored.
+            // The cancel is killing the step actor that has this call. Its end reports the abort, which cancels the
+            // step.
+            (Phase::Cancelling, _) if is_in_step_actor => {
+                return Err(Rejected::Stale { step, attempt });
+            }
+            // This attempt is not in a step actor, so there is no actor whose end would report the abort. Cancel the
+            // step now. Otherwise the run would wait for a result that it is not going to use.
             (Phase::Cancelling, _) => cx.note(cancelled(step, attempt)),
             (_, None) => {}
             (_, Some(event)) => {
-                let is_later = !has_actor && matches!(event, Event::StepTaken { lease: None, .. });
-                if is_later && self.is_in_tool_queue(step) {
-                    // The end of the step's actor overtook `CallAdmitted`. Record `step_taken` twice, since the first
-                    // one only ends the wait in the tool's queue.
+                // `StepTaken` without a lease comes from one of the node's own tools, which has returned and said that
+                // its result will be delivered later.
+                let is_deferred =
+                    !is_in_step_actor && matches!(event, Event::StepTaken { lease: None, .. });
+                if is_deferred && self.is_in_tool_queue(step) {
+                    // The journal still has the call in its tool's queue, because this command overtook
+                    // `CallAdmitted`. The fold takes a first `step_taken` only as the end of that wait, so it needs a
+                    // second one.
                     cx.note(event.clone().of(step, attempt));
                 }
                 cx.note(event.of(step, attempt));
@@ -55,9 +65,8 @@ impl Run {
         Ok(())
     }
 
-    /// The attempt that a command is about, and the event to record for it. There is no event for what the journal
-    /// already says, nor for a new reason to wait for a worker, which would wake every waiting run. Readers get the
-    /// current reason from the queues.
+    /// The attempt that a command is about, and the event to record for it. There is no event if the journal already
+    /// says what the command says.
     fn event_of_move(&self, command: Command) -> Option<(StepIndex, Attempt, Option<Event>)> {
         let queued = |step: StepIndex| self.step(step).and_then(StepState::queued);
         let waiting =
@@ -68,6 +77,9 @@ impl Run {
                 attempt,
                 kind,
             } => {
+                // Only the beginning of the wait is recorded. Its reason, such as "no worker" or "all workers busy",
+                // changes for all tasks of a tool at once, and recording that would mean loading each of their runs.
+                // Readers get the current reason from the queues instead.
                 let event = queued(step).is_none().then(|| waiting(kind, None, None));
                 (step, attempt, event)
             }
@@ -90,7 +102,8 @@ impl Run {
                 lease,
                 code_version,
             } => {
-                // A task's deadline is extended while its input or output waits for memory.
+                // The same lease with a later deadline is news, since a task's deadline is extended while its input or
+                // output waits for memory.
                 let is_same =
                     |state: &StepState| state.lease == lease && state.until >= Some(until);
                 let is_known = lease.is_some() && self.step(step).is_some_and(is_same);
@@ -113,13 +126,15 @@ impl Run {
                     lease: None,
                     code_version: None,
                 };
+                // If the wait for the permit was not recorded, its end need not be either.
                 (step, attempt, self.is_in_tool_queue(step).then_some(event))
             }
             _ => return None,
         })
     }
 
-    /// The fold of an attempt that waits for a worker, or in the queue of its tool.
+    /// The fold of `step_waiting` for an attempt that waits for a worker, or in the queue of its tool. It counts as
+    /// both running and queued.
     pub(in crate::run) fn enqueue(&mut self, step: StepIndex, wait: WaitReason) {
         self.facts.calls.running += 1;
         self.facts.calls.queued += 1;
@@ -129,7 +144,7 @@ impl Run {
         });
     }
 
-    /// The fold of an attempt that continues outside the node.
+    /// The fold of `step_taken` for an attempt that continues outside the node. It times out at `until`.
     pub(in crate::run) fn give_out(
         &mut self,
         step: StepIndex,
@@ -138,7 +153,7 @@ impl Run {
     ) {
         self.facts.calls.running += 1;
         self.facts.calls.outside += 1;
-        // A function takes as long as its calls do.
+        // A workflow's function has no timeout, since it takes as long as its calls do.
         if self.executor(step).has_timeout() {
             self.facts.agenda.deadlines.insert((until, step));
         }
@@ -147,7 +162,8 @@ impl Run {
         });
     }
 
-    /// Rebuilds the order that started the running attempt of a step. Only for a read-only copy of the run.
+    /// Rebuilds the `StartStep` with which the running attempt of a step was started. Only for a read-only copy of the
+    /// run.
     ///
     /// # Errors
     /// The references whose payloads it needs first: see [`Run::lend`].
@@ -167,7 +183,8 @@ impl Run {
         }
     }
 
-    /// Whether as many calls run as the run may have, and none of them on this node.
+    /// Whether the run has reached its limit on parallel calls, and all of them are queued or outside the node. It can
+    /// then do nothing until one of them ends, so its actor may stop even though more calls are ready.
     pub fn is_full_elsewhere(&self, limits: &Limits) -> bool {
         self.phase == Phase::Running
             && self.calls_with_place() >= limits.parallel_steps
@@ -175,16 +192,17 @@ impl Run {
             && self.facts.agenda.unsettled.is_empty()
     }
 
-    /// The time at which a node that finds the run in its store has to load it. That is at once if steps wait for
-    /// workers or tools or are with workers, since their queues are in memory; if the run has open children or running
-    /// functions; and if calls ran during its pause.
-    ///
-    /// A time before the run's creation marks a paused run whose calls go on outside the node, which its status does
-    /// not show.
+    /// The time at which a node that finds the run in its store, as after a restart, has to load it. That is the run's
+    /// next timer, or a time in the past if the run needs something that exists only in a node's memory.
     pub fn restore_at(&self) -> Option<Timestamp> {
+        // A paused run has the status `waiting`, which does not show that workers may still have its calls. A time
+        // before the run's creation tells the node that they may.
         if self.is_paused() && self.facts.calls.outside > 0 {
             return Some(Timestamp(self.created_at.0.saturating_sub(1)));
         }
+        // Load the run at once if it has queued calls, running functions, look-ups or calls with workers, since the
+        // queues and leases for those are in memory. The same goes for open children, which must be asked for their
+        // state again, and for calls that ran during a pause.
         let was_busy = self.is_paused() && (self.rest() == Rest::Busy || self.is_queued());
         match self.facts.calls.queued + self.facts.workflows.running > 0
             || self.facts.children.are_open()

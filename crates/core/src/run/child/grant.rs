@@ -1,8 +1,9 @@
-//! Computes the budget that a parent gives a child run, its *grant*. The grant is a fixed share of what the parent has
-//! left. The parent reserves it until the child ends, and then gets back what the child did not spend.
+//! Computes the budget that a parent gives a child run, its *grant*. A child cannot check its parent's budgets before
+//! each call, so it gets a fixed share of what is left. If $6 is left and three children start together, each gets $2.
+//! The parent reserves that amount until the child ends, and then gets back what the child did not spend.
 //!
-//! A budget's *owner* is the step that has it, or `None` for the run. A *slice* is a range of a loop's items that one
-//! child executes.
+//! A step counts against the budgets of the steps around it and against that of the run. Each is named by its *owner*:
+//! the step that has it, or `None` for the run.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +22,8 @@ fn without_time(mut amounts: Amounts) -> Amounts {
 }
 
 impl Run {
-    /// The budget for the child of a step. `spent` is what that child had spent before it was retried.
+    /// Computes the budget for the child of a step, or returns the limit that has no room for it. `spent` is what that
+    /// child had spent before it was retried.
     pub(super) fn grant(
         &self,
         step: StepIndex,
@@ -38,10 +40,13 @@ impl Run {
         // A child with a budget of zero could not ask for more, so the parent asks first.
         let least = u64::from(on_exhausted == OnExhausted::Ask);
         let share = |kind| self.share(step, kind, now).map(|share| share.max(least));
+        // The shares must fit beside what other calls and children have reserved. Time is not reserved, so it is
+        // enough that one microsecond of it is left.
         let need =
             without_time(Budget::of(share, None).amounts()).plus(Amounts::of(BudgetKind::Time, 1));
         match self.shortfall(step, need, now) {
             Some(short) => Err(short),
+            // A child's budget covers all its retries, so its limits include what it has already spent.
             None => Ok(Budget::of(
                 |kind| Some(share(kind)?.saturating_add(spent[kind])),
                 Some(on_exhausted),
@@ -49,9 +54,11 @@ impl Run {
         }
     }
 
-    /// The child's share of one limit. All steps in progress get equal shares, unless the step has a limit of its own.
+    /// The child's share of one kind of limit, which is the smallest that any budget around the step gives it; `None`
+    /// if none of them limits that kind.
     fn share(&self, step: StepIndex, kind: BudgetKind, now: Timestamp) -> Option<u64> {
         let limit = |owner| self.budget(owner)?.limit(kind);
+        // Time is not divided, since children run side by side. Nor is an amount that the step limits itself.
         let is_whole = kind == BudgetKind::Time || limit(Some(step)).is_some();
         let shares = self.budget_owners(step).filter_map(|owner| {
             let left = limit(owner)?.saturating_sub(
@@ -65,13 +72,14 @@ impl Run {
             } else {
                 self.part_of_rest(step, owner, left)
             };
+            // The division must not round a share down to zero while anything is left.
             Some(share.max(left.min(1)))
         });
         shares.min()
     }
 
-    /// Divides what is `left` among the steps under a budget that work, wait or are about to start. Slices count by
-    /// their items.
+    /// This step's part of what is `left` of a budget. It is divided among the steps under that budget which are
+    /// working, waiting or about to start, so that the first child does not take everything.
     fn part_of_rest(&self, step: StepIndex, owner: Option<StepIndex>, left: u64) -> u64 {
         let timed = self
             .facts
@@ -93,25 +101,33 @@ impl Run {
             .chain(&self.facts.children.open)
             .copied()
             .collect();
+        // Groups spend nothing themselves, and the steps inside them are already counted.
         let inside = steps.into_iter().filter(|step| {
             !self.facts.groups.contains_key(step)
                 && owner.is_none_or(|owner| self.facts.graph.is_inside(*step, owner))
         });
+        // A slice (a child that runs a range of a loop's items) weighs as much as it has items. Every other step
+        // weighs as much as this one.
         let items = |step| {
             self.items_in(self.facts.graph.part_of(step))
                 .map(|(items, _)| u128::from(items.max(1)))
         };
-        let own = items(step).unwrap_or(1);
-        let calls = if owner.is_none() {
+        let own_weight = items(step).unwrap_or(1);
+        // Running calls are counted only for the whole run, so they are left out for the budget of a step.
+        let running_calls = if owner.is_none() {
             self.facts.calls.running as u128
         } else {
             0
         };
-        let all = inside.map(|step| items(step).unwrap_or(own)).sum::<u128>() + calls * own;
-        u64::try_from(u128::from(left) * own / all.max(own)).unwrap_or(left)
+        let total_weight = inside
+            .map(|step| items(step).unwrap_or(own_weight))
+            .sum::<u128>()
+            + running_calls * own_weight;
+        u64::try_from(u128::from(left) * own_weight / total_weight.max(own_weight)).unwrap_or(left)
     }
 
-    /// The fold of a new grant.
+    /// Reserves a new grant in the budgets around the step, as a part of the fold of `child_requested`. What the child
+    /// `spent` before a retry is already charged.
     pub(super) fn reserve_grant(
         &mut self,
         step: StepIndex,
@@ -123,6 +139,8 @@ impl Run {
         self.charge(step, at, |account| {
             account.reserved = account.reserved.plus(reserved)
         });
+        // The parent's clocks do not run for a step that waits for a child. Remember their readings, so that the
+        // child's time can be added to them when it ends.
         let clocks = self
             .budget_owners(step)
             .map(|owner| self.facts.ledger.account(owner).spent[BudgetKind::Time])
@@ -134,7 +152,8 @@ impl Run {
         }
     }
 
-    /// The fold of the end of a child. Where it has not `reported` an amount, the whole grant is spent.
+    /// Replaces the reservation of a child that has ended with what it spent. For a kind of limit that the child has
+    /// not `reported`, the whole grant counts as spent.
     pub(super) fn settle_grant(
         &mut self,
         step: StepIndex,
@@ -143,15 +162,15 @@ impl Run {
         at: Timestamp,
     ) {
         let total = reported.or(&grant.budget);
-        let (reserved, more) = (
-            without_time(grant.budget.amounts().minus(grant.spent)),
-            total.amounts().minus(grant.spent),
-        );
+        // The child reports its total over all retries, of which `grant.spent` is already charged.
+        let reserved = without_time(grant.budget.amounts().minus(grant.spent));
+        let more = total.amounts().minus(grant.spent);
         let owners: Vec<_> = self.budget_owners(step).zip(&grant.clocks).collect();
         for (owner, clock) in owners {
             self.charge_account(owner, at, |account| {
                 account.reserved = account.reserved.minus(reserved);
                 account.spent = account.spent.plus(without_time(more));
+                // Count the child's time from the reading at its start, so that parallel work is not counted twice.
                 let time = &mut account.spent[BudgetKind::Time];
                 *time = clock.saturating_add(more[BudgetKind::Time]).max(*time);
                 account.is_unpriced |= total.limit(BudgetKind::Usd).is_none();
@@ -168,6 +187,7 @@ impl Run {
         grant: &Grant,
         spent: Budget,
     ) -> Option<Fact> {
+        // The report does not say which limit ran out. Compare them in thousandths; the `+ 1` allows a limit of zero.
         let used = |kind| {
             Some((
                 kind,
@@ -179,6 +199,7 @@ impl Run {
             .into_iter()
             .filter_map(used)
             .max_by_key(|(_, used)| *used)?;
+        // Blame the budget around the step that has the least of that kind left.
         let left = |owner| {
             Some((
                 owner,

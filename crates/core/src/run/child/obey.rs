@@ -1,10 +1,13 @@
-//! The child's side of the protocol between runs. An *order* is the parent's idempotent message that tells the child to
-//! run, pause, stop, cancel, retry or undo. The child applies it if it is new, and responds with a *report* of its
-//! state or result.
+//! The child's side of the protocol between runs. The parent sends *orders*, which tell the child to run, pause, stop,
+//! cancel or undo. An order may arrive late or many times, so the child applies it only if it is newer than the last
+//! one. Either way, it responds with a *report* of its state or result.
 //!
-//! An order can reopen an ended child, which begins a new *round*. A *retry* repeats what failed. A *restart* follows
-//! undos in the parent, and can bring another input. To *release* a completed at-most-once call is to allow it to be
-//! made again.
+//! An order can also reopen a child that has ended, in three ways:
+//!
+//! * A *retry* has a higher attempt of the parent's step. The child repeats what failed.
+//! * A *restart* has a higher count in `restarts`. The parent has undone this step or an earlier one and now runs it
+//!   again, perhaps with another input. This reopens even a child that completed.
+//! * An order to *undo* makes the child run only the undos of its completed steps.
 
 use std::collections::BTreeSet;
 
@@ -24,23 +27,29 @@ use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
-    /// Whether an order changes this run. Otherwise it is answered without an actor.
+    /// Whether an order would change this run. If not, it can be answered from the stored run, without starting an
+    /// actor.
     pub(crate) fn is_affected_by(&self, order: &Order) -> bool {
         let Some(last) = self.last_order() else {
+            // This is the first order, which comes with the creation of the run.
             return self.phase == Phase::Pending;
         };
         let is_newer = order.seq > last.seq;
         if order.command == Command::Undo {
+            // Only an ended run with steps left to undo has anything to do.
             return is_newer && self.status().is_ended() && self.facts.undos.standing() > 0;
         }
         if !self.status().is_ended() {
             return is_newer;
         }
+        // The run has ended, so only a restart or a retry changes it. Neither may repeat a call that might have had
+        // its effect. In that case the run stays as it is, and its report tells the parent why.
         let has_failed = self.status().is_reopenable() || self.has_failed_items();
         (self.must_restart(order) || order.attempt > last.attempt && has_failed)
             && self.unknown_outcome(order).is_none()
     }
 
+    /// Whether the order asks for a restart that this run has not made yet.
     fn must_restart(&self, order: &Order) -> bool {
         order.command != Command::Undo
             && self.last_order().is_some_and(|last| {
@@ -48,12 +57,16 @@ impl Run {
             })
     }
 
-    /// A step that the order would repeat, and that a person must decide on first.
+    /// A call that reopening the run for this order would repeat, although it may have had its effect. A person must
+    /// decide about it first.
     fn unknown_outcome(&self, order: &Order) -> Option<Address> {
+        // The call was settled as having had no effect, but it has reported a success since, or is still running.
         let is_disputed = |step: StepIndex| {
             self.was_settled_without_effect(step)
                 && (self.is_contradicted(step) || self.is_body_running(step))
         };
+        // A retry repeats only what made the run fail. A restart can repeat any step, so below, every failed or
+        // cancelled at-most-once call counts, unless it is an undo.
         if !self.must_restart(order) {
             let disputed = || self.starting_over().into_iter().find(|it| is_disputed(*it));
             return (self.unknown_outcomes().next()).or_else(|| self.address(disputed()?));
@@ -75,8 +88,8 @@ impl Run {
         )
     }
 
-    /// Applies an order. An order that both retries and cancels does both, so that a delayed earlier order cannot retry
-    /// the run afterwards.
+    /// Applies an order. An order that both retries and cancels does both, so that a delayed earlier order cannot
+    /// retry the run afterwards.
     pub(in crate::run) fn ordered(
         &self,
         cx: &mut Context<'_>,
@@ -91,6 +104,7 @@ impl Run {
             .last_order()
             .map_or(order.restarts, |last| last.restarts);
         let may_repeat = retry.as_ref().is_some_and(|retry| retry.may_repeat);
+        // A restart needs a run that has ended, and the input that comes in `retry`.
         let restart = retry
             .filter(|_| has_ended && self.must_restart(&order))
             .map(|retry| {
@@ -104,11 +118,13 @@ impl Run {
             order.restarts = restarts;
         }
         if has_ended {
+            // Reopening can repeat at-most-once calls that have completed. If the user named the parent's step in the
+            // retry (`may_repeat`), they are released, which allows that. Otherwise the run warns of repetitions.
             let released =
                 may_repeat.then(|| self.releasable(restart.as_deref(), &self.starting_over()));
-            let is_unasked = !may_repeat && matches!(order.command, Command::Run | Command::Pause);
+            let must_warn = !may_repeat && matches!(order.command, Command::Run | Command::Pause);
             let warnings =
-                is_unasked.then(|| self.warn_of_repeats(restart.is_some(), &BTreeSet::new()));
+                must_warn.then(|| self.warn_of_repeats(restart.is_some(), &BTreeSet::new()));
             cx.note(Event::RunReopened {
                 round: self.round.next(),
                 undo: order.command == Command::Undo,
@@ -120,6 +136,7 @@ impl Run {
                 .extend(released.map(|step| self.release_of(step)));
             cx.decision.events.extend(warnings.into_iter().flatten());
         }
+        // With each new attempt of its step, the parent computes a new budget for the child.
         let is_retry = self
             .last_order()
             .is_some_and(|last| order.attempt > last.attempt);
@@ -127,7 +144,8 @@ impl Run {
             cx.note(self.budget_set(None, order.budget, cx.limits));
         }
         let command = order.command;
-        // An order that only confirms a call with `reconcile` must not end or begin a pause against a person's will.
+        // An order that only confirms a call with `reconcile` repeats the last command. If a person has paused or
+        // resumed this run directly since then, applying that command again would override them.
         let last = self.last_order();
         let only_confirms = !is_retry
             && order.confirms_reconcile
@@ -135,9 +153,12 @@ impl Run {
         cx.note(Event::ParentOrdered(Box::new(order.pack(self.id))));
         match command {
             _ if self.phase == Phase::Cancelling => {}
+            // `run_reopened` above has begun the undos.
             Command::Undo => {}
             Command::Run | Command::Pause if only_confirms => {}
             Command::Run | Command::Pause => self.set_paused(cx, command == Command::Pause),
+            // The fold of `parent_ordered` stops a run that is under way. One that has not started, or was just
+            // reopened, has no calls to wait for, and is cancelled.
             Command::Stop if !has_ended && self.phase != Phase::Pending => {}
             Command::Stop | Command::Cancel => self.cancel(cx),
         }
@@ -148,6 +169,8 @@ impl Run {
         let was_unconfirmed = self.lacks_confirmation();
         self.facts.origin.parent = Some(Box::new(LastOrder::new(order, self.id)));
         self.facts.origin.ordered_in = Some(self.round);
+        // This run could not confirm its children's calls with `reconcile` before it had its own parent's
+        // confirmation. If this order brings that, pass it down.
         if was_unconfirmed {
             for step in self.facts.calls.doubts.reconciling_children().clone() {
                 self.send_confirmation(step);
@@ -156,6 +179,7 @@ impl Run {
         if order.command != Command::Stop {
             return;
         }
+        // A stop works like a failure without a failed step: running calls may end, and nothing new begins.
         if self.phase == Phase::Running && !self.is_undoing() {
             self.phase = Phase::Failing;
             self.stop(PartIndex(0));
@@ -175,6 +199,8 @@ impl Run {
                 reconciles: self.reconciles(),
             };
         }
+        // A slice runs some items of its parent's loop. The parent needs the failed ones, since it decides how many
+        // failures the whole loop tolerates.
         let mut failures = if self.plan.as_ref().is_some_and(|plan| plan.slice.is_some()) {
             self.failed_items(StepIndex(0))
         } else {
@@ -186,7 +212,11 @@ impl Run {
             item.message = format!("{:.FAILED_ITEM_CHARS$}", item.message).into();
         }
         let spent = Budget::of(|kind| self.spent(None)?.of(kind), None);
+        // If a restart is due but could not be made, the old result is outdated and must not complete the parent's
+        // step.
         let result = self.result.clone().filter(|_| !self.must_restart(order));
+        // Tell the parent if this is a workflow that failed after it had an effect. That fact travels as an extra
+        // entry in the list of failed items.
         if result.is_none() && self.record(StepIndex(0)).is_some() && self.has_acted() {
             failures.push(FailedItem::after_effect());
         }
@@ -221,6 +251,7 @@ impl Run {
             || (self.facts.children.all.values()).any(|child| child.end.has_acted())
     }
 
+    /// The error with which the parent's step fails. It has the kind of this run's own failure, and names this run.
     fn error_for_parent(&self, order: &Order) -> ToolError {
         let cause = self
             .first_failure()

@@ -1,10 +1,9 @@
 //! Builds and schedules a parent's *orders*: the idempotent messages that create a child run, tell it what to do, and
-//! ask for its state. An order goes out when the wanted state changes, when the child seems to have ended, and on a
-//! timer.
+//! ask for its state.
 //!
-//! A *line* is the queue of a concurrency key, and a *slice* is a range of a loop's items that one child executes. A
-//! child is *restarted* when its step begins again after undos, and its call is *renewed* when the parent's function
-//! makes that call again.
+//! Other code only marks a child as due in `due_children`, when the wanted state changes or the child hints that it
+//! has ended. Each due child then gets one order at the end of the machine's turn, that is, after the current batch of
+//! commands. Orders and hints can be lost, so a timer also makes all open children due from time to time.
 
 use crate::concurrency::Claim;
 use crate::event::{CallKind, Command};
@@ -21,7 +20,8 @@ use crate::trace::SpanKey;
 use crate::workflow::Caller;
 
 impl Run {
-    /// Asks a child for its state at the end of the turn, since it seems to have ended.
+    /// Handles a child's hint that it has changed, usually by ending: the child is asked for its state at the end of
+    /// the turn.
     pub(in crate::run) fn child_changed(&mut self, child: &Address) {
         if let Some(step) = self.find(child.as_str()) {
             self.live.due_children.entry(step).or_default();
@@ -31,12 +31,14 @@ impl Run {
     /// Schedules another order if the last one did not reach the child.
     pub(in crate::run) fn order_again(&mut self, step: StepIndex, report: &Report, now: Timestamp) {
         if matches!(report, Report::Missing) {
+            // The child does not exist yet, so send an order that may create it.
             self.live.due_children.insert(step, true);
         } else if matches!(report, Report::Unreached) {
             self.check_children_by(now.after(CHILD_ORDER_PAUSE));
         }
     }
 
+    /// Makes sure that all open children get an order no later than `at`.
     fn check_children_by(&mut self, at: Timestamp) {
         self.live.check_children_at = Some(
             self.live
@@ -47,7 +49,7 @@ impl Run {
 
     /// Sends the orders that are due at the end of a turn.
     pub(in crate::run) fn order_children(&mut self, cx: &mut Context<'_>) {
-        // Only an aborted run is cancelled before its children.
+        // A cancelled run with open children was aborted. It sends no orders, since a cancel would start their undos.
         if !self.facts.children.are_open() || self.phase == crate::run::Phase::Cancelled {
             self.live.check_children_at = None;
             return;
@@ -77,12 +79,14 @@ impl Run {
             cx.turn
                 .effects
                 .extend(order.map(|order| Effect::OrderChild(step, Box::new(order))));
+            // Ask less often the longer the child has been running. Its hint normally comes first anyway.
             let pause =
                 (cx.now.since(child.requested_at) / 2).clamp(FIRST_CHILD_CHECK, LAST_CHILD_CHECK);
             self.check_children_by(cx.now.after(pause));
         }
     }
 
+    /// Builds the order for a step's child from the parent's current state.
     fn order_for(
         &self,
         step: StepIndex,
@@ -90,6 +94,8 @@ impl Run {
         may_create: bool,
         now: Timestamp,
     ) -> Option<ChildOrder> {
+        // A child that cannot be found may have run and been removed by retention. Creating it again would repeat its
+        // effects, so that is ruled out once it is known to exist, or was requested too long ago to be sure.
         let may_have_run = child.exists || now.since(child.requested_at) > CHILD_CREATION_WINDOW;
         let (command, seq) = child.command;
         // An undo needs no plan, and a slice has none while a retry has not begun its loop again.
@@ -98,6 +104,7 @@ impl Run {
         let is_renewed = self
             .calling_function(step)
             .is_some_and(|by| by.renewed.0 > 0);
+        // A line is the queue of a concurrency key. The child is told which keys this run and those above it hold.
         let own_lines = self.claims(self.round).map(Claim::line);
         let lines_above = self.last_order().into_iter().flat_map(|it| &it.held_lines);
         let order = Order {
@@ -117,6 +124,8 @@ impl Run {
             run: child.run,
             order: order.pack(child.run),
             may_have_run,
+            // The plan and the input can be large, so they are sent only when the child may need them: to be created,
+            // to begin again, or because the parent's function has made its call again (`is_renewed`).
             new: if may_start && (may_create && !may_have_run || may_restart || is_renewed) {
                 Some(self.new_child(step, child, may_create && now <= child.requested_at)?)
             } else {
@@ -131,6 +140,7 @@ impl Run {
         self.maker_of(step).filter(|_| is_meant)
     }
 
+    /// Collects what a child is created or restarted from: its plan, its input, and what it inherits from this run.
     fn new_child(&self, step: StepIndex, child: &Child, is_first: bool) -> Option<NewChild> {
         let (plan, accepted) = (self.plan.as_ref()?, self.accepted.as_ref()?);
         let written = self
@@ -140,6 +150,7 @@ impl Run {
         Some(NewChild {
             plan: NewChild::pack_plan(plan, self.calling_function(step), self.replay_options()),
             input: child.input.clone(),
+            // Earlier releases read only `source`, which can express only a fork of one whole run.
             source: match &*child.sources {
                 [only] if only.items.is_none() && only.from.is_empty() => Some(only.run),
                 _ => None,

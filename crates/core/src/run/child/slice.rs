@@ -1,5 +1,9 @@
-//! Runs a loop in child runs, each of which gets a *slice* of the items. This file builds each child's plan and input,
-//! which includes the values of the parent that the items read, and joins the children's results.
+//! Runs a loop in child runs, each of which gets a *slice* of the items. With slices of 100, a loop over 250 items has
+//! three children, for the items from 0, 100 and 200 on.
+//!
+//! The steps in the loop may read the parent's input and its earlier steps, which a child cannot see. So the parent
+//! copies the values that they read into the child's input, and the child's expressions look them up there. In the
+//! end, the parent joins the children's results into one list.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -54,23 +58,28 @@ impl Run {
     /// The plan of the child for a slice. As many children as possible run at once, and they share the loop's
     /// `max_parallel`.
     pub(super) fn plan_of_slice(&self, step: StepIndex) -> Option<Value> {
-        let (around, slices, first) = self.slice_of(step)?;
-        let Repeat::Each { max_parallel, .. } = self.definition(around)?.repeat.as_deref()? else {
+        let (loop_step, slices, first) = self.slice_of(step)?;
+        let Repeat::Each { max_parallel, .. } = self.definition(loop_step)?.repeat.as_deref()?
+        else {
             return None;
         };
-        let places = max_parallel / self.items_of(around)?.count().max(1);
+        let parallel_items = max_parallel / self.items_of(loop_step)?.count().max(1);
+        // A child may go on after as many failed items as the whole loop tolerates, and the parent checks the sum. A
+        // child with a single item has nothing to go on with, so it simply fails.
         let tolerated = if slices.size > 1 {
-            self.tolerated(around)
+            self.tolerated(loop_step)
         } else {
             0
         };
-        Some(slices.plan(first, places.max(1), tolerated))
+        Some(slices.plan(first, parallel_items.max(1), tolerated))
     }
 
     /// The input of the child for a slice; `None` while a payload is not in memory.
     pub(in crate::run) fn input_of_slice(&self, step: StepIndex) -> Option<Json> {
-        let (around, slices, first) = self.slice_of(step)?;
-        let (scope, reads) = (Inside::step(self, around), &slices.reads);
+        let (loop_step, slices, first) = self.slice_of(step)?;
+        let scope = Inside::step(self, loop_step);
+        let reads = &slices.reads;
+        // Inputs and outputs can be large and are copied to every child, so take only those that the items read.
         let outer = |StepName { at, id }: &StepName| {
             let step = OuterStep {
                 status: scope.step_status(*at),
@@ -89,16 +98,15 @@ impl Run {
             };
             (id.to_string(), step)
         };
+        // Likewise, take only the members of the input that the items may use.
         let mut input: BTreeMap<String, Json> = BTreeMap::new();
         if !slices.inputs.is_empty() {
             input = serde_json::from_str(scope.input().as_str()).ok()?;
         }
         let is_whole = !input.is_empty() && input.keys().all(|name| slices.inputs.may_use(name));
         input.retain(|name, _| slices.inputs.may_use(name));
-        let (all, list) = (
-            self.items_of(around)?,
-            self.payload(self.step(around)?.input.as_ref()?)?,
-        );
+        let all = self.items_of(loop_step)?;
+        let list = self.payload(self.step(loop_step)?.input.as_ref()?)?;
         to_json(&SliceInput {
             scheduled_at: (self.plan.as_ref()?)
                 .slice_reads_scheduled_at(self.definition(step)?)
@@ -123,7 +131,7 @@ impl Run {
         })
     }
 
-    /// Whether this error of a slice names its item already.
+    /// Whether the step is a slice whose error message already begins with the address of an item, such as `page.3`.
     pub(in crate::run) fn names_item(&self, step: StepIndex, message: &str) -> bool {
         let slice = self.definition(step).filter(|step| step.slices().is_some());
         let behind_id = slice.and_then(|step| message.strip_prefix(step.id.as_str()));
@@ -151,7 +159,8 @@ impl Run {
 
 /// The child's side.
 impl Run {
-    /// The `index` of the first item of a loop.
+    /// The `index` of a loop's first item. It is 0, except for the loop of a slice, which counts on from its position
+    /// in the parent's list.
     pub(in crate::run) fn first_index(&self, step: StepIndex) -> u32 {
         let slice = self.plan.as_ref().and_then(|plan| plan.slice.as_ref());
         slice
@@ -169,7 +178,7 @@ impl Run {
             .unwrap_or_else(|| self.started_at.unwrap_or(self.created_at).to_string())
     }
 
-    /// What the run has got from its parent, if it carries out a slice.
+    /// The parsed input that the parent has sent, if this run carries out a slice.
     pub(in crate::run) fn slice_input(&self) -> Option<&SliceInput> {
         self.plan.as_ref()?.slice.as_ref()?;
         let input = self.whole_input()?;
@@ -179,7 +188,7 @@ impl Run {
             .as_deref()
     }
 
-    /// A step of the parent.
+    /// The copy of one of the parent's steps that an expression in this slice refers to.
     pub(in crate::run) fn outer_step(&self, step: StepRef) -> Option<&OuterStep> {
         let id = self
             .plan

@@ -1,9 +1,7 @@
-//! The parent's decisions about a step that has a child run: requesting the child, and ending the step when the child
-//! has ended. The parent sends the child *orders*, which say what it should be doing, and the child responds with a
-//! *report* of its state.
-//!
-//! The child's *grant* is its share of the parent's budget. A child is *stale* if a step before it was undone, so that
-//! its input may have changed. A *round* is the run's first execution or a later one, as after a retry.
+//! The parent's two decisions about a step that has a child run. When the step starts, `start_child` records the
+//! child's id, input and budget; the child is created only afterwards, by an *order* from `orders.rs`. The child
+//! answers each order with a *report* of its state, and `child_reported` ends the step when a report says that the
+//! child has ended.
 
 use crate::budget::Budget;
 use crate::event::{
@@ -20,8 +18,10 @@ use crate::run::{EndDetail, Report, ReportedEnd, Run};
 use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
-    /// Requests the child of a step, or its retry. In a fork, `sources` gives the child runs that a new one may
-    /// take steps from. Returns the limit that keeps it from starting, if there is one.
+    /// Starts the step by requesting its child, or a retry of the child that it already has. If a budget has no room
+    /// for the child, nothing starts, and the limit that is in the way is returned.
+    ///
+    /// In a fork, `sources` finds the child runs of the source from which a new child may take results.
     pub(in crate::run) fn start_child(
         &self,
         cx: &mut Context<'_>,
@@ -29,6 +29,8 @@ impl Run {
         sources: impl FnOnce() -> (Option<Seq>, Box<[TakenItems]>),
     ) -> Result<Option<Shortfall>, ToolError> {
         let earlier = self.facts.children.all.get(&step);
+        // A retried child continues with its old input. If it is stale, because this step or one before it was undone,
+        // the input may have changed and is evaluated again.
         let input = match earlier
             .filter(|child| !child.is_stale)
             .map(|child| &child.input)
@@ -36,6 +38,7 @@ impl Run {
             Some(input) => self.payload(input).cloned().unwrap_or_else(Json::null),
             None => self.input_of_child(step)?,
         };
+        // If the step completed with this same input before those undos, its earlier result may still stand.
         if let Some(kept) = self.kept_for_input(step, &input) {
             cx.note(kept);
             return Ok(None);
@@ -69,7 +72,8 @@ impl Run {
         Ok(None)
     }
 
-    /// The id of a new child. In a later round an agent may have another step with the same address.
+    /// Derives the id of a new child from this run's id and the step's address. After a retry of the run, an agent may
+    /// have another step with the same address, so the number of the round is included from then on.
     fn child_id(&self, step: StepIndex) -> RunId {
         let key = match self.round.0 {
             1 => self.name_of(step),
@@ -90,7 +94,8 @@ impl Run {
         Event::ReplayDiverged(miss.into())
     }
 
-    /// Decides a child's response to an order. A response for an earlier attempt, or a repeated one, changes nothing.
+    /// Decides a child's response to the order with the number `order`. A response for an earlier attempt of the step,
+    /// or a repeated one, changes nothing.
     pub(in crate::run) fn child_reported(
         &self,
         cx: &mut Context<'_>,
@@ -111,6 +116,7 @@ impl Run {
         if matches!(report, Report::Unfinished { reconciles: true }) {
             self.take_reconciling(cx, step);
         }
+        // Record that the child exists, so that no later order creates it again after retention has removed it.
         let was_created = matches!(
             report,
             Report::Unfinished { .. } | Report::Ended(_) | Report::Removed
@@ -128,6 +134,8 @@ impl Run {
         else {
             return;
         };
+        // The child has ended. Even if it completed, the step fails if its loop now has too many failed items, or if
+        // the result is too large for this run.
         let exception = detail.and_then(|detail| self.take_end_detail(cx, step, detail));
         let tolerated = self.tolerate_items(step, &mut end);
         let result = result.and_then(|output| {
@@ -146,16 +154,21 @@ impl Run {
         }
         cx.note(self.about(step, Event::ChildEnded(Box::new(end))));
         match result {
+            // The step has ended already, for example by its timeout. Only the child's end had to be recorded.
             _ if !self.awaits_child(step) => {}
             Ok(output) => cx.note(self.about(step, self.group_done(step, output, cx.now))),
+            // The parent was stopping this child, so its error is not a failure of the step.
             Err(_) if self.part_of(step).is_stopped => {
                 cx.note(cancelled(step, self.last_attempt(step)))
             }
             Err(error) => {
+                // The child's budget was its share of this run's. If it ran out, that counts as exhausting a budget
+                // here.
                 let exhausted = self.grant_exhausted(step, &child.grant, spent);
                 cx.decision
                     .events
                     .extend(exhausted.filter(|_| error.kind == ErrorKind::Budget));
+                // A function that called the child as a workflow gets the child's exception.
                 let is_workflow = |call: &RecordedCall| call.kind == CallKind::Workflow;
                 if let Some(exception) =
                     exception.filter(|_| self.recorded_call(step).is_some_and(is_workflow))
@@ -167,7 +180,8 @@ impl Run {
         }
     }
 
-    /// Records that an unfinished child has reached a call with `reconcile`, unless that is known.
+    /// Records that an unfinished child has reached a call with `reconcile`, unless that is already recorded. The
+    /// child makes that call only once an order confirms the record (see `machine/announce.rs`).
     fn take_reconciling(&self, cx: &mut Context<'_>, step: StepIndex) {
         let is_news = !self
             .facts
@@ -180,7 +194,8 @@ impl Run {
         }
     }
 
-    /// Records what a child has reported beside its result. Returns the exception, which counts only if the step fails.
+    /// Records what a child has reported beside its result. Returns the exception, which counts only if the step
+    /// fails.
     fn take_end_detail(
         &self,
         cx: &mut Context<'_>,
@@ -200,7 +215,7 @@ impl Run {
     }
 }
 
-/// How a child has ended by this report; `None` if it has not, or if that is unknown.
+/// The end of the child according to this report; `None` if it has not ended, or if the report does not say.
 fn outcome_of(child: &Child, report: Report) -> Option<ReportedEnd> {
     Some(match report {
         Report::Ended(outcome) => *outcome,
@@ -222,6 +237,7 @@ fn outcome_of(child: &Child, report: Report) -> Option<ReportedEnd> {
                 miss: None,
             }
         }
+        // The child was never created, so it has spent nothing. Without an amount, its whole budget would be charged.
         Report::Refused(problem) if !child.exists => ReportedEnd {
             end: ChildEnd {
                 spent: Budget::of(|_| Some(0), None),

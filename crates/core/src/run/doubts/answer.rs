@@ -152,6 +152,7 @@ pub(in crate::run) fn take_late_output(
     settle_as_answered(run, cx, step, answer, Source::LateOutput)
 }
 
+/// Settles the call as a person or a late output says, unless the answer is outdated or would be unsafe to follow.
 fn settle_as_answered(
     run: &Run,
     cx: &mut Context<'_>,
@@ -168,10 +169,13 @@ fn settle_as_answered(
     if is_about_other_attempt || source.answers_question_before(doubt.since) {
         return Err(Rejected::AsksAgain(run.name_of(step)));
     }
+    // The timed-out attempt may yet have its effect, and a repetition would then have it twice.
     if how == Settled::Repeated && run.is_body_running(step) {
         return Err(Rejected::UnfitAnswer(run.still_running_message(step)));
     }
 
+    // Turn the answer into the outcome that the attempt ends with. "Repeat" is a failure without an effect, after
+    // which `settle` schedules another attempt.
     let who = source.by().map_or("a person", |by| by);
     let outcome = match (answer.output, answer.outcome) {
         (Some(output), _) => Outcome::Completed(output),
@@ -195,7 +199,8 @@ fn settle_as_answered(
     Ok(())
 }
 
-/// The answer in a signal. Only a sender who may give any kind of signal can give one, and not as a chat message.
+/// Parses the answer in a signal. It is refused if it was sent as an approval or as a chat message, or by a sender who
+/// may give only some kinds of signal.
 fn read_answer(run: &Run, step: StepIndex, signal: &Signal) -> Result<Answer, Rejected> {
     let name = run.name_of(step);
     if signal.kind == SignalKind::Decision {
@@ -232,8 +237,8 @@ fn check_size(run: &Run, answer: &Answer, nesting: usize, limits: &Limits) -> Re
     Ok(())
 }
 
-/// Checks an answer about a call that is settled already. The answer that has settled it is accepted again, so that its
-/// sender can safely repeat a request. Any other is refused.
+/// Checks an answer about a call that is settled already. The answer that has settled it is accepted again, so that
+/// its sender can safely repeat a request. Any other is refused.
 fn check_duplicate(
     run: &Run,
     step: StepIndex,
@@ -249,6 +254,7 @@ fn check_duplicate(
     if settlement.how == how && outputs.is_none_or(|(recorded, new)| is_same(recorded, new)) {
         return Ok(());
     }
+    // The answers conflict. If a named person gave the first one, the refusal says who and when.
     if settlement.by.is_none() {
         return Err(Rejected::WaitIsOver(run.name_of(step)));
     }

@@ -1,7 +1,9 @@
-//! Whether the *body* of a call, its code in a worker, is still running although its attempt has ended for the run.
+//! Finds out whether the *body* of a call, its code in a worker, is still running although its attempt has ended for
+//! the run.
 //!
-//! A timeout does not stop that code. As long as it runs it may have its effect, so the call must not be repeated. The
-//! journal cannot know this. The task queues do, from what workers name in their requests, and a decision asks them.
+//! A timeout does not stop that code. A payment that timed out may still go through a minute later, so it must not be
+//! repeated while its body runs. The journal cannot know whether it does. The task queues can, because workers list
+//! their running tasks in their requests, so a decision asks them through `RunningBodies`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -25,12 +27,13 @@ impl Run {
         }
     }
 
-    /// Whether the last attempt of a call with `reconcile` may still have its effect. Only decisions may ask, since the
-    /// answer is not in the journal.
+    /// Whether the last attempt of a call with `reconcile` may still have its effect. Only decisions may ask, since
+    /// the answer is not in the journal.
     pub(in crate::run) fn is_body_running(&self, step: StepIndex) -> bool {
         let Some(call) = self.facts.calls.doubts.calls.get(&step) else {
             return false;
         };
+        // The body reported this attempt's error itself, so it is over.
         if call.returned_attempt == Some(self.last_attempt(step)) {
             return false;
         }

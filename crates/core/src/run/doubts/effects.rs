@@ -1,9 +1,9 @@
-//! Finds the at-most-once calls that had their effect, or *may have had* it because they failed with an error that does
-//! not rule one out. With `reconcile`, such a call would be in doubt instead.
+//! Finds the at-most-once calls whose effect stands, or may stand, so that a run can warn of them or refuse to repeat
+//! them.
 //!
-//! A *local* (inline) call runs in the process of its workflow's function, and `code` is the step that runs that
-//! function. The `Guard` that is recorded with a function's call says whether it may be repeated. A *kept* step has its
-//! result from the run that this one was forked from.
+//! A call that completed has had its effect. One that raised an ordinary error *may* have had it: a payment can go
+//! through before its connection breaks. With `reconcile`, such a call would be in doubt. Without it, the step simply
+//! fails, and the queries here still find it.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +23,8 @@ impl Run {
 
     /// Whether the step is a completed call that must not be repeated, and is not part of an undo.
     pub(in crate::run) fn has_completed_once(&self, step: StepIndex) -> bool {
-        // Only the `Guard` in the workflow's record distinguishes a transaction from other local calls.
+        // For a call that runs in its function's process, or whose result a fork took over, go by the `Guard` that the
+        // workflow recorded with it. Only that distinguishes a transaction from other local calls.
         let has_guard = self.is_kept(step) || self.executor(step).is_inline();
         let is_once = || {
             if has_guard && self.recorded_call(step).is_some() {
@@ -71,11 +72,13 @@ impl Run {
         failed.filter(|step| self.may_have_had_effect(*step))
     }
 
-    /// Warns if a call that completes is at most once, and its function has given it up or has returned.
+    /// Warns if an at-most-once call completes after the workflow's function has stopped waiting for it or has
+    /// returned. The effect has then happened without the workflow knowing.
     pub(in crate::run) fn notice_abandoned(&self, step: StepIndex) {
         if self.call_state(step).is_none() {
             return;
         }
+        // `code` is the step that runs the workflow's function.
         let code = self
             .parent_of(step)
             .and_then(|workflow| self.code_of(workflow));

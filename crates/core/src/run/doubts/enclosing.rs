@@ -1,8 +1,12 @@
-//! What a call with `reconcile` means for the steps and the runs around it.
+//! Protects a call with `reconcile` from the steps and the runs around it.
 //!
-//! A failure elsewhere waits for a call in doubt, but a cancel or the timeout of an enclosing step cuts it off. Two rules
-//! keep that safe: such a timeout counts as an unknown outcome, and the run begins no undo. A parent run follows the same
-//! rules for the calls of its children, of which it learns through `child_reconciles` and `child_in_doubt`.
+//! Suppose that a payment inside a group is in doubt. If another step fails, the run waits until the doubt is settled.
+//! But a cancel, or the timeout of the group, ends the call at once, while nobody knows whether the money has gone.
+//! Two rules keep that safe. A function sees such a timeout as an unknown outcome, so that it does not simply try
+//! again. And the run begins no undo, which might take back an order that was paid for.
+//!
+//! A parent run follows the same rules for the calls of its children, of which it learns through `child_reconciles`
+//! and `child_in_doubt`.
 
 use crate::cause::ErrorCause;
 use crate::event::Event;
@@ -24,7 +28,8 @@ impl Run {
         calls.chain(&doubts.reconciling_children).copied()
     }
 
-    /// Whether this is the first step of a child run to reach a call with `reconcile`, so that the parent must be told.
+    /// Whether this is the first step of a child run to reach a call with `reconcile`, so that the parent must be
+    /// told.
     pub fn begins_reconciling(&self, step: StepIndex) -> bool {
         self.facts.calls.doubts.is_used()
             && self.parent().is_some()
@@ -45,6 +50,7 @@ impl Run {
         let is_unsettled =
             |step: &StepIndex| doubts.calls.contains_key(step) && self.is_outcome_unknown(*step);
         doubts.is_used()
+            // `work_round` is set once a person has asked for the undos, by reopening the ended run for them.
             && self.facts.undos.work_round.is_none()
             && (self.facts.calls.unanswered.iter().any(is_unsettled)
                 || self.steps_with_unsettled_child().next().is_some())
@@ -72,7 +78,8 @@ pub(super) fn mark_timeouts_as_unknown(run: &Run, cx: &mut Context<'_>) {
     }
 }
 
-/// Whether an error is the timeout of a step that can have calls inside: a local call, or a step with steps of its own.
+/// Whether an error is the timeout of a step that can have calls inside: a local call, or a step with steps of its
+/// own.
 fn is_timeout_around_calls(run: &Run, step: StepIndex, error: &ToolError) -> bool {
     error.kind == ErrorKind::Timeout
         && (run.executor(step).is_inline() || error.known_cause() == Some(ErrorCause::OutOfTime))
@@ -88,7 +95,8 @@ fn encloses(run: &Run, step: StepIndex, inner: StepIndex) -> bool {
     around.any(|outer| outer == step)
 }
 
-/// The fold of `child_reconciles`. The child holds its call until it is told that this is recorded.
+/// The fold of `child_reconciles`. The child does not make its call until it hears that this is recorded, so an order
+/// is scheduled to tell it.
 pub(in crate::run) fn fold_child_reconciles(run: &mut Run, step: StepIndex) {
     run.facts.calls.doubts.reconciling_children.insert(step);
     run.send_confirmation(step);

@@ -1,4 +1,5 @@
-//! Results of at-most-once calls that have come after the end of their attempts.
+//! Results of at-most-once calls that arrive after the end of their attempts. For example, a payment times out after
+//! 30 seconds, and its worker reports a success after 40. That report is the best evidence of what happened.
 //!
 //! Such a result is no event, since the run may have ended by then. The store keeps it beside the run. Code that reads
 //! the run (a *reader*) adds it to its read-only copy, for the person who decides about the unknown outcome. If the

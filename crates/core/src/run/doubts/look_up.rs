@@ -1,9 +1,9 @@
 //! Stage 2 of a doubt, in which it is unknown whether a call had its effect: a worker runs the call's `reconcile`
 //! function, which asks the outside service what happened. One such try is a *look-up*.
 //!
-//! A look-up is a task of the call's own step, but in a separate queue, so that no worker mistakes it for the call. The
-//! step's deadline drives it: between two look-ups the deadline is the start of the next one, and during one it is the
-//! time to give up.
+//! A look-up is a task of the call's own step, but in a separate queue, so that no worker mistakes it for the call.
+//! The step's deadline drives it: between two look-ups the deadline is the start of the next one, and during one it is
+//! the time to give up.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -85,12 +85,14 @@ impl Run {
     }
 }
 
-/// Decides what follows when the deadline of a call in doubt has passed: its next look-up starts, or the one in progress
-/// has taken too long.
+/// Decides what follows when the deadline of a call in doubt has passed: its next look-up starts, or the one in
+/// progress has taken too long.
 pub(in crate::run) fn look_up_is_due(run: &Run, cx: &mut Context<'_>, step: StepIndex) {
     if run.look_up_in_progress(step).is_none()
         && let Some(task) = next_task(run, step)
     {
+        // Record whether the call's own code is still running. If so, a finding of "no effect" cannot be trusted, even
+        // if that code has ended by the time the finding arrives.
         let overdue = run.is_body_running(step);
         cx.note(run.added(step, AddedEvent::LookUpStarted { overdue }));
         cx.decision.effects.push(Effect::StartStep(task));
@@ -203,7 +205,7 @@ fn judge(
     }
 }
 
-/// Ends a look-up that has not settled its call. After the last one, a person is asked.
+/// Ends a look-up that has not settled its call. If it was the last automatic one, a person is asked.
 fn end_without_verdict(run: &Run, cx: &mut Context<'_>, step: StepIndex, problem: Problem) {
     let problem = bounded(ToolError::transient(problem)).message;
     cx.note(run.added(step, AddedEvent::LookUpEnded { problem }));
@@ -242,7 +244,8 @@ pub(in crate::run) fn fold_look_up_started(
         overlaps_call,
     });
     call.next_look_up.0 += 1;
-    // The task ends before this, even if it waits for a worker, takes too long, and then loses that worker.
+    // This deadline is only a backstop. The task ends before it, even if it waits for a worker, takes too long, and
+    // then loses that worker.
     set_deadline(run, step, Some(at.after(3 * LOOK_UP_TIMEOUT)));
 }
 

@@ -1,8 +1,9 @@
 //! Stage 1 of a doubt: the failure of a call with `reconcile` is replaced by `call_in_doubt`.
 //!
-//! An attempt can end in many ways: it raises an error, times out, or is lost with its worker or its node. Each of them
-//! decides `step_failed` without knowing of doubts. If each had to ask first, one that forgot would fail a call that may
-//! have paid. So the replacement is made in the one place that every decision passes, just before it is recorded:
+//! An attempt can end in many ways: it raises an error, times out, or is lost with its worker or its node. Each of
+//! them decides `step_failed` without knowing of doubts. If each had to ask first, one that forgot would fail a call
+//! that may have paid. So the replacement is made in the one place that every decision passes, just before it is
+//! recorded:
 //!
 //! ```text
 //!   decided                                            recorded
@@ -43,6 +44,7 @@ pub(in crate::run) fn intercept_failures(run: &Run, cx: &mut Context<'_>) {
     enclosing::mark_timeouts_as_unknown(run, cx);
 }
 
+/// Replaces each `step_failed` of a call that belongs in doubt with `call_in_doubt`.
 fn replace_failures(run: &Run, cx: &mut Context<'_>) {
     let decided = &cx.decision.events;
     let doubted: BTreeSet<StepIndex> = decided
@@ -102,6 +104,8 @@ pub(in crate::run) fn fold_reconcile_set(
     how: Reconcile,
     retry: Option<&Value>,
 ) {
+    // A local call, which runs in its function's process, has no retry policy in its step definition. The event brings
+    // one, for the attempts that follow a settlement.
     let is_local = run.executor(step).is_inline();
     let call = run.facts.calls.doubts.calls.entry(step).or_default();
     call.how = Some(how);
@@ -125,8 +129,8 @@ pub(in crate::run) fn fold_call_in_doubt(
         })
     });
 
-    // After a timeout or a loss, the body of the call may go on in its worker. An error that the body has raised itself
-    // shows that it is over, even if that error says that the outcome is unknown.
+    // After a timeout or a loss, the body of the call may go on in its worker. An error that the body has raised
+    // itself shows that it is over, even if that error says that the outcome is unknown.
     let has_returned = error.kind != ErrorKind::OutcomeUnknown || error.reports_unknown_outcome();
     let attempt = run.last_attempt(step);
     let doubts = &mut *run.facts.calls.doubts;
@@ -153,8 +157,8 @@ pub(in crate::run) fn fold_call_in_doubt(
     set_deadline(run, step, Some(at));
 }
 
-/// The fold of a rewind, for the calls that are in doubt already. Further attempts may have followed in the lost time,
-/// so what is known about the recorded attempt no longer counts.
+/// The fold of a rewind, for the calls that are in doubt already. The store has lost its latest events, which may have
+/// included further attempts. So what is known about the recorded attempt no longer counts, and a new look-up is due.
 pub(in crate::run) fn renew_after_rewind(run: &mut Run, at: Timestamp) {
     for step in Vec::from_iter(run.calls_in_doubt()) {
         let can_look_up = run.reconcile(step) == Some(Reconcile::LookUp);

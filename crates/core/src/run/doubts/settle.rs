@@ -79,6 +79,7 @@ pub(in crate::run) fn fold_call_settled(
 ) {
     let attempt = run.last_attempt(step);
     let is_of_rewind = run.doubt(step).is_some_and(|doubt| doubt.is_of_rewind);
+    // The call has made progress, so the function that waits for it is not what keeps killing its workers.
     run.forget_losses(step);
     run.change(step, |state| {
         state.is_unanswered = false;
@@ -94,6 +95,7 @@ pub(in crate::run) fn fold_call_settled(
             at: record.at,
         });
     }
+    // Remember the attempt, so that a success which it reports later is recognized as a contradiction.
     if !how.had_effect() {
         doubts.without_effect.insert((step, attempt));
         rewinds::note_call_without_effect(run, step, is_of_rewind);

@@ -1,6 +1,8 @@
-//! The state of a run's calls with `reconcile`, and the queries on it. A *doubt* is an attempt that ended without
-//! showing whether it had its effect. It is *settled* by a look-up (a run of the `reconcile` function), by a person, or
-//! by a late result.
+//! What a run remembers about its calls with `reconcile`, and the queries on it.
+//!
+//! Such a call has one `ReconciledCall` for its whole life. When one of its attempts ends without showing whether it
+//! had its effect, the call also gets a `Doubt`. That lasts until it is *settled*: by a look-up (a run of the
+//! `reconcile` function), by a person, or by a late result. A later attempt can have a new doubt.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -40,19 +42,20 @@ pub struct Doubt {
 /// A call that has `reconcile`, or that a rewind has put in doubt. This record outlives each of its doubts.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct ReconciledCall {
-    /// Who settles it; `None` if it has no `reconcile`.
+    /// Whether a look-up or a person settles its doubts; `None` if it has no `reconcile`.
     pub(super) how: Option<Reconcile>,
     /// The retry policy of a local call, which runs in the process of its workflow's function. The step definition of
     /// such a call cannot carry one.
     pub(super) retry: Option<RetryPolicy>,
     /// The number that its next look-up gets.
     pub(super) next_look_up: LookUpNumber,
-    /// The latest attempt in doubt, if its body has reported its own end.
+    /// The latest attempt in doubt, if its own code reported the error, and so is known not to be running any more.
     pub(super) returned_attempt: Option<Attempt>,
     /// The end of its latest doubt.
     pub(super) settlement: Option<Settlement>,
-    /// In a child run: whether the parent had not yet confirmed that it knows of calls with `reconcile`, when this call
-    /// was last kept from starting.
+    /// In a child run: whether the parent had not yet confirmed that it knows of calls with `reconcile`, when this
+    /// call was last kept from starting. A wait for that confirmation is stored like one for a budget, and this flag
+    /// tells them apart.
     was_unconfirmed: bool,
 }
 
@@ -65,7 +68,7 @@ pub(super) struct Settlement {
     pub(super) at: Timestamp,
 }
 
-/// All that a run knows for reconciling.
+/// Everything that a run knows about calls in doubt, its own and those of its children.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct Doubts {
     /// The calls that have `reconcile`, or have ever been in doubt.
@@ -78,7 +81,8 @@ pub(in crate::run) struct Doubts {
     pub(super) reconciling_children: BTreeSet<StepIndex>,
     /// The steps whose child runs have ended with a call in doubt, each with its attempt at that time.
     pub(super) children_in_doubt: BTreeMap<StepIndex, Attempt>,
-    /// How often a step has got a new reference, because it was undone or ordered again.
+    /// How often each step has got a new reference (its idempotency key), because it was undone or a person had it
+    /// repeated.
     reference_changes: BTreeMap<Identity, u32>,
 }
 
@@ -193,7 +197,8 @@ impl Run {
     }
 }
 
-/// Replaces the deadline of a call in doubt. When it passes, the kernel calls [`look_up_is_due`](super::look_up_is_due).
+/// Replaces the deadline of a call in doubt. When it passes, the kernel calls
+/// [`look_up_is_due`](super::look_up_is_due).
 pub(super) fn set_deadline(run: &mut Run, step: StepIndex, deadline: Option<Timestamp>) {
     let deadlines = &mut run.facts.agenda.deadlines;
     if let Some(state) = run.steps.get_mut(step.position())

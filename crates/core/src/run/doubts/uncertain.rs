@@ -1,7 +1,10 @@
-//! The calls whose effect is uncertain. Only an operator of the installation may repeat, settle or hide one.
+//! Finds the calls whose effect is uncertain, such as a payment that got no answer. Only an operator of the
+//! installation may repeat, settle or hide one.
 //!
-//! The node that takes the request of any other caller looks for such calls in the run and its children. The run may
-//! change before the command reaches it, so the command carries what was seen as a [`Precondition`].
+//! So when any other caller asks for a retry, for example, the node that takes the request first looks for such calls
+//! in the run and its children. But a call can become uncertain between that check and the moment when the run gets
+//! the command. The command therefore carries what was seen as a [`Precondition`], which is checked again at that
+//! moment.
 
 use serde::{Deserialize, Serialize};
 
@@ -70,6 +73,7 @@ impl Run {
         };
         let late = self.late_results().iter();
         let mut late = late.filter_map(|late| self.find(late.step.as_str()));
+        // If several kinds apply, the one that is listed first is reported.
         let first = [
             (self.calls_in_doubt().next(), Uncertainty::InDoubt),
             (late.find(is_of_undo), Uncertainty::LateUndo),

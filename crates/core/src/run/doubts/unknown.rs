@@ -1,10 +1,10 @@
-//! Calls that have ended with an unknown outcome, and the record that a person has checked them, which *marks* the run
-//! as checked. Unlike a call in doubt, such a call is over: it has no `reconcile`, or was cut off before it was
-//! settled.
+//! Finds the calls that have ended with an unknown outcome, such as an at-most-once payment that timed out. Unlike a
+//! call in doubt, such a call is over: it has no `reconcile`, or was cut off before it was settled. Its run needs
+//! attention until a person has found out what happened, and has marked the run as checked.
 //!
-//! A check is not an event, since no event follows the end of a run until it is reopened for another *round*, as by a
-//! retry. The store keeps the check beside the run, and code that reads the run (a *reader*) adds it to its read-only
-//! copy. No decision of the run depends on it.
+//! A check is not an event, since no event can follow the end of a run unless the run is reopened, as by a retry. The
+//! store keeps the check beside the run, and code that reads the run (a *reader*) adds it to its read-only copy. No
+//! decision of the run depends on it.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -47,6 +47,7 @@ impl Run {
             .is_some_and(|state| state.has_ended_unanswered() && self.must_not_repeat(step, state))
     }
 
+    /// Whether the step is a call that is at most once, or whose own error says that its outcome is unknown.
     fn must_not_repeat(&self, step: StepIndex, state: &StepState) -> bool {
         let kind = state.error.as_ref().map(|error| error.kind);
         self.definition(step).is_some_and(Step::is_call)
@@ -63,14 +64,16 @@ impl Run {
             .chain(contradicted.filter(|step| !self.is_outcome_unknown(*step)))
     }
 
-    /// False only if [`Self::unknown_calls`] has none. It looks at the steps only of a run that has ended.
+    /// A quick test, which is false only if [`Self::unknown_calls`] has none, whatever late results a reader adds. It
+    /// looks at the individual steps only if the run has ended.
     pub fn may_have_unknown_calls(&self) -> bool {
         !self.facts.calls.doubts.without_effect.is_empty()
             || !self.facts.calls.unanswered.is_empty()
                 && (!self.status().is_ended() || self.unknown_calls().next().is_some())
     }
 
-    /// False only if [`Self::unanswered_attempts`] has none for any step.
+    /// A quick test of whether the store may have late results for this run. It is false only if
+    /// [`Self::unanswered_attempts`] has none for any step.
     pub fn may_have_late_results(&self) -> bool {
         self.round.0 > 1
             || self.calls_in_doubt().next().is_some()
@@ -79,8 +82,8 @@ impl Run {
             || (self.undone_unanswered()).any(|step| self.was_undone_unanswered(step))
     }
 
-    /// The calls that got no answer and were undone. Such a call may have had its effect after its undo. An idempotency
-    /// key does not help then, since a call that is made again after its undo has a new one.
+    /// The calls that got no answer and were undone. Such a call may have had its effect after its undo. An
+    /// idempotency key does not help then, since a call that is made again after its undo has a new one.
     pub(super) fn undone_unanswered(&self) -> impl Iterator<Item = StepIndex> {
         let undone = self.facts.undos.undone.iter().copied();
         undone.filter(|step| {
@@ -90,8 +93,8 @@ impl Run {
         })
     }
 
-    /// Whether an undo has settled the unknown outcome of this at-most-once call. Only a call without an answer is undone
-    /// although it has not completed.
+    /// Whether an undo has settled the unknown outcome of this at-most-once call. Only a call without an answer is
+    /// undone although it has not completed.
     fn was_undone_unanswered(&self, step: StepIndex) -> bool {
         let has_failed =
             |state: &StepState| matches!(state.status, StepStatus::Failed | StepStatus::Cancelled);
@@ -101,9 +104,11 @@ impl Run {
                 .is_some_and(|state| has_failed(state) && self.must_not_repeat(step, state))
     }
 
-    /// The attempts of an at-most-once call for which a result may still come: one with an unknown outcome, also
-    /// after its undo, one that is in doubt or was settled as having had no effect, and those that
-    /// a retry of the run has replaced or assumed.
+    /// The attempts of an at-most-once call for which a worker may still report a result. These are:
+    ///
+    /// * an attempt with an unknown outcome, even if the call was undone since,
+    /// * an attempt that is in doubt, or was settled as having had no effect,
+    /// * an attempt that a retry of the run has replaced, or has assumed to be done.
     pub fn unanswered_attempts(&self, step: StepIndex) -> impl Iterator<Item = Attempt> {
         let doubts = &*self.facts.calls.doubts;
         let others = unanswered_numbers(self, step)
@@ -160,12 +165,15 @@ fn unanswered_numbers(run: &Run, step: StepIndex) -> Range<u32> {
     };
     // A call that a retry assumed to be done completes with a duration of zero.
     let is_assumed = state.status == StepStatus::Completed && state.duration_us == 0;
-    // A retry forgets which delivery the tool had, until a worker takes the call again.
+    // A retry forgets whether the tool was at most once, until a worker takes the call again. Until then, assume that
+    // it may have been.
     let may_be_once = (is_assumed || !state.status.is_ended())
         && state.lease.is_none()
         && run.planned_delivery(step).is_none();
-    // In a later round, each earlier attempt of an at-most-once call may be one that a retry has replaced.
+    // The state describes only the last attempt. So once the run was retried, each earlier attempt of an at-most-once
+    // call may be an unanswered one that the retry replaced.
     let is_retried = run.round.0 > 1 && (may_be_once || run.delivery(step) == Delivery::AtMostOnce);
+    // If the step has not started since the retry, or was assumed to be done, its last attempt is such a one too.
     let is_last_unanswered = run.is_outcome_unknown(step)
         || state.is_in_doubt()
         || run.was_undone_unanswered(step)
