@@ -1,8 +1,11 @@
-//! Threads, as one run sees them. Each message for a thread is a run, and a run that the thread admits is a *turn*.
+//! The part that one run plays in a thread.
 //!
-//! The thread's queue, its *line*, is outside the run machine and decides whose turn it is. A turn can also take
-//! messages that wait behind it, whose runs then *join* it. Only the journal of such a run decides whether it was joined
-//! or cancelled first.
+//! Suppose that a user sends three chat messages in a row. Each becomes a run, and waits in the thread's queue, its
+//! *line*. The line, which is outside the run machine, admits the first run as the thread's current *turn* and hands it
+//! the thread's state. Normally the other two become turns afterward.
+//!
+//! The first turn can instead take their messages with an inbox call. Their runs then *join* it, and end as it does. A
+//! user may cancel such a run just as it is asked to join, and only that run's own journal decides which came first.
 //!
 //! ```text
 //!   run_addressed ──> queued ── turn_admitted ──> a turn like any run ──> state_set, run_completed

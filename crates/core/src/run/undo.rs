@@ -1,14 +1,17 @@
-//! Runs a run's undos (compensations). A run that fails or is cancelled undoes its steps before it ends, the last
-//! completed first.
+//! Runs the undos (compensations) of a run that fails or is cancelled. If a trip has booked a flight and a hotel, and
+//! then its payment fails, the run undoes the hotel, then the flight, and only then records its failure.
 //!
 //! ```text
 //!   run_undoing ──> children have ended ──> step_undoing ──> hotel:undo runs ──┬──> run_failed, run_cancelled
 //!                                                ^─────────── the next ────────┘
 //! ```
 //!
-//! Meanwhile the run is in [`Phase::Running`] with its top-level list of steps (*part* 0) stopped, so an undo is a call
-//! like any other. Reopening an ended run begins a new *round*. Undos are *kept back* until a person asks for them if a
-//! call was cut off before its outcome was settled.
+//! While it undoes, the run is in [`Phase::Running`] with its top-level list of steps (part 0) stopped. No ordinary
+//! step can start, and each undo runs as a call like any other. A failed undo does not stop the others. A person can
+//! reopen the ended run to try it again, which begins a new *round* of the run.
+//!
+//! If a call in doubt was cut off before its outcome was settled, nobody knows what there is to undo. The run then ends
+//! without undoing anything, until a person asks for it. `state/undos.rs` has the bookkeeping.
 
 use crate::event::{Event, Fact};
 use crate::ids::{PartIndex, Round, StepIndex};
@@ -19,7 +22,8 @@ use crate::run::{CallHistory, Phase, Rejected, Run, StepState, StepStatus, UndoC
 use crate::time::Timestamp;
 
 impl Run {
-    /// How far the run has taken its steps back; `None` if it had no reason, or nothing to undo.
+    /// How many of the run's undos have completed, have failed and are pending. Only a run that is undoing, has failed
+    /// or was cancelled has these counts, and only if it had anything to undo.
     pub fn undo_counts(&self) -> Option<UndoCounts> {
         let has_any = self.facts.undos.lost > 0
             || !self.facts.undos.done.is_empty()
@@ -27,6 +31,7 @@ impl Run {
         (has_any && (self.is_undoing() || self.status().is_reopenable()))
             .then(|| self.facts.undos.counts())
             .map(|mut counts| {
+                // Undos that wait for a person's request were never tried, so they must not appear as failed.
                 if self.keeps_undos_back() {
                     counts.pending += std::mem::take(&mut counts.failed);
                 }
@@ -71,6 +76,7 @@ impl Run {
         )
     }
 
+    /// The event that ends a run after its undos, with the failure or the cancellation that caused them.
     fn end_after(&self, undoing: &Undoing) -> Event {
         let UndoCounts {
             completed,
@@ -111,11 +117,13 @@ impl Run {
         self.begin_undoing(failure, true);
     }
 
-    /// The fold of `run_undoing`.
+    /// Folds `run_undoing`: stops the run's steps, and stacks the effects to undo by the events that ended their steps.
+    /// `is_requested` is set if a person has reopened the run to repeat its undos.
     pub(super) fn begin_undoing(&mut self, failure: Failure, is_requested: bool) {
         self.phase = Phase::Running;
         self.stop(PartIndex(0));
         self.facts.agenda.ready.clear();
+        // A child that has already tried its undos is asked to try them again only on request.
         let stack = self
             .facts
             .undos
@@ -131,22 +139,26 @@ impl Run {
         }));
     }
 
-    /// The fold of `step_undoing`.
+    /// Folds `step_undoing`: takes `step` off the stack, and makes its undo ready to start.
     pub(super) fn begin_undo(&mut self, step: StepIndex) {
         let (Some(plan), Some(undoing)) = (self.plan.clone(), &mut self.facts.undos.undoing) else {
             return;
         };
         undoing.stack.pop_last();
         undoing.is_busy = true;
-        // Readers that only follow the graph add the part in any case.
+        // Add the undo to the graph even if a child run will do the work. Readers that follow only the graph add it for
+        // every `step_undoing`, and they must get the same step indexes as the run.
         let added = self.facts.graph.add_undo(&plan, step);
         added.into_iter().for_each(|part| self.enter(part));
         if self.facts.undos.is_by_child(step) {
+            // The child undoes its own steps, so an undo that was just added must not start.
             self.facts.agenda.ready.clear();
             return self.ask_child_to_undo(step);
         } else if added.is_some() {
             return;
         }
+        // The undo was added in an earlier round, so its step is reset and used again. If its last try got no answer,
+        // it keeps that try's idempotency key, so that it does not take effect twice.
         let Some(undo) = self.facts.graph.undo_of(step) else {
             return;
         };
@@ -168,6 +180,7 @@ impl Run {
                 ..StepState::default()
             }
         });
+        // The undo is the only step of its part, which has one open step again.
         if let Some(part) = self
             .facts
             .parts
@@ -178,21 +191,25 @@ impl Run {
         self.release(undo);
     }
 
-    /// The fold of a step that has ended: it may have to be undone, or it is an undo.
+    /// Updates the bookkeeping after a step has ended. An ordinary step may now have an effect to undo, and the end of
+    /// an undo lets the next one begin.
     pub(super) fn track_undo(&mut self, step: StepIndex) {
-        // The first step with an undo begins the bookkeeping.
+        // Every step comes here, so avoid allocating the undo state until a step has an undo.
         if !self.facts.undos.is_used()
             && self.definition(step).is_none_or(|step| step.undo.is_none())
         {
             return;
         }
+        // A retry has reopened this step, and it has now ended without a new attempt. So it had no new effect, and no
+        // further undo is owed for it.
         let was_kept = self
             .facts
             .undos
             .earlier
             .get(&step)
             .is_some_and(|earlier| earlier.attempt == self.last_attempt(step));
-        // A step that is skipped or fails before it starts can still be kept in a later round.
+        // Drop the earlier result once it was reused, or a new attempt has superseded it. If the step was skipped or
+        // failed before it started, a later retry can still reuse that result.
         if !was_kept
             || self
                 .step(step)
@@ -212,24 +229,26 @@ impl Run {
             && (state.status == StepStatus::Completed
                 || definition.is_call() && state.is_unanswered)
         {
+            // A call that ended without an answer may have had its effect, so it is undone like a completed one.
             self.owe_undo(step);
         }
     }
 
-    /// Gives an undo the output that came after the cancel of its step.
+    /// Saves an output that arrived after its step was cancelled, so that the step's undo can read it.
     pub(super) fn keep_late_output(&mut self, step: StepIndex, late: Option<&Json>) {
         if let Some((done, late)) = self.facts.undos.done.get_mut(&step).zip(late) {
             done.output = late.to_value().get("output").map(Json::from_value);
         }
     }
 
-    /// The output of a step as its undo sees it.
+    /// The output of a step as its undo sees it. If the step does not count as completed, this is the output that was
+    /// saved for the undo.
     pub(super) fn output_to_undo(&self, step: StepIndex) -> Option<&Json> {
         self.output(step)
             .or_else(|| self.facts.undos.done.get(&step)?.output.as_ref())
     }
 
-    /// The idempotency key that a step has used.
+    /// The idempotency key of the call that is to be undone.
     pub(super) fn key_to_undo(&self, step: StepIndex) -> Option<String> {
         let (round, turn) = self.facts.undos.done.get(&step)?.key;
         Some(self.address(step)?.idempotency_key(self.id, turn, round))

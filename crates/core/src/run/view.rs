@@ -133,6 +133,7 @@ impl RunView<'_> {
     }
 }
 
+/// A run's plan, either still to be serialized or as the JSON text that is cached for all runs of the plan.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 enum ShownPlan<'a> {
@@ -310,7 +311,9 @@ pub struct EventView<'a, D> {
 #[derive(Debug)]
 enum Data<'a> {
     Event(Cow<'a, Event>),
+    /// A `steps_added`, with the steps spelled out.
     Added(AddedSteps<'a>),
+    /// The `step_completed` of a step whose output follows from the steps inside it.
     Done(GroupDone),
 }
 
@@ -331,7 +334,7 @@ struct GroupDone {
     duration_us: u64,
 }
 
-/// Steps that came into a run, once for each of the numbers.
+/// The steps that came into a run under one step. The list is added once for each item or iteration in `numbers`.
 #[derive(Debug, Serialize)]
 struct AddedSteps<'a> {
     under: Option<Address>,
@@ -350,6 +353,8 @@ struct AddedStep<'a> {
 }
 
 impl<'a> AddedSteps<'a> {
+    /// Describes a `steps_added` event of the step `under`. The event does not list the steps of a group or a loop, so
+    /// they are looked up in the plan. The calls that a model asked for are in `calls`.
     fn of(
         plan: &'a Plan,
         graph: &Graph,

@@ -1,6 +1,8 @@
-//! What a run waits for before it starts, in this order: the end of its delay, a permit (*place*) of each concurrency
-//! key that it *claims*, and its turn in a thread. It queues again in each new *round*, that is, when it is reopened
-//! after its end, as by a retry.
+//! Tracks what a run still waits for before it may start.
+//!
+//! Take a message that is sent to a thread with a delay of an hour, and that has a concurrency key. Its run first waits
+//! out the hour. It then needs a permit of each concurrency key that it claims, and finally waits until the thread
+//! admits it as its next turn. A run that is retried after its end queues again, in what is called a new *round*.
 
 use crate::run::{Phase, Run};
 use crate::time::Timestamp;
@@ -9,9 +11,9 @@ use crate::time::Timestamp;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct Queuing {
     pub(in crate::run) delay: Option<Delay>,
-    /// How many of the run's claims have no place yet in this round.
+    /// How many of the run's concurrency keys have not given it a permit yet in this round.
     pub(in crate::run) open_claims: usize,
-    /// Whether it still needs its turn in this round.
+    /// Whether the run's thread has yet to admit it in this round.
     pub(in crate::run) needs_turn: bool,
 }
 
@@ -40,29 +42,29 @@ impl Queuing {
 }
 
 impl Run {
-    /// The end of its delay, while it waits for that.
+    /// The time at which the run's delay ends, while the run is waiting for it.
     pub fn delayed_until(&self) -> Option<Timestamp> {
         let delay = self.facts.queuing.delay?;
         let is_open = matches!(self.phase, Phase::Pending | Phase::Running);
         (is_open && !delay.is_over).then_some(delay.until)
     }
 
-    /// The time for which it was submitted, also after that time or its end.
+    /// The time for which a delayed run was submitted. It stays known after that time, and after the run's end.
     pub fn due_at(&self) -> Option<Timestamp> {
         self.facts.queuing.delay.map(|delay| delay.until)
     }
 
-    /// Whether it was submitted with a delay.
+    /// Whether the run was submitted with a delay.
     pub fn was_delayed(&self) -> bool {
         self.facts.queuing.delay.is_some()
     }
 
-    /// Whether it has a delay that is not over, also if it was cancelled meanwhile.
+    /// Whether the run has a delay that is not over. This stays true if the run is cancelled during the delay.
     pub fn was_never_due(&self) -> bool {
         self.facts.queuing.delay.is_some_and(|delay| !delay.is_over)
     }
 
-    /// Whether it waits for a place of a concurrency key, or for its turn.
+    /// Whether the run is past any delay, and waits for a permit of a concurrency key or for its thread to admit it.
     pub fn is_queued(&self) -> bool {
         let queuing = &self.facts.queuing;
         (queuing.open_claims > 0 || queuing.needs_turn)
@@ -70,7 +72,7 @@ impl Run {
             && !self.was_never_due()
     }
 
-    /// Whether it must not start yet, even with a slot.
+    /// Whether the run must not start yet, even if its shard has a free slot for it.
     pub(in crate::run) fn is_kept_back(&self) -> bool {
         self.is_queued() || self.was_never_due()
     }

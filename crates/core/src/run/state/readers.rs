@@ -1,6 +1,11 @@
-//! Live details that are added to a read-only copy of a run before users see it, such as why a call is queued. They
-//! come from the task queues and the tools' *gates* (their limits and circuit breakers) on the run's node, and are not
-//! in the journal. No decision depends on them.
+//! Adds live details to a copy of a run before users see it.
+//!
+//! The journal may say that a call is running while the call really waits, for example for its tool's rate limit. Only
+//! the node's task queues and the tools' *gates* (their limits and circuit breakers) know that. So a *reader*, the code
+//! that serves a request such as `crane runs show`, takes a copy of the run and calls the `show_*` methods on it.
+//!
+//! These methods change the state without an event. They must therefore never be called on the run that makes
+//! decisions, and no decision depends on what they add.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +26,7 @@ pub(in crate::run) struct Readers {
     caps: BTreeMap<StepIndex, Arc<str>>,
     /// For tasks that none of the workers of their tool may take, the sentence that says why.
     unserved: BTreeMap<StepIndex, Arc<str>>,
-    /// For a message that waits in its thread: the run whose turn it is, and what that run waits for.
+    /// For a message that waits in its thread, the run that the thread is executing, and what that run waits for.
     pub(in crate::run) holder: Option<Box<(crate::RunId, Option<crate::Json>)>>,
     late_results: Box<[LateResult]>,
 }
@@ -43,6 +48,7 @@ impl Run {
             && state.status == StepStatus::Running
         {
             state.status = StepStatus::Waiting;
+            // The call no longer counts as queued or as running, so take it out of the run's counters.
             self.facts.calls.queued -= usize::from(state.queued().is_some());
             state.set_wait_reason(Some(WaitReason::Observed {
                 kind: cause,
@@ -52,7 +58,8 @@ impl Run {
         }
     }
 
-    /// Shows a local call that is kept from starting as waiting since then. Only for readers.
+    /// Shows a local call (one in its function's own process) that may not start yet as waiting, from the time `since`
+    /// on. Only for readers.
     pub fn show_withheld(&mut self, step: StepIndex, kind: WaitKind, since: Timestamp) {
         if let Some(state) = self.steps.get_mut(step.position())
             && state.status == StepStatus::Pending
@@ -107,8 +114,8 @@ impl Run {
         self.readers.next_calls.insert(step, at);
     }
 
-    /// Shows that a call which waits for a permit or a rate does so because of a cap, which `text` names. Only for
-    /// readers.
+    /// Shows that a call which waits for a permit or a rate does so because of a cap, that is, a limit for the whole
+    /// cluster. `text` names the cap. Only for readers.
     pub fn show_cap(
         &mut self,
         step: StepIndex,

@@ -1,5 +1,7 @@
-//! Queries on a workflow's *record*: the calls that its function made and the values that it recorded, from which the
-//! function is replayed. The function (`code` in identifiers) and each call are steps of the run:
+//! Answers questions about the *record* of a workflow: the calls that its function has made, and the values that it has
+//! recorded. Whenever the function runs again from the top, it gets its results from this record.
+//!
+//! The function (`code` in identifiers) and each of its calls are steps of the run:
 //!
 //! ```text
 //!   order               the workflow; its timeout and budget cover everything
@@ -8,9 +10,13 @@
 //!   order.pack.1.tag.1  a call that was made in the local call order.pack.1
 //! ```
 //!
-//! In the run's graph, the function and all calls lie directly inside the workflow, each in its own *part* (a list of
-//! steps that was added together). A *local* call runs in the function's own process. The *guard* is the check that
-//! stops (*holds*) a function for a person if its replay might repeat an effect or skip an approval.
+//! Here `pack` is a *local* call: it runs in the function's own process, and can make calls itself. Despite their
+//! addresses, the function and all calls lie directly inside the workflow in the run's graph, each in a part (a list of
+//! steps) of its own. So the graph's parent of `order.pack.1.tag.1` is `order`, and only `callers` leads to
+//! `order.pack.1`.
+//!
+//! Changed code may not match the record. If it might then repeat an effect or skip an approval, a check called the
+//! *guard* stops the function until a person decides. Such a function is *held*.
 //!
 //! This file has what the machine, its features and the views read from the record, and the little that a fork writes
 //! to it. The fold is in `run/workflow/fold.rs`.
@@ -30,7 +36,7 @@ use crate::run::{Hold, Run, StepState, StepStatus, WaitReason};
 use crate::workflow::{Caller, WorkflowSpec};
 
 impl Run {
-    /// What a function has asked for in this step.
+    /// The call that a function has recorded for this step; `None` if the step is not a function's call.
     pub fn recorded_call(&self, step: StepIndex) -> Option<&RecordedCall> {
         self.facts.graph.recorded(step)
     }
@@ -64,6 +70,8 @@ impl Run {
     /// The class and data of the exception with which a workflow, its function or one of its calls has failed.
     pub fn error_detail(&self, step: StepIndex) -> Option<&ErrorDetail> {
         let has_failed = |step: &StepIndex| self.status_of(*step) == Some(StepStatus::Failed);
+        // A workflow raises nothing itself, so its exception is looked up under its function. A workflow can also fail
+        // while its function has not, as by a timeout, and then has no exception.
         let raiser = Some(step)
             .filter(has_failed)
             .map(|step| self.code_of(step).unwrap_or(step));
@@ -79,7 +87,7 @@ impl Run {
         records.flat_map(|record| &record.unmatched)
     }
 
-    /// The paths of what a local call has changed in its arguments.
+    /// The paths of the values that a local call has modified in the arguments that were passed to it.
     pub fn changed_paths(&self, step: StepIndex) -> &[Arc<str>] {
         self.changes(step).map_or(&[], |changes| &changes.paths)
     }
@@ -96,7 +104,8 @@ impl Run {
         input.get_mut("timeout").map(Value::take)
     }
 
-    /// What the worker of a workflow declares about it at the moment. Only decisions may ask.
+    /// The options that the worker of a workflow currently declares for it. They come from the live catalog and not
+    /// from events, so only decisions may read them, and never the fold.
     pub(in crate::run) fn declaration(&self, workflow: StepIndex) -> Option<&WorkflowSpec> {
         let (catalog, name) = (self.live.catalog.get()?, self.tool(workflow)?);
         catalog.spec(name.as_str())?.workflow.as_ref()
@@ -111,7 +120,7 @@ impl Run {
         self.facts.workflows.all.get_mut(&workflow).map(Box::as_mut)
     }
 
-    /// The step that this one is directly inside of.
+    /// The step that directly contains this one in the graph. For a function or any of its calls, that is the workflow.
     pub(in crate::run) fn parent_of(&self, step: StepIndex) -> Option<StepIndex> {
         self.facts
             .graph
@@ -129,12 +138,14 @@ impl Run {
     }
 
     pub(in crate::run) fn call_state_mut(&mut self, step: StepIndex) -> Option<&mut CallState> {
-        // A run without workflows gets no state for them.
+        // Look before changing anything: a mutable access would allocate the workflow state in a run that has no
+        // workflows.
         self.call_state(step)?;
         self.record_mut(self.parent_of(step)?)?.calls.get_mut(&step)
     }
 
-    /// The input of a call as it was recorded, or that of a function. Their starts do not store it again.
+    /// The input that the run already has for a function's call or for a function, which has the input of its workflow.
+    /// The `step_started` of such a step does not store it again.
     pub(in crate::run) fn recorded_input(&self, step: StepIndex) -> Option<&Json> {
         if !self.facts.workflows.is_used() {
             return None;
@@ -145,7 +156,8 @@ impl Run {
         }
     }
 
-    /// Puts `null` in place of the input of a new `step_started`, if that is the recorded one.
+    /// Replaces the input of a new `step_started` with `null` if it equals the recorded input, so that the journal does
+    /// not have it twice.
     pub(in crate::run) fn shorten_start(&self, record: &mut Record) {
         if let (Event::StepStarted { input }, Some((step, _))) = (&mut record.event, record.step)
             && self.recorded_input(step) == Some(input)
@@ -154,14 +166,14 @@ impl Run {
         }
     }
 
-    /// The recorded input, if the `input` in an event is the `null` that stands for it.
+    /// Reverses `shorten_start`: returns the recorded input if an event's `input` is the `null` that stands for it.
     pub(in crate::run) fn input_behind(&self, step: StepIndex, input: &Json) -> Option<Json> {
         self.recorded_input(step)
             .filter(|_| input.as_str() == "null")
             .cloned()
     }
 
-    /// The local calls in which a call was made, from the inside out.
+    /// The local call in which this call was made, the one in which that was made, and so on.
     pub(in crate::run) fn callers(&self, step: StepIndex) -> impl Iterator<Item = StepIndex> {
         let record = self.record_around(step);
         let caller = move |step: &StepIndex| {
@@ -181,7 +193,7 @@ impl Run {
         })
     }
 
-    /// The calls that were made in one of these local calls, at any depth.
+    /// The calls that were made, at any depth, inside a local call that `is_meant` accepts.
     pub(in crate::run) fn calls_made_in(
         &self,
         is_meant: impl Fn(StepIndex) -> bool,
@@ -202,16 +214,20 @@ impl Run {
             return false;
         };
         if !self.executor(step).repeats_by_itself() {
-            // Errors that its function has failed with are forgotten.
+            // This is a proxied request to a model. Its failure counts as handled if it has an exception on record, or
+            // if the proxy has noted that the function went on after it. Errors with which the function itself has
+            // failed are no longer in those notes.
             let errors = (record.proxy.as_ref().zip(self.recorded_call(step)))
                 .and_then(|(proxy, call)| proxy.errors.get(&call.parent));
             return self.error_detail(step).is_some()
                 || errors.is_some_and(|errors| errors.followed.contains_key(&step));
         }
+        // Any other failure is handled if the function has returned, if a fork took the failure over from its source,
+        // or if the function made a call after it had read the event that ended this one.
         let has_returned =
             record.code.and_then(|code| self.status_of(code)) == Some(StepStatus::Completed);
         self.status_of(step) == Some(StepStatus::Failed)
-            // A budget or a limit further out has failed it, and the function was never told.
+            // If the part has failed, a budget or a limit further out failed the call, and the function was never told.
             && self.part_of(step).failed.is_none()
             && (has_returned || call.is_kept || record.acted_on >= call.ended)
     }
@@ -230,7 +246,7 @@ impl Run {
         }
     }
 
-    /// The function that has made this call, if workflows may run inside of that.
+    /// The function and the code version that made this call. It is recorded only for calls in which workflows may run.
     pub(in crate::run) fn maker_of(&self, call: StepIndex) -> Option<&Caller> {
         Some(&self.record_around(call)?.versions.calls.get(&call)?.by)
     }
@@ -254,6 +270,7 @@ impl Run {
         self.facts.workflows.details.insert(step, detail);
     }
 
+    /// The state of a workflow's proxied model calls, once it has needed the proxy.
     pub(in crate::run) fn proxy(&self, workflow: StepIndex) -> Option<&Proxy> {
         self.record(workflow)?.proxy.as_deref()
     }
@@ -263,13 +280,14 @@ impl Run {
         self.proxy(self.parent_of(step)?)
     }
 
-    /// The question of a call, unless the guard has no use for it: it is dismissed, or it has let its own call start.
+    /// The question or approval of a call, if the guard must keep changed code from skipping it. That ends when the
+    /// question is dismissed, or when it was the call's own approval and was granted.
     pub(in crate::run) fn guarded_question(&self, step: StepIndex) -> Option<&Question> {
         let question = self.call_state(step)?.question.as_deref()?;
         (!question.is_dismissed && !self.is_call_approved(step)).then_some(question)
     }
 
-    /// The question that was asked in place of this one, the one in place of that, and so on.
+    /// The questions that changed code asked instead of this one: its replacement, the replacement of that, and so on.
     pub(in crate::run) fn successors(&self, step: StepIndex) -> impl Iterator<Item = StepIndex> {
         let record = self.record_around(step);
         let next = move |step: &StepIndex| {
@@ -279,7 +297,7 @@ impl Run {
         std::iter::successors(next(&step), next).take(self.steps.len())
     }
 
-    /// The first of a question's successors that has ended, with any outcome.
+    /// The first of a question's successors that has ended with any outcome, or that the guard no longer protects.
     pub(in crate::run) fn settled_by(&self, step: StepIndex) -> Option<StepIndex> {
         let has_ended = |step: &StepIndex| {
             let stage = self.call_state(*step).map(|call| call.stage);

@@ -1,4 +1,5 @@
-//! Where a run stands: for its state machine, and for users.
+//! The progress of a run, in two forms. The machine decides by the `Phase`, which tells a run that is `Failing` or
+//! `Cancelling` from one that is `Running`. Users see the `RunStatus`, which is derived from the phase and the steps.
 
 use crate::names::named;
 

@@ -1,6 +1,11 @@
-//! The state of one step of a run, and how each event about the step changes it. A *round* is one try of the whole run:
-//! the number starts at 1, and increases each time the ended run is retried. A *turn* here is one iteration of a step
-//! that repeats, such as a loop or a poll.
+//! The state of one step of a run, and the methods with which the fold changes it.
+//!
+//! Three things can repeat, and each has its own number. An *attempt* is one try of a call. A *turn* is one iteration
+//! of a loop, or of a poll (a call that is repeated until its `until` is true). A *round* is one try of the whole run:
+//! it starts at 1, and increases each time the ended run is retried.
+//!
+//! The delicate case is a call that got no answer, such as a payment that timed out in round 1. It may have had its
+//! effect, so it must keep the idempotency key of round 1 when the run is retried. `CallHistory` remembers that.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
@@ -119,9 +124,11 @@ pub struct StepState {
 pub struct CallHistory {
     /// Attempts of this round that failed; those that were interrupted do not count.
     pub failed_attempts: u32,
-    /// Attempts lost to crashes that the step may have caused, in a row, over all rounds.
+    /// How many attempts in a row were lost to crashes that the step is suspected of causing, over all rounds. When
+    /// this reaches `limits.lost_attempts`, the step fails as poisoned.
     pub lost_attempts: u32,
-    /// Attempts of this round that were lost in a row, whether or not the step was blamed.
+    /// How many attempts of this round were lost in a row. Unlike `lost_attempts`, this includes the losses for which
+    /// the step was not blamed, so it can put a run under suspicion but does not poison the step.
     pub losses: u32,
     /// Whether the attempt before the current one was lost to a crash.
     pub was_lost: bool,
@@ -131,9 +138,9 @@ pub struct CallHistory {
     /// The round whose idempotency key the step still uses, since an earlier round left it without an
     /// answer; `None` for the current round.
     pub key_round: Option<Round>,
-    /// Since when its tool has refused it, if it has done so since the last attempt.
+    /// When the step's tool began to refuse it, as with an open breaker, if it has done so since the last real attempt.
     pub refused_since: Option<Timestamp>,
-    /// On which terms a worker has taken its last attempt, once that is recorded.
+    /// The lease under which a worker has taken the last attempt, once that is recorded.
     pub lease: Option<Arc<TaskLease>>,
     /// How many turns of a poll or loop in this round found that it is not done yet.
     pub turns: u32,
@@ -142,7 +149,7 @@ pub struct CallHistory {
     pub turns_before: u32,
     /// Whether budgets have counted its call; further attempts are free.
     pub is_counted: bool,
-    /// The delivery that it has from its tool or its agent.
+    /// Whether the call is made at least once or at most once, if the step has that setting from its tool or its agent.
     pub delivery: Option<Delivery>,
 }
 
@@ -161,6 +168,7 @@ impl DerefMut for StepState {
 }
 
 impl StepState {
+    /// Records that an attempt has started with this input.
     pub(in crate::run) fn start(&mut self, attempt: Attempt, input: &Json, at: Timestamp) {
         self.status = StepStatus::Running;
         self.attempt = attempt;
@@ -191,6 +199,8 @@ impl StepState {
             // An attempt is `Rejected` if its validated input needs an approval. Its body has not begun.
             ErrorKind::Interrupted | ErrorKind::Rejected => self.refused_since = None,
             _ => {
+                // A real failure counts against the step's retries. It also ends any series of lost attempts, since
+                // this attempt has an outcome.
                 self.failed_attempts += 1;
                 self.lost_attempts = 0;
                 self.losses = 0;
@@ -202,7 +212,7 @@ impl StepState {
         self.duration_us = duration_us;
     }
 
-    /// The step waits for something other than a call.
+    /// Records that the step waits for something other than a call, such as a time or a person's answer.
     pub(in crate::run) fn ask(
         &mut self,
         wait: WaitReason,
@@ -221,7 +231,8 @@ impl StepState {
         self.attempted_at = at;
     }
 
-    /// The step is not done, and the next call or turn is another one.
+    /// Records that a poll or a loop is not done after this turn. The next turn is a new call, so it starts without the
+    /// failures and losses of this one, and budgets count it again.
     pub(in crate::run) fn repeat(&mut self, at: Timestamp) {
         self.status = StepStatus::Waiting;
         self.turns += 1;
@@ -248,7 +259,7 @@ impl StepState {
         self.is_unanswered = true;
     }
 
-    /// `output` is `None` when it follows from the steps inside.
+    /// Records that the step has completed. `output` is `None` when it is assembled from the steps inside.
     pub(in crate::run) fn complete(
         &mut self,
         output: Option<&Json>,
@@ -263,7 +274,9 @@ impl StepState {
         self.end(StepStatus::Completed, at);
     }
 
+    /// Records that the step has failed, with no further attempt in this round.
     pub(in crate::run) fn fail(&mut self, error: &ToolError, duration_us: u64, at: Timestamp) {
+        // Only the error of a running attempt says anything about whether the tool has answered.
         if self.status == StepStatus::Running {
             self.note_answer(error.kind);
         }
@@ -278,16 +291,17 @@ impl StepState {
         self.end(StepStatus::Skipped, at);
     }
 
-    /// `may_have_run` is false for a call that has not left the queue of its tool: what was unknown before still is.
+    /// Records that the step was cancelled. A running call may have had its effect by then, so it counts as unanswered,
+    /// unless it never left the queue of its tool and `may_have_run` is therefore false.
     pub(in crate::run) fn cancel(&mut self, may_have_run: bool, at: Timestamp) {
         self.is_unanswered |= may_have_run && self.status == StepStatus::Running;
         self.end(StepStatus::Cancelled, at);
     }
 
-    /// The state at the start of another round. Attempts are numbered on and losses to crashes still
-    /// count. A call without an answer keeps its idempotency key, so that a service that has carried it
-    /// out does not do so twice; after an answer the next call is a new one. `ended` is the round before.
-    /// A step that `has_begun` its own steps continues with them, once it is resumed.
+    /// The state with which the step enters a new round, after the round `ended`. The numbers of its attempts continue.
+    ///
+    /// If `has_begun` is set, the step has already added steps of its own, as a group or a loop does. It continues with
+    /// those once it is resumed.
     pub(in crate::run) fn reopened(&self, ended: Round, has_begun: bool) -> Self {
         if has_begun {
             return Self {
@@ -297,6 +311,9 @@ impl StepState {
                 ..Self::default()
             };
         }
+        // A call without an answer keeps its idempotency key, so that a service that has carried it out does not do so
+        // twice. The key is made from the round and the turn, so both are carried over. After an answer, the next call
+        // is a new one, and gets a key of the new round.
         let turns_before = match self.is_unanswered {
             true => self.turns_before + self.turns,
             false => 0,
@@ -305,6 +322,7 @@ impl StepState {
             attempt: self.attempt,
             history: CallHistory {
                 turns_before,
+                // A retry does not clear the step of the crashes that it was blamed for.
                 lost_attempts: self.lost_attempts,
                 is_unanswered: self.is_unanswered,
                 key_round: self
@@ -316,13 +334,14 @@ impl StepState {
         }
     }
 
-    /// The delivery that its call has had from its worker, its tool or its agent.
+    /// The recorded delivery of the step's call: at most once if the worker's lease says so, and otherwise the setting
+    /// from its tool or its agent.
     pub(in crate::run) fn recorded_delivery(&self) -> Option<Delivery> {
         let is_once = self.lease.as_ref().is_some_and(|lease| lease.is_once);
         is_once.then_some(Delivery::AtMostOnce).or(self.delivery)
     }
 
-    /// A step continues with its own steps in another round.
+    /// Restarts the clock of a step that continues with its own steps in a new round.
     pub(in crate::run) fn resume(&mut self, at: Timestamp) {
         self.started_at = Some(at);
         self.attempted_at = at;
@@ -340,7 +359,8 @@ impl StepState {
         }
     }
 
-    /// Whether its call has begun on the run's node, and so ends with that node.
+    /// Whether the step's call has begun on the run's own node, and so is lost if that node crashes. An attempt outside
+    /// the node has a deadline in `until`, and one that is still queued has a wait reason.
     pub(in crate::run) fn is_running_here(&self) -> bool {
         self.status == StepStatus::Running && self.until.is_none() && self.wait_reason().is_none()
     }
@@ -350,6 +370,8 @@ impl StepState {
         self.status == StepStatus::Pending && self.started_at.is_some()
     }
 
+    /// Updates `is_unanswered` after an attempt ended with this kind of error, which may leave open whether the call
+    /// had its effect.
     fn note_answer(&mut self, kind: ErrorKind) {
         match kind {
             ErrorKind::Timeout
@@ -357,7 +379,7 @@ impl StepState {
             | ErrorKind::Poisoned | ErrorKind::OutcomeUnknown
             | ErrorKind::Interrupted
             | ErrorKind::Disconnected
-            // The output was too large to be kept, and the call succeeded.
+            // The call succeeded, but its output was too large to be stored.
             | ErrorKind::Limit => self.is_unanswered = true,
             ErrorKind::InvalidInput
             | ErrorKind::Transient

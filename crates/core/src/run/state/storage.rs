@@ -1,4 +1,8 @@
-//! Two wrappers for the fields of a run: one for state that few runs have, one for what is not folded from events.
+//! Two wrappers for the fields of a run.
+//!
+//! Most runs use few features, so `Sparse` allocates the state of a feature only when a run first changes it. Tests
+//! check that a live run equals the fold of its events, and `Unfolded` exempts a field such as a cache from that
+//! comparison.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::OnceLock;

@@ -1,8 +1,12 @@
-//! Tracks the *subjects* of a workflow's approvals and questions: the results of earlier calls that the function had
-//! used when it asked. If new code replaces such a result, the old answer must not count for the new one, and the
-//! question is asked again.
+//! Remembers which results a person's answer was about.
 //!
-//! A *note* is a fact that the node adds to the workflow's record of calls, such as that a result was not used.
+//! Suppose that a function writes a draft and asks for approval. The draft is then a *subject* of that question, like
+//! every earlier result that the function had used when it asked. If new code later produces another draft, the old
+//! approval must not count for it, and the question is asked again. `workflow/replaced.rs` makes that decision from the
+//! state in this file.
+//!
+//! The exceptions to "every earlier result" come from *notes*, which are facts that the node adds to the workflow's
+//! record of calls. One note says, for example, that a result was not used.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,8 +33,9 @@ pub(in crate::run) struct Subjects {
 pub(in crate::run) struct Asked {
     /// The event at which it was first asked, which orders it among the other questions.
     pub(in crate::run) first: Seq,
+    /// The event at which it was last asked.
     pub(in crate::run) last: Seq,
-    /// The code version that has asked last; `None` if that was in the source of a fork.
+    /// The code version that asked it last; `None` if the question was copied from the source of a fork.
     pub(in crate::run) by: Option<Version>,
     /// Why it was asked again.
     pub(in crate::run) reason: Option<Arc<str>>,
@@ -39,8 +44,8 @@ pub(in crate::run) struct Asked {
 /// The notes about one call.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct Usage {
-    /// If a replay made this call before it reached a recorded question, and the call may replace one of that
-    /// question's subjects: the id of the first such question.
+    /// The id of the first recorded question that a replay had not reached yet when it made this call. It is set only
+    /// if the call may replace one of that question's subjects.
     pub(in crate::run) ahead_of: Option<Arc<str>>,
     /// The events at which the call's result became a subject of new questions (`true`), or ceased to be one (`false`).
     pub(in crate::run) changes: Vec<(Seq, bool)>,

@@ -1,8 +1,11 @@
-//! The state of a run's undos (compensations): which steps have an effect that still *stands* and can be undone, and
-//! which were undone.
+//! Keeps the books of a run's undos (compensations). `run/undo.rs` decides when they run.
 //!
-//! A *round* is one try of the whole run: the number increases each time the ended run is reopened. A *turn* here is
-//! one iteration of a step that repeats.
+//! When a step with an `undo` has had its effect, such as booking a hotel, it is entered in `Undos::done`. Its effect
+//! then *stands* until its undo completes or is skipped. If the run fails or is cancelled, the entries are put on a
+//! stack and undone, the latest first. An entry whose undo fails stays in `done`, so that a person can have it tried
+//! again.
+//!
+//! Reopening an ended run, to retry it or to repeat its undos, begins a new *round*.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,28 +26,30 @@ pub(in crate::run) type Failure = Option<(FailureReason, Arc<str>)>;
 /// The undos of a run.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct Undos {
-    /// The steps with an undo whose effect stands.
+    /// The steps that have had an effect, or may have had one, which can be undone and has not been.
     pub(in crate::run) done: BTreeMap<StepIndex, Done>,
     /// The steps that were undone since the last retry.
     pub(in crate::run) undone: BTreeSet<StepIndex>,
-    /// The earlier state of completed steps that a retry reopened, so that their outputs can be kept.
+    /// The earlier state of completed steps that a retry reopened. If such a step gets the same input again, it
+    /// completes with its earlier output instead of running.
     pub(in crate::run) earlier: BTreeMap<StepIndex, StepState>,
     /// The steps that the last retry named explicitly, which allows them to repeat completed `at_most_once` calls.
     pub(in crate::run) released: BTreeSet<StepIndex>,
     /// The last round in which steps have run, if later ones have only repeated undos.
     pub(in crate::run) work_round: Option<Round>,
-    /// Failed undos that cannot be repeated, since their steps have run again.
+    /// How many failed undos can no longer be repeated, because their steps have run again with a new idempotency key.
     pub(in crate::run) lost: usize,
+    /// The undos in progress, while the run is undoing.
     pub(in crate::run) undoing: Option<Box<Undoing>>,
 }
 
-/// The effect of a step.
+/// A step's effect that can still be undone, with the values that its undo needs.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct Done {
     /// The event that has ended the step.
     pub(in crate::run) seq: Seq,
     pub(in crate::run) output: Option<Json>,
-    /// The round and the turn from which the step's idempotency key was made.
+    /// The round and, for a step that repeats, the iteration from which the step's idempotency key was made.
     pub(in crate::run) key: (Round, Option<u32>),
     /// The round in the idempotency key of the step's undo, if a failed try of that undo may have taken effect. The
     /// next try uses the same key.
@@ -117,6 +122,7 @@ impl Undos {
         u32::try_from(self.done.len()).unwrap_or(u32::MAX)
     }
 
+    /// Removes a step's entry, also from the stack of a run that is undoing.
     fn remove(&mut self, step: StepIndex) -> Option<Done> {
         let done = self.done.remove(&step)?;
         if let Some(undoing) = &mut self.undoing {
@@ -125,11 +131,16 @@ impl Undos {
         Some(done)
     }
 
+    /// Enters a step's effect, in place of any earlier entry for that step.
     pub(in crate::run) fn insert(&mut self, step: StepIndex, done: Done) {
         let before = self.remove(step);
+        // An earlier entry with another idempotency key is a separate effect that was never undone. A step has only one
+        // entry, so that effect can no longer be undone, and is counted instead.
         self.lost += usize::from(
             before.is_some_and(|before| before.by == UndoneBy::Call && before.key != done.key),
         );
+        // An effect can become known while the run is already undoing, as when a child ends. It then joins the stack,
+        // unless the child has already tried its undos.
         if let Some(undoing) = self
             .undoing
             .as_mut()
@@ -140,7 +151,8 @@ impl Undos {
         self.done.insert(step, done);
     }
 
-    /// Notes whether the child of a step, which has ended with this event, has undos left.
+    /// Records whether a step's child run, which ended with the event `seq`, has undos left. `by` is `None` if it has
+    /// none.
     pub(in crate::run) fn set_of_child(&mut self, step: StepIndex, by: Option<UndoneBy>, seq: Seq) {
         match by {
             Some(by) => self.insert(
@@ -159,6 +171,7 @@ impl Undos {
         }
     }
 
+    /// Whether this step is undone by asking its child run to run its own undos.
     pub(in crate::run) fn is_by_child(&self, step: StepIndex) -> bool {
         self.done
             .get(&step)
@@ -172,6 +185,7 @@ impl Undos {
         });
         UndoCounts {
             completed: count(self.undone.len()),
+            // An entry leaves `done` when its undo succeeds, so one that is there and not pending counts as failed.
             failed: count(self.done.len().saturating_sub(pending) + self.lost),
             pending: count(pending),
         }
@@ -193,6 +207,8 @@ impl Run {
     pub(in crate::run) fn taken_back(&self) -> impl Iterator<Item = StepIndex> {
         let is_ending =
             self.is_undoing() || matches!(self.phase, Phase::Failing | Phase::Cancelling);
+        // A run that is about to fail or be cancelled will undo all of its entries. In any other run, an effect is in
+        // question only if a failed try of its undo may have gone through.
         let owed = self
             .facts
             .undos
@@ -210,7 +226,8 @@ impl Run {
         !self.facts.undos.done.is_empty() || self.facts.children.are_open()
     }
 
-    /// Notes that a step has had its effect, or may have had it.
+    /// Enters a step that has had its effect, or may have had it, as one to undo. It does nothing for a step without an
+    /// `undo`, or in a replay, which has no effects.
     pub(in crate::run) fn owe_undo(&mut self, step: StepIndex) {
         let Some((definition, state)) = self
             .definition(step)
@@ -222,6 +239,8 @@ impl Run {
         else {
             return;
         };
+        // The undo can ask for the idempotency key of the call. A retry may reset the step's state, so save what the
+        // key is made from, and the output.
         let turn = definition
             .repeat
             .is_some()
@@ -238,7 +257,8 @@ impl Run {
         self.facts.undos.insert(step, done);
     }
 
-    /// The fold of the end of an undo.
+    /// Folds the end of the undo of the step `undone`. `status` is that of the undo. `key_round` is set if the undo got
+    /// no answer, so that its next try must use the idempotency key of that round.
     pub(in crate::run) fn end_undo(
         &mut self,
         undone: StepIndex,
@@ -250,7 +270,7 @@ impl Run {
         }
         if status == StepStatus::Completed {
             self.facts.undos.undone.insert(undone);
-            // Its outcome is known now, and its next call is a new one.
+            // The step's effect is now known to be gone, so a retry makes a new call with a new idempotency key.
             self.change(undone, |state| state.is_unanswered = false);
         }
         if matches!(status, StepStatus::Completed | StepStatus::Skipped) {

@@ -1,10 +1,14 @@
-//! Tracks which code versions have run a workflow's function, to choose the worker for its next attempt. A function is
-//! *held* for a person when a version does not match its record. The versions of callers are tracked here too, since
-//! `workflow/callers.rs` keeps an inner workflow on its caller's version if both belong to the same program.
+//! Tracks which code versions have run a workflow's function, so that its next attempt goes to the right worker.
 //!
-//! The *caller* is the function that called this workflow. An attempt is *kept back* if its version may not run the
-//! workflow until the caller has made the call again on that version. `wish` says which workers should get the next
-//! attempt.
+//! During a deployment, workers with the versions v1 and v2 serve the same workflow. A function normally stays on the
+//! version that took its last attempt. An attempt on v2 can turn out not to count, in two ways:
+//!
+//! * It is *held* for a person, because v2 does not match the record of calls.
+//! * It is *kept back*, because the function that called this workflow (the *caller*) did so on v1. If both belong to
+//!   the same program, the caller must first make the call again on v2. `workflow/callers.rs` explains why.
+//!
+//! Neither is known yet when a worker takes the attempt. So `take` adopts the new version at once and remembers the one
+//! before, which `hold` and `keep_back` restore.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,12 +19,13 @@ use crate::workflow::{Caller, Version, VersionWish};
 /// The code versions of one function. `None` stands for a worker without a version.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct Versions {
+    /// Which workers should get the next attempt.
     pub(in crate::run) wish: VersionWish,
     /// The code version of the latest attempt that a worker has taken.
     pub(in crate::run) latest: Option<Arc<str>>,
-    /// The code version of the latest attempt that was not held, with the event that names it.
+    /// The code version of the latest attempt that was neither held nor kept back, with the event that names it.
     pub(in crate::run) own: (Seq, Option<Arc<str>>),
-    /// What `own` becomes again if the latest attempt is held.
+    /// The value that `own` returns to if the latest attempt is held or kept back.
     before: (Seq, Option<Arc<str>>),
     /// Whether `take` was already called for the running attempt. One attempt may be recorded as taken several times.
     is_taken: bool,
@@ -28,9 +33,11 @@ pub(in crate::run) struct Versions {
     pub(in crate::run) since: Seq,
     /// The function's calls that may run inner workflows.
     pub(in crate::run) calls: BTreeMap<StepIndex, MadeCall>,
-    /// Whether one of `calls` began to wait for this function to make it again, since a worker took the latest attempt.
+    /// Whether an inner workflow has asked this function to make one of `calls` again since a worker took the latest
+    /// attempt.
     pub(in crate::run) is_awaited: bool,
-    /// The nearest call by another function of this run that is this workflow or contains it.
+    /// The call through which another function of this run started this workflow, directly or from a step inside that
+    /// call. If there are several, it is the innermost.
     pub(in crate::run) called_in: Option<StepIndex>,
     /// The version that made this function's latest call, and the version of the function's caller at that time.
     pub(in crate::run) worked: Option<(Version, Version)>,
@@ -41,6 +48,7 @@ pub(in crate::run) struct Versions {
 /// A call in which workflows may run.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct MadeCall {
+    /// The function and the version that the call belongs to.
     pub(in crate::run) by: Caller,
     /// The version that sent the call last, perhaps only to get its result.
     pub(in crate::run) sent_by: Version,
@@ -49,9 +57,12 @@ pub(in crate::run) struct MadeCall {
 }
 
 impl Versions {
-    /// Records that a worker with this version took the running attempt. If the attempt was recorded before
-    /// (`is_known`), a node that took the run over may not know its version.
+    /// Records that a worker with this version took the running attempt. `is_known` is false if the attempt has gone to
+    /// a worker session that was not recorded for it before.
     pub(in crate::run) fn take(&mut self, version: Option<&Arc<str>>, seq: Seq, is_known: bool) {
+        // Save `own` only once for each attempt, so that a hold goes back to an earlier attempt. If the same session is
+        // recorded again, ignore that unless it names another version. It may name none, because a node that took the
+        // run over may not know the version.
         if !std::mem::replace(&mut self.is_taken, true) {
             self.before.clone_from(&self.own);
         } else if is_known && (version.is_none() || version == self.latest.as_ref()) {
@@ -63,6 +74,7 @@ impl Versions {
         self.own = (seq, version.cloned());
         (self.wish.has_begun, self.wish.pinned) = (true, version.cloned());
         (self.wish.shared, self.is_awaited) = (None, false);
+        // An attempt on the caller's own version has no reason to wait for the caller.
         (self.kept_back).take_if(|(_, caller)| caller.version.as_ref() == version);
     }
 
@@ -86,7 +98,7 @@ impl Versions {
         self.kept_back = Some((version, caller));
     }
 
-    /// Whether a workflow waits for this function to run again.
+    /// Whether an inner workflow waits for this function to run again and repeat its call.
     pub(in crate::run) fn must_run_again(&self) -> bool {
         self.is_awaited && self.calls.values().any(|call| call.awaited.is_some())
     }

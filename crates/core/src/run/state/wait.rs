@@ -1,8 +1,9 @@
-//! The reasons for which a step can wait (`WaitReason`), and how users see them. A *hold* is a wait before a call
-//! starts, for a person or a budget.
+//! Says why a step is waiting. The machine needs the exact `WaitReason` to know what ends the wait, while users see a
+//! `WaitKind`. For example, a call before its next attempt and a loop before its next iteration (*turn*) are different
+//! reasons, but both appear as a wait for a retry.
 //!
-//! A *reader* is code that prepares a read-only copy of a run for users, and adds live details that no event records. A
-//! *turn* here is one iteration of a loop.
+//! Most reasons are folded from events. The others are set by a *reader*, which is code that adds live details to a
+//! copy of the run before users see it (see `state/readers.rs`).
 
 mod released;
 
@@ -52,7 +53,7 @@ pub(crate) enum WaitReason {
     },
 }
 
-/// Why a call has not started.
+/// Why a call, or a workflow's function, may not start until a person or a budget lets it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hold {
     /// A person must approve it.
@@ -66,7 +67,7 @@ pub enum Hold {
 }
 
 impl Hold {
-    /// As users see it.
+    /// The kind of wait that users see for this hold.
     pub(in crate::run) fn kind(self) -> WaitKind {
         match self {
             Self::Approval => WaitKind::Approval,
@@ -98,7 +99,7 @@ impl StepState {
         }
     }
 
-    /// Whether that attempt waits in the queue of a tool of the node, and not for a worker.
+    /// Whether the running attempt waits in the queue of a tool of the node, and not for a worker.
     pub fn is_in_tool_queue(&self) -> bool {
         matches!(
             self.wait_reason(),
@@ -112,7 +113,7 @@ impl StepState {
         )
     }
 
-    /// Why its tool has not taken the call yet; only readers get to know that.
+    /// Why the step's tool has not taken the call yet. This is set only in a reader's copy of the run.
     pub fn held_up(&self) -> Option<WaitKind> {
         match self.wait_reason()? {
             WaitReason::Observed { kind, .. } => Some(kind),
@@ -138,7 +139,7 @@ impl StepState {
             WaitReason::NextTurn => WaitKind::Retry,
             WaitReason::Child => WaitKind::Child,
             WaitReason::InDoubt => WaitKind::IN_DOUBT,
-            // Its calls say what they wait for.
+            // A suspended function only waits for its calls, and those show their own reasons.
             WaitReason::Suspended => return None,
         })
     }
@@ -151,7 +152,7 @@ impl StepState {
             .filter(|_| self.refused_since.is_some())?;
         match refusal.known_cause()? {
             ErrorCause::BreakerOpen => Some(WaitKind::Breaker),
-            // A step sleeps for nothing else.
+            // Apart from an open breaker, only a rate makes a refused step wait for a later attempt.
             ErrorCause::Unavailable => Some(WaitKind::Rate),
             _ => None,
         }

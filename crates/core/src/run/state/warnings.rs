@@ -31,7 +31,7 @@ impl Unused for Warnings {
 }
 
 impl Warnings {
-    /// Whether one like this is listed.
+    /// Whether the list already has a warning that this one would be merged with.
     pub(in crate::run) fn has(&self, warning: &Warning) -> bool {
         self.list.iter().any(|(_, known)| known.is_like(warning))
     }
@@ -62,9 +62,12 @@ impl Warnings {
                 .filter(|(_, known)| known.kind == warning.kind)
                 .count()
         };
+        // Users already see a warning of this kind, so a further one does not justify evicting anything.
         if count(warning) > 0 {
             return None;
         }
+        // Among equal counts, `max` picks the highest position, which is the latest warning. The only warning of a kind
+        // is never evicted.
         let counts = self.list.iter().map(|(_, known)| count(known));
         let (most, position) = counts.zip(0..).max()?;
         (most > 1).then_some(position)

@@ -1,12 +1,15 @@
-//! The state of a run's workflows. Each has a *record*: the calls that its function made and the values that it
-//! recorded, from which the function is replayed. The function sends its calls and results in *entries*, and the live
-//! actor tracks the answers that it still owes to them.
+//! The state of a run's workflows.
 //!
-//! A *local* call runs in the function's own process. The *guard* holds a function for a person if its replay might
-//! repeat an effect or skip an approval.
+//! A workflow's function runs on a worker, and talks to the node in messages called *entries*. An entry has the
+//! function's new calls, and the results of its *local* calls, which run in the function's own process. The node adds
+//! them to the workflow's *record*, and answers with what has changed in the record since the function last read it.
+//! When the function runs again from the top, it is replayed from that record.
 //!
-//! A *note* is a fact that the node itself adds to the record. A *round* is one try of the whole run, so each retry
-//! begins a new one.
+//! Changed code may not match the record. If it might then repeat an effect or skip an approval, a check called the
+//! *guard* stops the function until a person decides. Such a function is *held*.
+//!
+//! `Workflow` is the record and its indexes, and is folded from events. `Functions` is what only the run's actor knows,
+//! such as the entries that it has yet to answer.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -32,7 +35,7 @@ pub(in crate::run) struct Workflows {
     /// The tools and models that functions use without a step.
     pub(in crate::run) unrecorded: BTreeSet<Arc<str>>,
     pub(in crate::run) inbox: Inbox,
-    /// The function in the parent run that waits for the workflow of this run.
+    /// In a child run, the function in the parent run that waits for this run's workflow.
     pub(in crate::run) caller: Option<Caller>,
 }
 
@@ -50,42 +53,47 @@ impl Unused for Workflows {
     }
 }
 
-/// One workflow. It keeps its record over all attempts and rounds, unless it is undone as a whole.
+/// The state of one workflow. Its record survives new attempts of the function and retries of the run, unless the
+/// workflow is undone as a whole.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct Workflow {
     /// The step of its function. In a fork it is added after the calls that are copied from the source.
     pub(in crate::run) code: Option<StepIndex>,
     /// Whether an attempt of that step runs.
     pub(in crate::run) is_running: bool,
-    /// What each id stands for.
+    /// The call or value behind each id that the function has used.
     pub(in crate::run) ids: HashMap<Arc<str>, Slot>,
     pub(in crate::run) calls: BTreeMap<StepIndex, CallState>,
     pub(in crate::run) values: Vec<DrawnValue>,
-    /// The notes that a fork takes over, in the form in which it copies them.
+    /// The notes (facts that the node itself added to the record) that a fork takes over, in the form in which it
+    /// copies them.
     pub(in crate::run) notes: Vec<DrawnValue>,
     /// The calls and values, ordered by the event of their latest change, so that the answer to an entry reads only
     /// what changed.
     pub(in crate::run) changes: BTreeSet<(Seq, Slot)>,
-    /// The highest number used after each address prefix.
+    /// The highest number used after each address prefix, such as 2 once there are `charge.1` and `charge.2`.
     pub(in crate::run) numbers: HashMap<Box<str>, u32>,
     /// The ids of the local calls in which others were made.
     pub(in crate::run) parents: HashSet<Arc<str>>,
     /// How many calls can end or become ready without the function.
     pub(in crate::run) open: u32,
-    /// The latest event that the function had read when it made a call.
+    /// The latest event that the function had read when it made a call. It may have reacted to any failure up to that
+    /// event.
     pub(in crate::run) acted_on: Seq,
     /// The local calls that run in the current attempt of the function.
     pub(in crate::run) running: BTreeSet<StepIndex>,
-    /// The local calls that still run although the function's attempt has ended, each with whether it was lost.
+    /// The local calls that are still marked as running although the function's attempt has ended. The flag says
+    /// whether that attempt was lost.
     pub(in crate::run) orphans: BTreeMap<StepIndex, bool>,
     /// The calls with an unknown outcome, by their target.
     pub(in crate::run) unknown: BTreeSet<(ToolName, StepIndex)>,
-    /// The ids of the local calls that do not wake the suspended function.
+    /// The ids of the local calls that do not wake the suspended function by becoming ready: those that it had not
+    /// reached, and those that only wait for a call of their own.
     pub(in crate::run) ignored: HashSet<Arc<str>>,
     pub(in crate::run) holds: Holds,
     /// The recorded calls that the guard protects, and that the function ended without making again.
     pub(in crate::run) unmatched: Vec<Address>,
-    /// In a fork: the `call_remembered` event that it takes over next.
+    /// While a fork copies the record from its source, the `call_remembered` event that it copies next.
     pub(in crate::run) inherits: Option<Seq>,
     /// Its proxied model calls, once it has needed the proxy.
     pub(in crate::run) proxy: Option<Box<Proxy>>,
@@ -119,7 +127,7 @@ pub(in crate::run) struct DrawnValue {
     pub(in crate::run) seq: Seq,
 }
 
-/// A call in the record. What it calls is in the graph.
+/// The state of a call in the record. Its target and its input are in the run's graph.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct CallState {
     pub(in crate::run) stage: Stage,
@@ -127,7 +135,7 @@ pub(in crate::run) struct CallState {
     pub(in crate::run) added: Seq,
     /// The event of its latest change.
     pub(in crate::run) changed: Seq,
-    /// The event that has ended it last. Functions get the ends in this order.
+    /// The event that last ended the call. A function receives the outcomes of its calls in the order of these events.
     pub(in crate::run) ended: Seq,
     /// Whether a fork has taken its outcome from the source.
     pub(in crate::run) is_kept: bool,
@@ -186,22 +194,24 @@ pub(in crate::run) enum Stage {
 /// What was decided about a recorded call that conflicted with a new one.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct Verdict {
-    /// The guard ignores it.
+    /// Whether the guard ignores the recorded call from now on, as after another call has replaced it.
     pub(in crate::run) is_lifted: bool,
-    /// The new call that takes its result.
+    /// The new call that gets the recorded call's result instead of running.
     pub(in crate::run) keep_for: Option<CallSite>,
     /// The new calls that the guard lets pass despite this call.
     pub(in crate::run) passes: Vec<CallSite>,
 }
 
 impl Stage {
+    /// Whether a call at this stage can end or become ready without its function doing anything.
     pub(in crate::run) fn is_open(self) -> bool {
         matches!(self, Self::Open | Self::Asking | Self::Blocked)
     }
 }
 
 impl CallState {
-    /// The first state of a call that the event `seq` adds, before the state follows the call's step.
+    /// The state of a call that the event `seq` has just added. Its stage is `Dormant` only until the fold derives the
+    /// real one from the call's step.
     pub(in crate::run) fn new(call: &RecordedCall, seq: Seq, is_kept: bool) -> Self {
         Self {
             stage: Stage::Dormant,
@@ -237,7 +247,9 @@ impl Workflow {
         self.find(id).map(|(step, _)| step).or_else(proxied)
     }
 
-    /// The call whose result the function gets for this one. A retry after undos may have opened either again.
+    /// The call whose result the function gets for `call`. That is `call` itself, unless a person answered `keep` and
+    /// so chose the result of an earlier call. The choice applies only while both calls have ended, since a retry after
+    /// undos may have reopened either.
     pub(in crate::run) fn answering(&self, call: StepIndex) -> StepIndex {
         let has_ended = |step| self.calls.get(&step).map(|it| it.stage) == Some(Stage::Ended);
         let kept = self.subjects.kept.get(&call).copied();
@@ -245,8 +257,9 @@ impl Workflow {
             .unwrap_or(call)
     }
 
-    /// The values that are not forgotten, with the notes that a fork needs.
+    /// The recorded values that are still in force, followed by the notes that a fork needs.
     pub(in crate::run) fn standing_values(&self) -> impl Iterator<Item = &DrawnValue> {
+        // A value that was forgotten or recorded anew is still in `values`, but its id no longer points to it.
         let stands = |(position, drawn): &(usize, &DrawnValue)| {
             self.ids.get(&drawn.id) == Some(&Slot::Value(*position))
         };
@@ -255,8 +268,9 @@ impl Workflow {
         values.chain(&self.notes)
     }
 
-    /// The calls and values whose latest change is behind this event, in the order of those changes.
+    /// The calls and values whose latest change came after the event `seq`, in the order of those changes.
     pub(in crate::run) fn changed_after(&self, seq: Seq) -> impl Iterator<Item = (Seq, Slot)> {
+        // `Slot::Value(0)` is the smallest slot, so the range includes every change of the next event.
         let first = (Seq(seq.0.saturating_add(1)), Slot::Value(0));
         self.changes.range(first..).copied()
     }
@@ -284,21 +298,25 @@ impl Workflow {
 /// What the live actor of a run knows of its functions.
 #[derive(Clone, Debug, Default)]
 pub(in crate::run) struct Functions {
-    /// The workflows whose records have changed since the last turn.
+    /// The workflows whose records have changed in the current turn of the machine, so that their functions must be
+    /// told.
     pub(in crate::run) changed: BTreeSet<StepIndex>,
-    /// The highest number of an entry of each function, with its attempt.
+    /// For each function, its attempt and the highest number among its entries, by which a repeated or late entry is
+    /// recognized.
     pub(in crate::run) entries: BTreeMap<StepIndex, (Attempt, u64)>,
-    /// The entries of this turn.
+    /// The entries that were decided in the current turn of the machine, and are answered at its end.
     pub(in crate::run) unanswered: Vec<Unanswered>,
     /// When each inbox call next polls the thread's queue, once it has polled it.
     pub(in crate::run) looks: BTreeMap<StepIndex, NextLook>,
-    /// The waits that the replay of each workflow has passed, if its SDK tells.
+    /// For each workflow, the waits that the function's current replay has passed. Older SDKs do not report them.
     pub(in crate::run) passed: BTreeMap<StepIndex, BTreeSet<StepIndex>>,
-    /// The questions that it has reached with none of their results replaced.
+    /// For each workflow, the questions that the current replay has reached without replacing a result that they were
+    /// about. They need not be checked again.
     pub(in crate::run) unreplaced: BTreeMap<StepIndex, BTreeSet<StepIndex>>,
-    /// The functions whose next entry comes from code that has the workflow of their caller too.
+    /// The functions that are about to run on code which also serves the workflow that called them. Caller and callee
+    /// then belong to one program, and must agree on the version.
     pub(in crate::run) with_caller: BTreeSet<StepIndex>,
-    /// The calls that their functions have given up after their start.
+    /// The calls that their functions abandoned after they had started.
     pub(in crate::run) given_up: BTreeSet<StepIndex>,
 }
 
@@ -312,12 +330,14 @@ pub(in crate::run) struct Unanswered {
     pub(in crate::run) status: AnswerStatus,
     /// Why the attempt was over when the entry was decided.
     pub(in crate::run) over: Option<OverReason>,
+    /// The last event that the function has read. The answer has the changes after it.
     pub(in crate::run) after: Seq,
+    /// The approximate size in bytes at which the answer is cut off, so that the function must ask for more.
     pub(in crate::run) room: usize,
     /// The range of the entry's events: after the first number, up to the second.
     pub(in crate::run) events: (Seq, Seq),
-    /// The calls whose outputs are stored as the entry has sent them.
+    /// The local calls whose outputs were stored exactly as the entry sent them, so that the function already has them.
     pub(in crate::run) same: BTreeSet<StepIndex>,
-    /// The recorded calls that it has sent.
+    /// The calls that the entry sent. The answer tells the function to start those that are local and now running.
     pub(in crate::run) sent: Vec<StepIndex>,
 }

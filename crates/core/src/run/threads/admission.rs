@@ -1,9 +1,12 @@
-//! The decisions about a run that is a message in a thread's queue: *admitting* it as the thread's next turn, *joining*
-//! it to the running turn that wants to take its message, and setting the thread's state. The `Handover` is what an
-//! admitted run gets: the state, and the messages of interrupted turns.
+//! Decides what happens to a run that waits in the queue of its thread.
 //!
-//! A *turn* here is the run that the thread currently executes. A *round* is one try of a run, so each retry begins a
-//! new one. `code` is the step that runs a workflow's function.
+//! Usually the thread *admits* the run when the runs before it have ended. The run is then the thread's current *turn*,
+//! and gets a `Handover` with the thread's state and the messages of interrupted turns. Alternatively, the current turn
+//! wants the run's message for its inbox. The run then *joins* that turn, and later ends as the turn did, or is
+//! released to wait in the queue again.
+//!
+//! These commands come from outside the run, and may be late or repeated. So each decision first checks that the run is
+//! still waiting for it.
 
 use std::sync::Arc;
 
@@ -17,7 +20,8 @@ use crate::run::{Decision, Phase, Rejected, Run};
 use crate::warning::WarningKind;
 
 impl Decision {
-    /// Adds the events that make a new run a message for a thread. A run with a `state` only replaces the thread's state.
+    /// Adds the events that make a new run a message for a thread. A run with a `state` only replaces the thread's
+    /// state.
     pub(in crate::run) fn address_to(
         &mut self,
         thread: Thread,
@@ -46,7 +50,8 @@ impl Decision {
 }
 
 impl Run {
-    /// Gives the run its turn. A repeated or late command changes nothing.
+    /// Makes the run the thread's current turn. `round` is the try of the run that the command is meant for, so a
+    /// command from before a retry changes nothing. Nor does a repeated one.
     pub(in crate::run) fn admit_turn(
         &self,
         cx: &mut Context<'_>,
@@ -69,7 +74,8 @@ impl Run {
         self.start_with_slot(cx);
     }
 
-    /// Records the state that the function with this step leaves to its thread, with a warning if it is large.
+    /// Records the state that a workflow's function, the step `code`, leaves to its thread, with a warning if it is
+    /// large.
     pub(in crate::run) fn note_state(&self, cx: &mut Context<'_>, code: StepIndex, state: Json) {
         if state.size() > THREAD_STATE_WARNING_BYTES {
             let large = THREAD_STATE_WARNING_BYTES >> 20;

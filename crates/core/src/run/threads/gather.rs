@@ -1,5 +1,9 @@
-//! The wait of an inbox call, with which a thread's running turn receives newer messages. The run polls the thread's
-//! queue (its *line*), and holds no slot between two such polls, which are called *looks*.
+//! Carries out an inbox call, with which the run that a thread is executing receives the messages that wait behind it.
+//!
+//! A call might ask for all messages until the user has been quiet for two seconds. The machine cannot read the
+//! thread's queue (its *line*) itself, so it asks the run's actor to do so. Each such poll is a *look*. The response
+//! has either the messages, which end the call, or a time at which to look again. In between, the step only waits, and
+//! occupies no slot.
 //!
 //! ```text
 //!   step_waiting ──> Effect::Gather ─┬─ Messages ──> messages_taken, step_completed
@@ -7,7 +11,7 @@
 //!                         └────────────────────────────────────────────────┘
 //! ```
 //!
-//! A look that ends nothing records nothing, so a run that is loaded again just looks again.
+//! A look that does not end the call leaves no event. After a crash, the run therefore simply looks again.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -25,7 +29,7 @@ use crate::run::{Effect, Gathered, Gathering, InboxMessage, Run};
 use crate::time::Timestamp;
 use crate::tool::ToolError;
 
-/// When the live actor looks into the line again for a call. A call that has no next look yet looks at once.
+/// When an inbox call next looks into the line. This is not recorded, and a call that has none looks at once.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::run) struct NextLook {
     attempt: Attempt,
@@ -34,19 +38,19 @@ pub(in crate::run) struct NextLook {
     is_open: bool,
 }
 
-/// When a call stops waiting for more messages.
+/// The options of an inbox call, which say when it stops waiting for more messages.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::run) struct InboxTerms {
-    /// When no message has arrived for this long.
+    /// The call ends when no message has arrived for this long.
     quiet: Option<Duration>,
-    /// At the latest after this time. Without it, the call takes the messages that are there.
+    /// The call ends after this time at the latest. Without it, the call takes the messages that are there.
     within: Option<Duration>,
-    /// When it has this many messages.
+    /// The call ends when it has this many messages.
     limit: Option<usize>,
 }
 
 impl InboxTerms {
-    /// Reads the terms from the input of a function's wait.
+    /// Parses and validates the options in the input of a function's wait.
     pub(in crate::run) fn read(wait: &Json) -> Result<Self, String> {
         #[derive(Deserialize)]
         #[serde(deny_unknown_fields)]
@@ -107,7 +111,7 @@ impl Run {
         Ok(())
     }
 
-    /// The terms of an inbox call. An agent's call has none, and takes the messages that are there.
+    /// The options of an inbox call. An agent's call has none, and takes the messages that are there.
     fn inbox_terms(&self, step: StepIndex) -> InboxTerms {
         let wait = self.recorded_input(step).and_then(|it| self.payload(it));
         let terms = wait.and_then(|wait| InboxTerms::read(wait).ok());
@@ -121,6 +125,7 @@ impl Run {
             let state = self.step(step)?;
             let look = self.live.functions.looks.get(&step);
             let look = look.filter(|look| look.attempt == state.attempt);
+            // A call that has not looked yet in this attempt has been due since it began.
             Some(look.map_or(state.attempted_at, |look| look.at))
         })
     }
@@ -131,9 +136,12 @@ impl Run {
             let attempt = self.last_attempt(step);
             let last = self.live.functions.looks.get(&step).copied();
             let last = last.filter(|look| look.attempt == attempt);
+            // Skip a look that is not due yet, or that must wait because the machine's turn is full or payloads are
+            // loading.
             if last.is_some_and(|look| look.at > cx.now) || self.must_pause(&cx.turn) {
                 continue;
             }
+            // Do not ask again while the previous look has no response.
             if !last.is_some_and(|look| look.is_open) {
                 let gathering = self.gathering(step, cx.limits).map(Box::new);
                 cx.decision.effects.extend(gathering.map(Effect::Gather));
@@ -141,7 +149,8 @@ impl Run {
                     return;
                 }
             }
-            // The store notes this time, and so wakes the run if its node ends before the response.
+            // Set a time for the next look even though a response is expected. The store saves it as the run's wake-up
+            // time, and so wakes the run if this node dies before the response arrives.
             let look = NextLook {
                 attempt,
                 at: cx.now.after(GATHER_PAUSE),
@@ -151,6 +160,7 @@ impl Run {
         }
     }
 
+    /// Builds the request for one look, with all that the actor needs to choose the messages that this call may take.
     fn gathering(&self, step: StepIndex, limits: &Limits) -> Option<Gathering> {
         let state = self.step(step)?;
         let terms = self.inbox_terms(step);
@@ -189,6 +199,7 @@ impl Run {
             Gathered::Later(at) => *at,
             Gathered::Messages(messages) => {
                 self.end_inbox(cx, step, messages);
+                // If the messages were dropped and the call has not ended, it looks again at once.
                 cx.now
             }
         };
@@ -204,6 +215,7 @@ impl Run {
     fn end_inbox(&self, cx: &mut Context<'_>, step: StepIndex, messages: &[InboxMessage]) {
         let runs = Vec::from_iter(messages.iter().map(|message| message.run_id));
         let delivered = BTreeSet::from_iter(self.delivered_messages());
+        // Two calls can look at the same time and find the same message, which only one of them may deliver.
         if runs.iter().any(|run| delivered.contains(run)) {
             return;
         }
@@ -211,9 +223,11 @@ impl Run {
         if let Err(error) = self.check_value("output", &output, cx.limits) {
             return cx.note(self.failure(step, error));
         }
+        // A call that ends without messages records no `messages_taken`.
         if let Some(latest) = messages.iter().map(|message| message.created_at).max() {
             cx.note(self.about(step, Event::MessagesTaken { runs, latest }));
         }
+        // A message may name people of its own. Record those that this run does not know yet.
         let mut people = People::default();
         for more in messages.iter().filter_map(|it| it.people.as_deref()) {
             people.add(more);

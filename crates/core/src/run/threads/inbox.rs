@@ -1,7 +1,10 @@
-//! Tracks which queued messages a thread's running *turn* (the run that the thread currently executes) has taken
-//! through inbox calls, and folds the events about them. Each message is itself a run, which waits in the thread's
-//! queue (its *line*) and *joins* the turn that wants to take it. A call *returns* its messages when it puts them back
-//! unread.
+//! Tracks which messages the run that a thread is executing (its current *turn*) has received through inbox calls.
+//!
+//! Each message is itself a run, which waits in the thread's queue (its *line*) and *joins* the turn that wants it. A
+//! message is *taken* once the turn records `messages_taken` for it. It is *delivered* only while the call that took it
+//! still counts. If the function cancels that call, for example, the call *returns* its messages unread. The difference
+//! matters when the turn completes: a delivered message is done, while any other is left for a later turn, so that no
+//! message is lost.
 //!
 //! Architecture Invariant: the turn's journal alone says which messages it has. A run that has joined the turn, and
 //! that no `messages_taken` names, keeps its place in the line.
@@ -69,6 +72,7 @@ impl Inbox {
     }
 }
 
+/// Removes duplicates, and keeps the order of first appearance.
 fn each_once(runs: impl Iterator<Item = RunId>) -> Vec<RunId> {
     let mut seen = BTreeSet::new();
     runs.filter(|run| seen.insert(*run)).collect()
@@ -104,9 +108,12 @@ impl Run {
             let status = driven.and_then(|driven| self.status_of(driven));
             matches!(status, Some(StepStatus::Failed | StepStatus::Cancelled))
         };
+        // Replacing or failing anything that encloses the step discards its work too. That includes the local calls in
+        // which it was made, which are not its parents in the graph.
         let around = self.outward_steps(step);
         let mut around = around.flat_map(|step| self.callers(step).chain([step]));
         self.status_of(step) == Some(StepStatus::Completed)
+            // After a retry, the address may lead to a newer step.
             && self.find(&self.name_of(step)) == Some(step)
             && !around.any(|step| is_replaced(step) || has_failed_driver(step))
     }
@@ -115,6 +122,7 @@ impl Run {
     /// if it has received messages.
     pub(in crate::run) fn guard_of(&self, step: StepIndex) -> Guard {
         let has_messages = || {
+            // A fork takes no messages itself, and has them only in the output that it copied from its source.
             let is_held = self.is_kept(step) || self.facts.workflows.inbox.has_messages(step);
             is_held
                 && self
@@ -128,7 +136,7 @@ impl Run {
         }
     }
 
-    /// The fold of a step that has moved, if it is an inbox call.
+    /// Updates the set of waiting inbox calls after an event has changed the status of a step.
     pub(in crate::run) fn track_inbox(&mut self, step: StepIndex) {
         let is_inbox = self.has_thread_record() && self.is_inbox(step);
         let Some(state) = self.step(step).filter(|_| is_inbox) else {
@@ -139,8 +147,10 @@ impl Run {
         let inbox = &mut self.facts.workflows.inbox;
         if is_waiting {
             inbox.gathering.insert(step);
+            // A call that waits again no longer has the messages of its earlier attempt.
             inbox.held.remove(&step);
-            // The deadline does not end the call. A last look into the line does, which may still find messages.
+            // Take the deadline off the run's timers, which would end the step without its messages. The call is ended
+            // by a last look into the line instead, which may still find some.
             if let Some(until) = until {
                 self.facts.agenda.deadlines.remove(&(until, step));
             }
@@ -150,7 +160,8 @@ impl Run {
         }
     }
 
-    /// The fold of a skipped timer: the call looks at once, and takes the messages that are there.
+    /// Folds a user's request to skip the wait of an inbox call. The call then looks into the line at once, and takes
+    /// the messages that are there.
     pub(in crate::run) fn hurry_inbox(&mut self, step: StepIndex) {
         self.change(step, |state| state.until = None);
         self.live.functions.looks.remove(&step);

@@ -1,9 +1,13 @@
-//! What a run knows of its thread, and the fold of the events about a turn's steps.
+//! What a run remembers about its thread.
 //!
-//! Each message for a thread is a run. It waits in the thread's queue (its *line*) until it is *admitted* as the next
-//! *turn*, or *joins* the running turn, which takes its message. The `Handover` is what an admitted run gets: the
-//! thread's state, and the messages of interrupted turns. A *round* is one try of a run, so each retry begins a new
-//! one. *Grounds* are the reasoning and the cited sources of a model's answer.
+//! Each message for a thread is a run, which waits in the thread's queue (its *line*). When it is admitted as the next
+//! *turn*, it records the `Handover`: the thread's state, and the messages of interrupted turns. A retry, a fork or a
+//! replay therefore sees the same values, however far the thread has moved on. The run also records the state that it
+//! leaves behind, which takes effect only if it completes.
+//!
+//! The rest is what a chat page needs to show the turn again after a reload: the page's own messages, the text that had
+//! streamed when the page stopped the turn, and the *grounds* of each answer, that is, the model's reasoning and the
+//! sources that it cited.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +24,7 @@ use crate::tool::ToolError;
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct TurnFacts {
     thread: Arc<Thread>,
-    /// Whether the run was admitted in any round.
+    /// Whether the run was ever admitted, also before a retry.
     pub(super) is_admitted: bool,
     /// What the run got when it was first admitted. The values may be references to payloads.
     pub(super) handover: Handover,
@@ -28,7 +32,7 @@ pub(in crate::run) struct TurnFacts {
     pub(super) new_state: Option<Json>,
     /// Whether the run only replaces the thread's state.
     pub(super) replaces_state: bool,
-    /// The turn that takes the run's message.
+    /// The turn that this run has joined, because that turn wants its message.
     pub(super) joined: Option<RunId>,
     /// Set if a chat page sent the message.
     pub(super) sent: Option<Arc<Sent>>,
@@ -85,6 +89,7 @@ impl Run {
 
     /// The thread whose line the run uses; `None` for a fork or a replay.
     pub fn thread(&self) -> Option<&Thread> {
+        // Only a fork or a replay has a `memory` of a source run.
         let turn = self.turn_facts().filter(|_| self.facts.memory.is_none());
         turn.map(|turn| &*turn.thread)
     }
@@ -106,23 +111,23 @@ impl Run {
 
     /// The thread in which the run waits for its turn. A joined run still counts as waiting.
     pub fn queued_for_thread(&self) -> Option<&Thread> {
-        // A run must first get a slot under each of its concurrency keys, and only then waits for its turn.
+        // A run must first get a permit of each of its concurrency keys, and only then waits for its turn.
         let needs_only_turn = self.is_queued() && self.facts.queuing.open_claims == 0;
         self.thread().filter(|_| needs_only_turn)
     }
 
-    /// Whether the run has had its turn in any round.
+    /// Whether the thread has ever admitted the run, also before a retry.
     pub fn was_admitted(&self) -> bool {
         self.turn_facts().is_some_and(|turn| turn.is_admitted)
     }
 
-    /// The turn that takes the run's message.
+    /// The turn that this run has joined, because that turn wants its message.
     pub fn joined(&self) -> Option<RunId> {
         self.turn_facts()?.joined
     }
 
-    /// Whether the run is a turn that only replaces the state. Such a turn gets no messages, and does not set the
-    /// thread's `keep`.
+    /// Whether the run is a turn that only replaces the state. Such a turn gets no messages, and does not change how
+    /// long the thread is retained (its `keep`).
     pub fn replaces_state(&self) -> bool {
         self.turn_facts().is_some_and(|turn| turn.replaces_state)
     }
@@ -143,8 +148,8 @@ impl Run {
             || self.sent_answers().iter().any(|answer| *answer.id == *id)
     }
 
-    /// The text that a step had streamed when a page stopped the turn. It is `None` until the attempt has ended, because
-    /// the text is still live then.
+    /// The text that a step had streamed when a page stopped the turn. It is `None` until the attempt has ended,
+    /// because the text is still live then.
     pub fn stopped_text(&self, step: StepIndex) -> Option<&str> {
         let text = self.turn_facts()?.stopped_texts.get(&step)?;
         (self.status_of(step) != Some(StepStatus::Running)).then_some(&**text)
@@ -155,6 +160,7 @@ impl Run {
         let noted = self.turn_facts()?.grounds.get(&step)?;
         let state = self.step(step)?;
         let is_over = !matches!(state.status, StepStatus::Pending | StepStatus::Running);
+        // The number alone does not identify an attempt, since one that its tool refused passes its number on.
         let is_last = state.attempt == noted.attempt && state.attempted_at == noted.attempted_at;
         (is_over && is_last).then_some(&*noted.grounds)
     }

@@ -1,5 +1,8 @@
-//! Handles a chat page's request to stop a *turn*, which here is one run of a thread. A stop cancels the run, and
-//! records the text and the reasoning (*grounds*) that its running attempts have streamed so far.
+//! Handles the stop button of a chat page, which ends the run that the thread is executing (its current *turn*).
+//!
+//! A stop is a cancel that also saves the half-written answer. Streamed text is not in the journal, so after a plain
+//! cancel it would be gone when the page reloads. `streamed` collects the text and the reasoning of the running
+//! attempts, and `stop_turn` records them together with the cancel.
 
 use std::sync::Arc;
 
@@ -54,6 +57,7 @@ impl Run {
     ) -> Result<(), Rejected> {
         self.request_cancel(cx)?;
         for text in streamed {
+            // An attempt may have ended since its text was collected, and that text is then out of date.
             let is_current = self.status_of(text.step) == Some(StepStatus::Running)
                 && self.last_attempt(text.step) == text.attempt;
             if self.phase == Phase::Running && is_current {

@@ -1,6 +1,9 @@
-//! The transition table and the fold for the events about a run's position in its thread. A message for a thread is a
-//! run that waits in the thread's queue (its *line*) until it is admitted as the next *turn*, or *joins* the running
-//! turn, which takes its message.
+//! Checks and folds the events that move a run through the queue of its thread (its *line*). `accepts` says whether
+//! such an event may follow on the run's state, and `apply` folds it.
+//!
+//! An ordinary message is addressed to its thread, is admitted as the thread's next *turn*, and may set a new state. A
+//! message that the current turn wants is *joined* to that turn instead, and is released if the turn does not take it
+//! after all.
 
 use std::sync::Arc;
 
@@ -56,7 +59,7 @@ enum Place {
     NoThread,
     /// It is a fork or a replay of a turn. It copies what its source got, and is in no line.
     Forked,
-    /// It waits for nothing but its turn. A joined run keeps this place.
+    /// It waits for nothing but its turn. A joined run still counts as queued.
     Queued,
     /// It has a thread but does not wait for its turn: it is not ready for it yet, has it, or is ending.
     NotQueued,
@@ -126,6 +129,7 @@ pub(in crate::run) fn apply(run: &mut Run, event: &Event, at: Timestamp) {
     match event {
         TurnEvent::Addressed(thread) => {
             run.facts.turn = Some(Box::new(TurnFacts::new(thread.clone())));
+            // A fork or a replay copies this event, but has no line to wait in.
             run.facts.queuing.needs_turn = run.thread().is_some();
         }
         TurnEvent::Sent(sent) => run.change_turn(|turn| turn.sent = Some(sent.clone())),

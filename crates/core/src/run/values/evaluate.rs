@@ -1,8 +1,10 @@
 //! Evaluates the expressions of a plan against the state of its run: the inputs of steps, `when`, `until` and `output`.
 //! No other place in a run does that.
 //!
-//! `Inside` is the scope that an expression sees. A *part* is one instance of a list of steps, such as the plan's top
-//! level or one iteration (*turn*) of a loop. A *poll* is a step that repeats its call until its `until` is true.
+//! When a step with the input `${steps.fetch.output}` is about to start, for example, `resolve_input` evaluates that
+//! template in the step's scope, an `Inside` (see `values/scope.rs`). The output of `fetch` may be a payload that is
+//! not in memory. The result or error of the evaluation is then meaningless, but does no harm: the decision is dropped,
+//! and made again once the payload is loaded (see `values/payloads.rs`).
 
 use super::scope::Inside;
 use crate::expr::{Condition, ExprError, Scope, SecretRef, Template};
@@ -17,7 +19,7 @@ use crate::warning::WarningKind;
 use crate::workflow::{UndoOptions, UndoWord};
 
 impl Run {
-    /// Whether the step is to run: its `when` is true.
+    /// Whether the step is to run, because its `when` is true or it has none.
     pub(in crate::run) fn is_wanted(&self, step: StepIndex) -> Result<bool, ToolError> {
         let Some(when) = self.definition(step).and_then(|step| step.when.as_ref()) else {
             return Ok(true);
@@ -53,7 +55,8 @@ impl Run {
             .map_or_else(|| self.resolve(step, "input", &definition.input), Ok)
     }
 
-    /// The input of the undo of a function's call.
+    /// The input of the undo of a function's call: the input that the function gave for it, plus the call's idempotency
+    /// key and output if the function asked for them.
     fn input_of_undo(&self, undo: StepIndex) -> Option<Json> {
         let call = self.facts.graph.undone_by(undo)?;
         let written = self.recorded_call(call)?.undo.as_ref()?;
@@ -82,7 +85,8 @@ impl Run {
         plan.map_or(Ok(()), |plan| plan.check_refusal(step))
     }
 
-    /// Whether a poll is done, given the output of its latest call.
+    /// Whether a poll, a step that repeats its call until `condition` is true, is done after the call that gave
+    /// `output`.
     pub(in crate::run) fn is_poll_done(
         &self,
         step: StepIndex,
@@ -93,7 +97,7 @@ impl Run {
         self.test(&inside, "until", condition)
     }
 
-    /// Whether a loop is done after this turn.
+    /// Whether a loop is done after the iteration whose steps are the part `turn`.
     pub(in crate::run) fn is_loop_done(
         &self,
         turn: PartIndex,
@@ -103,8 +107,8 @@ impl Run {
         self.test(&inside, "until", condition)
     }
 
-    /// The `output` of the plan that is carried out in this part; `None` when it leaves the result to the
-    /// last step.
+    /// Evaluates the `output` of the plan whose steps are this part. It is `None` if the plan has no `output`, and so
+    /// returns that of its last step.
     pub(in crate::run) fn output_of_plan(
         &self,
         part: PartIndex,
@@ -119,6 +123,7 @@ impl Run {
         self.fill(&inside, "output", output).map(Some)
     }
 
+    /// Evaluates a condition; `what` names it in an error.
     fn test(
         &self,
         inside: &Inside<'_>,
@@ -132,6 +137,7 @@ impl Run {
         holds.map_err(|error| failure(what, &error))
     }
 
+    /// Evaluates a template; `what` names it in an error.
     fn fill(
         &self,
         inside: &Inside<'_>,
@@ -150,6 +156,7 @@ impl Run {
         value.map_err(|error| failure(what, &error))
     }
 
+    /// Warns if the evaluation used `*` or `+` on a number that is really a text, as in `"3" * 2`, which gives `"33"`.
     fn notice_text_arithmetic(&self, inside: &Inside<'_>, what: &str, scope: &Scope<'_>) {
         let found = scope.text_arithmetic.borrow();
         if !found.is_empty() {
@@ -168,6 +175,7 @@ impl Run {
         if bytes <= READ_PAYLOAD_BYTES {
             return Ok(());
         }
+        // Otherwise the decision would be dropped in order to load the very payloads that are too large.
         self.live.payloads.forget_reads();
         let problem = format!(
             "{what}: the expressions read {bytes} bytes, more than the limit of {READ_PAYLOAD_BYTES} bytes; \
@@ -176,7 +184,7 @@ impl Run {
         Err(ToolError::new(ErrorKind::Limit, problem))
     }
 
-    /// Whether the run came with its plan, and not as a prompt.
+    /// Whether the run's plan was submitted as it is, and not made by a planner from a prompt.
     pub(in crate::run) fn is_written(&self) -> bool {
         self.accepted
             .as_ref()
@@ -184,7 +192,8 @@ impl Run {
             && !self.parent().is_some_and(|order| order.is_planned)
     }
 
-    /// The input of the run. That of a prompt was recorded before there was a plan with defaults.
+    /// The input of the run, with the defaults that its plan declares. A run from a prompt recorded its input before it
+    /// had a plan, so its defaults are added here.
     pub(in crate::run) fn whole_input(&self) -> Option<&Json> {
         let given = self.payload(&self.accepted.as_ref()?.input)?;
         Some(
@@ -218,6 +227,7 @@ impl Run {
         }
     }
 
+    /// The input of the child run that a step starts.
     pub(in crate::run) fn input_of_child(&self, step: StepIndex) -> Result<Json, ToolError> {
         let called = self
             .plan
@@ -230,6 +240,7 @@ impl Run {
                 &self.resolve_input(step, definition)?,
             ));
         }
+        // The step calls no other plan, so its child runs a slice, that is, some of the items of a loop.
         let input = self.input_of_slice(step).unwrap_or_else(Json::null);
         self.check_reads("input").map(|()| input)
     }

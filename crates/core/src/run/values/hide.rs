@@ -45,8 +45,8 @@ const NAME_ENDINGS: &[&str] = &[
     "token",
 ];
 
-/// Whether a member with this name probably is a credential, as all of [`HEADERS`] are. A preview is seen in passing,
-/// so it hides more than the run itself does.
+/// Whether a member with this name is probably a credential, as all of [`HEADERS`] are. This wider test is for
+/// previews, which people see in passing, and which therefore hide more than the view of a run does.
 pub(in crate::run) fn names_credential(name: &str) -> bool {
     let letters = name.chars().filter(char::is_ascii_alphabetic);
     let name: String = letters.map(|letter| letter.to_ascii_lowercase()).collect();
@@ -90,19 +90,20 @@ pub(in crate::run) fn excerpt(input: &Json) -> Json {
     Json::from_value(&format!("{beginning}… ({} bytes in all)", input.size()).into())
 }
 
-/// Whether the input of a run has plans, or a credential from the defaults of its own plan.
+/// Whether the input of a run may have credentials from a plan: because this kind of run takes plans as its input, or
+/// because the defaults of its own plan have some.
 fn has_plan_in_input(id: RunId, plan: Option<&Plan>) -> bool {
     RunKind::of(id, plan).traits().has_plans_in_input
         || plan.is_some_and(|plan| has_credentials(&plan.input))
 }
 
 impl Run {
-    /// Whether users see its input [without credentials](crate::run::view::without_credentials).
+    /// Whether users see the run's input [without credentials](crate::run::view::without_credentials).
     pub fn hides_in_input(&self) -> bool {
         has_plan_in_input(self.id, self.plan.as_deref())
     }
 
-    /// Its input, which may have been loaded apart, as users see it.
+    /// The run's `input` as users see it. The caller passes it in, since it may have been loaded as a payload.
     pub(in crate::run) fn shown_input<'i>(&self, input: &'i Json) -> Cow<'i, Json> {
         match self.hides_in_input() {
             true => json(input),
@@ -255,6 +256,7 @@ fn hidden(text: &Json) -> Option<Json> {
     }
 }
 
+/// Whether an object named `headers`, at any depth, has a credential in plain text.
 fn has_credentials(value: &Value) -> bool {
     match value {
         Value::Object(members) => members.iter().any(|(key, member)| match member {
@@ -266,6 +268,7 @@ fn has_credentials(value: &Value) -> bool {
     }
 }
 
+/// Replaces each credential that `has_credentials` finds with the mask.
 fn hide(value: &mut Value) {
     match value {
         Value::Object(members) => {
@@ -299,6 +302,7 @@ fn is_credential((name, value): (&String, &Value)) -> bool {
         name.bytes()
             .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-'))
     });
+    // The credential must be a single expression. In `${a}abc${b}`, the text between the two could be secret.
     let is_expression = credential.starts_with("${")
         && credential.ends_with('}')
         && !credential[..credential.len() - 1].contains('}');

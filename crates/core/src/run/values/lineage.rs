@@ -1,7 +1,11 @@
-//! What a run passes on to the runs that it causes, such as children and forks, so that they repeat no call after a
-//! *rewind*. In a rewind the store lost, or may have lost, the events of some period (the *lost time*), so a run that
-//! looks new may have existed before and had its effects. The new run inherits the rewind. Some new runs, such as
-//! children, also get a seed that gives their calls the same references as before.
+//! Computes what a run passes on to the runs that it causes, such as children and forks, so that they repeat no call
+//! after a *rewind*.
+//!
+//! In a rewind the store lost, or may have lost, the events of some period (the *lost time*), as when a backup is
+//! restored. Suppose that a run started a child in that period, and the child made a payment. The restored run starts
+//! the child again, which looks new and would pay again. So the child inherits the rewind from its parent, and checks
+//! its at-most-once calls first. It also gets a seed that gives its calls the same references as before, under which
+//! they can be looked up.
 //!
 //! The store keeps a *mark* for each rewind (`Rewinds`), and `Rewound` says how those marks affect one run.
 
@@ -28,13 +32,14 @@ impl Lineage {
         *self == Self::default()
     }
 
-    /// Takes this rewind if it puts more calls in doubt.
+    /// Replaces the inherited rewind with `rewound` if that puts more calls in doubt.
     pub fn add(&mut self, rewound: Option<Rewound>) {
         self.rewound = graver(rewound, self.rewound);
     }
 }
 
-/// The rewind that puts more calls in doubt, or else the second.
+/// The rewind that puts more calls in doubt, or the second if they are equal in that. It counts as forked if either
+/// does.
 fn graver(first: Option<Rewound>, second: Option<Rewound>) -> Option<Rewound> {
     let both = || first.into_iter().chain(second);
     Some(Rewound {
@@ -49,6 +54,7 @@ impl Run {
     pub(in crate::run) fn lineage_of_child(&self, step: StepIndex) -> Lineage {
         let (children, call) = (&self.facts.children, self.identity(step));
         let input = children.all.get(&step).map(|own| &own.input);
+        // Count the earlier children of this call that had the same input and did not complete.
         let earlier = (children.by_call)
             .range((call.clone(), StepIndex(0))..(call, step))
             .filter_map(|(_, it)| children.all.get(it))
@@ -61,8 +67,9 @@ impl Run {
         }
     }
 
-    /// The rewind that a run inherits if the end of this run causes it. Such a run comes after all of this run's
-    /// sleeps, so it gets the latest `since` of any step.
+    /// The rewind that a run inherits if the end of this run causes it. In the lost time, this run could not have ended
+    /// before it had reached all of its steps. So the new run gets the latest `since` (the earliest possible time of
+    /// arrival) of any step.
     pub(in crate::run) fn rewind_for_end(&self) -> Option<Rewound> {
         let mut steps = (0..self.steps.len()).map(StepIndex::from_position);
         steps.try_fold(*self.rewound()?, |latest, step| {
@@ -75,7 +82,8 @@ impl Run {
         })
     }
 
-    /// The rewind of a fork, which may begin at any step.
+    /// The rewind that a fork of this run inherits. A fork may begin at any step, so it gets the rewind of the run as a
+    /// whole.
     pub fn rewind_for_fork(&self, marks: &Rewinds) -> Option<Rewound> {
         Some(Rewound {
             is_forked: true,
@@ -83,12 +91,14 @@ impl Run {
         })
     }
 
-    /// The rewind of a run that one of the running calls starts now.
+    /// The rewind that a new run inherits if the code of one of this run's running calls starts it now.
     pub fn rewind_for_start(&self, marks: &Rewinds) -> Option<Rewound> {
         let running = self.steps_that_are(StepStatus::Running).map(|it| it.0);
         let calls = running.filter(|step| self.definition(*step).is_some_and(Step::is_call));
+        // It is not known which call starts the run, so assume the one that could have been reached first in the lost
+        // time. Among equals, a later iteration of a loop comes last, because it may get a milder rewind.
         let order = |step: &StepIndex| {
-            // A function starts runs through its calls.
+            // A function starts runs through its calls, so it comes after them.
             let is_function = self.executor(*step).is_body_of_parent();
             (
                 self.earliest_arrival(*step),
@@ -102,7 +112,8 @@ impl Run {
         }
     }
 
-    /// Adds the store's rewinds that the run has not recorded. A run that had completed before them lost nothing.
+    /// Combines `rewound` with the store's rewinds that the run has not recorded. A run that had completed before them
+    /// lost nothing.
     fn with_unseen(&self, rewound: Option<Rewound>, marks: &Rewinds) -> Option<Rewound> {
         let unseen = self.marks_unseen(marks);
         let unseen = unseen.filter(|_| self.status() != RunStatus::Completed);

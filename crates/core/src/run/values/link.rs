@@ -33,17 +33,19 @@ use crate::run::{Run, StepStatus};
 
 /// What a link begins with as long as it is only a placeholder.
 pub const LINK: &str = "answer://";
-/// Stands for each character of a placeholder while they are looked for; no placeholder has it.
+/// The character that stands for each character of a placeholder in the second evaluation. No placeholder contains it,
+/// so the two results differ in every byte of a placeholder.
 const MARK: &str = "~";
 
-/// Identifies the wait that a link answers by its position in the plan, so the link does not depend on the iteration of
-/// an `until` loop (its *turn*) or on retries of the run.
+/// Identifies the wait that a link answers by its position in the plan. The link therefore stays valid in every
+/// iteration of an `until` loop, and after retries of the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkPlace {
     /// The name of the signal, or the id of the step that asks.
     pub name: Arc<str>,
-    /// What the address of the wait begins with, with `*` for the number of each turn: the item of a `for_each` that
-    /// the link was made in, or the place of one of several waits of that name. `None` for all of them.
+    /// The beginning of the addresses of the waits that the link answers, with `*` for any iteration of an `until`
+    /// loop. It is the item of a `for_each` in which the link was made, such as `page.3`, or it singles out one of
+    /// several waits with this name. With `None`, the link answers any wait with the name.
     pub item: Option<Arc<str>>,
 }
 
@@ -174,8 +176,8 @@ impl ScopeSource for Marked<'_> {
 }
 
 impl Run {
-    /// What stands for the link under which `name` can be answered from this part, until the call of a tool
-    /// puts the real one in its place.
+    /// The placeholder that `${signals.NAME.url}` gives in this part (one instance of a list of steps). The call of a
+    /// tool later gets the real link instead.
     pub(super) fn link_to(&self, part: PartIndex, name: &str) -> String {
         let item = self.reach_of_link(part, name);
         let place = LinkPlace {
@@ -189,18 +191,25 @@ impl Run {
     /// enclosing item or plan that has any. Among questions with the same id, the link answers the nearest.
     fn reach_of_link(&self, mut part: PartIndex, name: &str) -> Option<String> {
         let plan = self.plan.as_deref()?;
+        // Several waits in the plan may have this name. If it is the name of a question, the link must single one out.
         let has_namesakes = self.planned_addresses(name).len() > 1;
         let is_ambiguous = has_namesakes && plan.answers.questions.contains(name);
+        // Walk outward from the part in which the link is made. Reaching the top level gives `None`, so that the link
+        // is not restricted.
         loop {
             let here = self.facts.graph.part(part)?;
             let (body, prefix) = (plan.body(here.body), self.facts.graph.prefix(plan, part));
             let asks = |step: &Step| step.id.as_str() == name && plan.kind(step) == StepKind::Wait;
+            // The question is in this very list of steps, so the link gets its whole address.
             if is_ambiguous && !matches!(body.kind, BodyKind::Single) && body.steps.iter().any(asks)
             {
                 return Some(
                     prefix.map_or_else(|| name.to_owned(), |prefix| format!("{prefix}.{name}")),
                 );
             }
+            // Otherwise the link is confined to this part if the wait is somewhere inside it, and the same name may
+            // also be waited for outside: in another item of the `for_each`, or by a namesake. The link for `page.3`
+            // must not answer the wait of `page.4`.
             let repeat = self.definition(here.parent?)?.repeat.as_deref();
             let is_boundary = is_ambiguous
                 || matches!(repeat, Some(Repeat::Each { .. }))
@@ -232,13 +241,16 @@ impl Run {
         if !definition.is_call() || definition.is_model_call() || self.added_by(step).is_some() {
             return Vec::new();
         }
+        // Evaluate the input again with marks in place of links. Text that only looks like a placeholder comes out the
+        // same both times, and so gets no link.
         let marked = self.marked(step, &definition.input);
         let mut links = marked.map_or_else(Vec::new, |marked| placeholders(input, &marked));
         links.retain(|link| self.may_give(link, input));
         links
     }
 
-    /// False only if the last attempt of a step was given no link.
+    /// Whether the last attempt of a step may have been given a link. It errs toward true: an input that is stored as a
+    /// payload is not searched, for example.
     pub fn may_have_given_links(&self, step: StepIndex) -> bool {
         let input = self.step(step).and_then(|state| state.input.as_ref());
         self.plan.as_ref().is_some_and(|plan| plan.uses().links)
@@ -246,7 +258,7 @@ impl Run {
                 .is_none_or(|input| input.reference().is_some() || input.as_str().contains(LINK))
     }
 
-    /// What a template of the step gives with marks in place of links.
+    /// Evaluates a template of the step with marks in place of links.
     fn marked(&self, step: StepIndex, template: &Template) -> Option<Json> {
         let part = self.facts.graph.part_of(step);
         let marked = Marked {
@@ -256,8 +268,8 @@ impl Run {
         template.resolve_json(&Scope::new(&marked)).ok()
     }
 
-    /// The input of the plan that is carried out around this part, with marks in place of links; `None` when
-    /// it has none. The run's own input has one only if it is the message of a subscription.
+    /// The `input` that expressions in this part see, with marks in place of links; `None` if it has no links. The
+    /// run's own input has a link only if it is a notification that the run delivers.
     fn marked_input(&self, mut part: PartIndex) -> Option<Json> {
         let plan = self.plan.as_deref()?;
         loop {
@@ -266,6 +278,8 @@ impl Run {
             };
             let (_, body) = self.facts.graph.steps_of(plan, part)?;
             if let BodyKind::Plan(called) = &body.kind {
+                // A link can be passed to a nested plan in its input. To tell it from ordinary text, the input of the
+                // step that called the plan is evaluated with marks too. An input that a model wrote has no links.
                 let input = self.payload(self.step(parent)?.input.as_ref()?)?;
                 let has_links =
                     input.as_str().contains(LINK) && self.facts.graph.call(parent).is_none();
@@ -300,6 +314,7 @@ fn placeholders(input: &Json, marked: &Json) -> Vec<LinkRef> {
     if text.len() != marked.len() {
         return Vec::new();
     }
+    // Collect the stretches of bytes that have turned into marks. A `~` that is in both texts is just data.
     let mut ranges: Vec<Range<usize>> = Vec::new();
     for (at, (byte, mark)) in text.bytes().zip(marked.bytes()).enumerate() {
         if byte == mark || !MARK.as_bytes().contains(&mark) {
@@ -319,6 +334,7 @@ fn placeholders(input: &Json, marked: &Json) -> Vec<LinkRef> {
         let links = starts.zip(ends);
         found.extend(links.map(|(start, end)| LinkRef(range.start + start..range.start + end)));
     }
+    // An expression may have cut or changed a placeholder, which then leads nowhere.
     found.retain(|link| link.place(input).is_some());
     found
 }

@@ -96,9 +96,10 @@ impl PayloadCache {
         self.is_loading = true;
     }
 
-    /// Keeps what was loaded for the decision whose first event will be `next`.
+    /// Caches the payloads that were loaded for the decision whose first event will be `next`.
     pub(in crate::run) fn loaded(&mut self, payloads: Vec<Payload>, next: Seq) {
         self.is_loading = false;
+        // A payload that is loaded a second time was evicted too early, so the cache grows by its size, up to a limit.
         for payload in &payloads {
             if !self.loaded_once.insert(payload.hash) {
                 self.reloaded_bytes =
@@ -137,6 +138,8 @@ impl PayloadCache {
             CACHED_PAYLOAD_BYTES + self.reloaded_bytes + 2 * sizes.clone().max().unwrap_or(0);
         let mut bytes: usize = sizes.sum();
         for (needed, hash, size) in entries {
+            // A payload that an unsaved event needs may exist nowhere but here. The entries are sorted by that event,
+            // so the rest must stay too.
             if bytes <= room || needed > saved {
                 return;
             }
@@ -182,7 +185,8 @@ impl Run {
         }
     }
 
-    /// Ends a decision. Returns the references that it could not read.
+    /// Ends the reads of a decision. It returns the references whose payloads were not in memory, and marks the other
+    /// payloads as recently used. If any is missing, the run counts as loading from now on.
     pub(in crate::run) fn take_missing(&mut self) -> Vec<Json> {
         let mut missing = Vec::new();
         if self.facts.payloads.named.is_empty() {
@@ -207,9 +211,11 @@ impl Run {
         missing.is_empty().then_some(read).ok_or(missing)
     }
 
-    /// The largest value that stays in this event, in bytes.
+    /// The size in bytes up to which the value of this event stays in the event. A larger value becomes a payload.
     pub(in crate::run) fn inline_bytes(&self, record: &Record, limits: &Limits) -> usize {
         match (&record.event, record.step) {
+            // This step hands a slice of a loop's items to a child run. Each slice has its own copy of what the items
+            // read, so a lower threshold keeps those copies out of the journal.
             (Event::StepStarted { input }, Some((step, _)))
                 if input.size() > INLINE_SLICE_BYTES
                     && self
@@ -218,6 +224,7 @@ impl Run {
             {
                 INLINE_SLICE_BYTES
             }
+            // The fold cannot read payloads, so a value that it needs must stay in the event.
             (event, _) if event.is_value_folded() => usize::MAX,
             _ => limits.inline_bytes,
         }
@@ -244,8 +251,8 @@ impl Run {
         self.live.payloads.is_loading
     }
 
-    /// Drops its large payloads from memory; it loads again what it needs. All its events must be durable, and it must
-    /// not be [loading](Run::is_loading).
+    /// Drops the run's large payloads from memory; it loads them again when it needs them. All its events must be
+    /// durable, and it must not be [loading](Run::is_loading).
     pub fn drop_large_payloads(&mut self) {
         let payloads = &mut self.live.payloads;
         payloads
@@ -309,10 +316,12 @@ impl Run {
 
     /// The error of a step whose input or output would take the run over one of its limits.
     pub(in crate::run) fn over_run(&self, value: &Json, limits: &Limits) -> Option<ToolError> {
-        // A run that has failed at a limit is undone like any other.
+        // Undos are exempt. Otherwise a run that has failed at one of these limits would have no room to undo its
+        // steps.
         if self.is_undoing() {
             return None;
         }
+        // A small value is stored in its event, so it counts only toward the size of the events.
         if value.size() <= limits.inline_bytes {
             return self.over_events(value.size(), limits);
         }
@@ -320,6 +329,8 @@ impl Run {
             self.facts.payloads.bytes + value.size(),
             limits.run_payload_bytes,
         );
+        // A large value adds a reference to the events, and its own size to the payloads. A payload that the run
+        // already has is not stored again, so it fits even at the limit.
         let hash = || PayloadHash::of(value.as_str().as_bytes());
         if total <= limit || self.facts.payloads.named.contains_key(&hash()) {
             return self.over_events(REFERENCE_BYTES, limits);
@@ -331,6 +342,7 @@ impl Run {
         Some(ToolError::new(ErrorKind::Limit, problem))
     }
 
+    /// The error of a run that has no room for one more event with `size` bytes of content.
     fn over_events(&self, size: usize, limits: &Limits) -> Option<ToolError> {
         let (total, limit) = (self.facts.bytes + EVENT_BYTES + size, limits.run_bytes);
         (total > limit).then(|| {

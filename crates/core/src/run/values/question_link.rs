@@ -1,5 +1,9 @@
-//! The links in notifications, through which a person answers without a token. Each link answers exactly one question:
-//! the one that a step asked at a certain time. A `LinkPlace` is the part of a link that says which wait it answers.
+//! The links in notifications, through which a person answers without a token.
+//!
+//! When a run asks a question, a notification about it is delivered by another run, which has the notification as its
+//! input. That input has a placeholder, which names the question as a `LinkPlace`. The call that sends the notification
+//! gets the real link instead (see `values/link.rs`). The placeholder includes the time at which the step asked, so an
+//! old link cannot answer a later question of the same step.
 //!
 //! ```text
 //!   answer://17@1750000000000000.0199aaaa-...      the step's index, the time, and the run that asks
@@ -30,8 +34,8 @@ impl LinkPlace {
         Some((StepIndex(step), Timestamp(since)))
     }
 
-    /// Resolves a link placeholder in a call of the run `caller`: returns the run that it leads to, and the place
-    /// there.
+    /// Resolves a link placeholder in a call of the run `caller`, and returns the run that it leads to and the place
+    /// within that run. The placeholder of a question names its run, and any other leads to `caller` itself.
     pub fn locate(self, caller: RunId) -> (RunId, Self) {
         let named = self.question().and_then(|(_, since)| {
             let (_, run) = self.item.as_deref()?.split_once('.')?;
@@ -48,12 +52,14 @@ impl LinkPlace {
 }
 
 impl Run {
-    /// The step that the link to a question answers.
+    /// The step that a link to the question from the time `since` answers. It is refused if that question is over,
+    /// unless the step has an answer and is not asking again.
     pub(in crate::run) fn asker(
         &self,
         (step, since): (StepIndex, Timestamp),
     ) -> Result<StepIndex, Rejected> {
         let is_asking = self.facts.agenda.asking.contains_key(&step);
+        // A step that is asking now may have moved on to a later question, which this link must not answer.
         let is_known = match is_asking {
             true => self.is_asked_at(step, since),
             false => self.facts.signals.answer(step).is_some(),
@@ -90,8 +96,8 @@ impl Run {
     /// Whether a call may get this link. A placeholder for a question names its run, and an expression could forge one,
     /// so only the placeholder in the run's own notification is accepted.
     pub(super) fn may_give(&self, link: &LinkRef, input: &Json) -> bool {
-        let is_question = link.place(input).and_then(|place| place.question());
-        is_question.is_none()
+        let question = link.place(input).and_then(|place| place.question());
+        question.is_none()
             || self
                 .delivered_link()
                 .is_some_and(|(own, _)| input.as_str().get(link.0.clone()) == Some(own.as_str()))

@@ -1,8 +1,10 @@
-//! Computes a call's *reference*: the stable id by which outside services know the call.
+//! Computes a call's *reference*: the stable id by which outside services know the call. If a payment times out, for
+//! example, its `reconcile` function can search for it under this id.
 //!
-//! It is a hash of three things: the reference of the enclosing step, a name that distinguishes the call from its
-//! siblings, and how often the call was undone or a person ordered it again. Unlike the idempotency key, it depends
-//! neither on the round (which each retry of the run increases) nor on the order of calls.
+//! The reference must therefore stay the same across attempts and retries of the run, and change only when the call is
+//! meant to happen a second time. It is a hash of three things: the reference of the enclosing step, a name that
+//! distinguishes the call from its siblings, and how often the call was undone or a person ordered it again. Unlike the
+//! idempotency key, it depends neither on the round (which each retry of the run increases) nor on the order of calls.
 
 use sha2::{Digest as _, Sha256};
 
@@ -21,6 +23,7 @@ impl Run {
     /// The reference of a call that has started, in 32 hexadecimal digits. A function has the reference of its
     /// workflow.
     pub fn reference(&self, step: StepIndex) -> Option<String> {
+        // An undo has no parent in the graph, and derives its reference from the step that it undoes.
         let around = self.parent_of(step).or(self.facts.graph.undone_by(step));
         let scope = match around {
             Some(around) => self.reference(around)?,
@@ -33,7 +36,8 @@ impl Run {
             Some(call) => call.id.clone(),
             None => self.name_among_siblings(step, around)?.into(),
         };
-        // SDKs compute the same for local calls.
+        // The SDKs compute the same hash for the calls that run in a function's own process, so this format must match
+        // theirs.
         let hash = Sha256::digest(format!("{scope}/{name}/{}", self.repeats(step)));
         let digits = u128::from_be_bytes(*hash.first_chunk()?);
         Some(format!("{digits:032x}"))
@@ -46,10 +50,13 @@ impl Run {
         let before = around.map_or(0, |around| self.name_of(around).len());
         let mut name = self.address(step)?.as_str().get(before..)?.to_owned();
         if let Some(input) = state.input.as_ref().filter(|_| definition.is_call()) {
+            // A payload's reference has the hash of its text, so the name is the same whether or not the input is
+            // stored apart.
             let stored = input.reference().map(|payload| payload.hash);
             let hash = stored.unwrap_or_else(|| PayloadHash::of(input.as_str().as_bytes()));
             name += &format!(" {hash}");
-            // Each turn of a poll is a call of its own, and a retry may count them anew.
+            // Each iteration of a poll is a call of its own, and needs its own reference. A retry may number the
+            // iterations from the start again, so the round is included too.
             if definition.repeat.is_some() {
                 let round = state.key_round.unwrap_or(self.round);
                 name += &format!(" {round} {}", state.turns_before + state.turns);

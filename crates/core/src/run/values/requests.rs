@@ -1,6 +1,8 @@
-//! Stores the requests of proxied model calls without repeating the conversation, and reassembles them for readers. A
-//! request consists of a *head* (all but the messages) and its messages, and refers to earlier calls for the pieces
-//! that they already store:
+//! Stores the requests of proxied model calls without repeating the conversation, and reassembles them for readers.
+//!
+//! An agent sends its whole conversation with every request, so storing each request whole would take quadratic space.
+//! Instead a request is split into a *head* (all but the messages) and its messages, and refers to earlier calls for
+//! the pieces that they already store:
 //!
 //! ```text
 //!   model.1   head, messages 1 to 2
@@ -8,9 +10,11 @@
 //!   model.3   head of model.1, 4 messages of model.2, messages 5 to 6
 //! ```
 //!
-//! Pieces that differ only in dates and times are shared, so that a clock in a prompt costs no copy. Each call keeps
-//! its own times in its `RequestTerms`, and readers put them back in. A message's *link* is the hash of that message
-//! and all before it.
+//! Pieces that differ only in dates and times are shared too, so that a clock in a prompt costs no copy. Each call
+//! records its own times in its `RequestTerms`, and readers put them back in.
+//!
+//! To find the shared messages without loading them, each message has a *link*: the hash of that message and all before
+//! it. It has nothing to do with the links through which people answer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,6 +33,8 @@ pub(in crate::run) const OMITTED_LINK: u128 = 0;
 
 /// How many leading messages a recorded and a new request are known to share, judged by their links.
 pub(in crate::run) fn common_messages(recorded: &[u128], new: &[u128]) -> usize {
+    // Search from the end. One equal link proves that all messages up to it are equal, even if their own links were
+    // omitted.
     let last = std::iter::zip(recorded, new).rposition(|(old, new)| old == new);
     last.map_or(0, |last| last + 1)
 }
@@ -65,6 +71,7 @@ impl StoredRequest {
 
     /// Replaces the dates and times in a fully assembled request with `stamps`.
     fn set_times(&mut self, stamps: Vec<Stamp>) {
+        // The stamps are one flat list, in the order of the pieces. Each piece takes as many as it has times.
         let mut stamps = stamps.into_iter().map(|stamp| stamp.text);
         for (position, times) in &mut self.times {
             let own = Vec::from_iter(stamps.by_ref().take(times.len()));
@@ -100,6 +107,7 @@ impl Run {
     /// The references whose payloads it needs first: see [`Run::lend`].
     pub fn exchanges(&mut self, step: StepIndex) -> Result<Vec<Exchange>, Vec<Json>> {
         let (mut exchanges, mut next) = (Vec::new(), Some(step));
+        // A chain cannot be longer than the number of proxied calls, so this bound ends the loop even on a cycle.
         let most = self.proxy_around(step).map_or(0, |proxy| proxy.ids.len());
         while let Some(step) =
             next.filter(|step| self.executor(*step).stores_a_request() && exchanges.len() < most)
@@ -128,7 +136,8 @@ impl Run {
         self.proxy_around(beside)?.ids.get(id).copied()
     }
 
-    /// A proxied call, followed by the chain of calls that store its first messages, each with its terms.
+    /// A proxied call, followed by the call that stores its first messages (its *base*), the base of that, and so on.
+    /// Each comes with its `RequestTerms`.
     fn bases(&self, step: StepIndex) -> impl Iterator<Item = (StepIndex, &RequestTerms)> {
         let proxy = self.proxy_around(step);
         let with_terms = move |step: StepIndex| Some((step, &*proxy?.requests.get(&step)?.terms));
@@ -138,13 +147,15 @@ impl Run {
         chain.take(proxy.map_or(0, |proxy| proxy.requests.len()))
     }
 
-    /// All times in the request of a proxied call.
+    /// All dates and times in the request of a proxied call, in order.
     pub(in crate::run) fn request_times(&self, step: StepIndex) -> Vec<Stamp> {
         let count = self
             .bases(step)
             .next()
             .map_or(0, |(_, terms)| terms.time_count);
         let mut stamps = vec![None; count as usize];
+        // A call records only the times that differ from its base. So go from the newest call to the oldest, and take
+        // the first value that is found for each position.
         let bases = self.bases(step).take_while(|_| count > 0);
         for (position, stamp) in bases.flat_map(|(_, terms)| &terms.times) {
             if let Some(place) = stamps.get_mut(*position as usize) {
@@ -171,7 +182,8 @@ impl Run {
         terms.links.get(position - terms.shared as usize).copied()
     }
 
-    /// The key that remembers a person's `repeat`, given after this call's answer was matched to the wrong request.
+    /// The key under which the workflow remembers that a person answered `repeat`, after this call's answer had been
+    /// given to a different request.
     pub(in crate::run) fn match_waiver(&self, step: StepIndex) -> Arc<str> {
         format!("match {}", self.name_of(step)).into()
     }
@@ -182,7 +194,8 @@ impl Run {
         waived.is_some_and(|all| !all.is_empty() && all.contains(&self.match_waiver(step)))
     }
 
-    /// The requests with other prompts that get the answer of this call.
+    /// The requests that had a different prompt and were still given the answer of this call. It is empty once a person
+    /// has ruled that out.
     pub(in crate::run) fn matches_of(&self, step: StepIndex) -> &[Arc<RequestMatch>] {
         let proxy = self.proxy_around(step);
         let request = proxy.and_then(|proxy| proxy.requests.get(&step));
@@ -203,22 +216,27 @@ impl Run {
         // Try to read the whole chain before giving up, so that one load fetches all missing payloads.
         let chain = Vec::from_iter(self.bases(step).map(|(step, _)| self.stored_request(step)));
         let mut whole = StoredRequest::default();
+        // Start with the oldest call. Each later one keeps the messages that it shares, and appends its own.
         for stored in chain.into_iter().rev() {
             let mut stored = stored?;
             let shared = stored.continues.take().map_or(0, |(_, shared)| shared);
             whole.messages.truncate(shared as usize);
             whole.messages.append(&mut stored.messages);
+            // Likewise keep only the times of the shared messages, which have the keys 1 to `shared`. Key 0 belongs to
+            // the earlier call's head.
             whole.times.remove(&0);
             _ = whole.times.split_off(&shared.saturating_add(1));
             whole.times.extend(std::mem::take(&mut stored.times));
             (stored.messages, stored.times) = (whole.messages, whole.times);
             whole = stored;
         }
+        // The head may be stored by yet another call, which need not be in the chain.
         if let Some(id) = whole.head_of.take() {
             let mut owner = self.stored_request(self.proxied_call(step, &id)?)?;
             whole.head = owner.head;
             whole.times.extend(owner.times.remove_entry(&0));
         }
+        // The shared pieces still have the times of the calls that stored them.
         whole.set_times(self.request_times(step));
         Some(whole)
     }

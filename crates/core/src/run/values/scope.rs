@@ -1,5 +1,11 @@
-//! Gives expressions such as `${...}` their view of a run. A step sees the steps of its own *part* (one instance of a
-//! list of steps, such as one item of a loop), those of the enclosing parts, and the loops that it is in.
+//! Resolves the names in expressions such as `${steps.fetch.output}` or `${item}` against a run.
+//!
+//! A plan lists the steps of a loop once, but the run has one instance of that list, a *part*, for each item or
+//! iteration (*turn*). So a name depends on where it is used: in `page.3.summary`, `steps.fetch` means `page.3.fetch`.
+//! A step sees the steps of its own part, those of the enclosing parts, and the loops that it is in.
+//!
+//! A large loop can hand a *slice* of its items to a child run. The parent's steps and outer loops are not in that run,
+//! so their values come with the child's input, and the lookups here fall back on that.
 
 use std::borrow::Cow;
 use std::sync::LazyLock;
@@ -24,7 +30,7 @@ static NULL: LazyLock<Json> = LazyLock::new(Json::null);
 pub(in crate::run) struct Inside<'a> {
     run: &'a Run,
     part: PartIndex,
-    /// What the last call of a poll gave.
+    /// The output of the call that a poll has just made, for its `until`.
     output: Option<&'a Json>,
     /// In an undo, the step that is being undone.
     undone: Option<StepIndex>,
@@ -44,7 +50,7 @@ impl<'a> Inside<'a> {
         }
     }
 
-    /// The scope of this step's expressions.
+    /// The scope of this step's expressions. An undo has the scope of the step that it undoes.
     pub(in crate::run) fn step(run: &'a Run, step: StepIndex) -> Self {
         let undone = run.facts.graph.undone_by(step);
         Self {
@@ -73,13 +79,14 @@ impl<'a> Inside<'a> {
         self.run.payload(value?)
     }
 
+    /// The step that an expression names. It is `None` in the run of a slice if the step belongs to the parent run.
     fn find(&self, step: StepRef) -> Option<StepIndex> {
         let mut part = self.part;
         for _ in 0..step.up {
             part = self.run.facts.graph.around(part)?;
         }
         let found = self.run.facts.graph.part(part)?.first.plus(step.index);
-        // In the undo of an item, the id of the loop stands for that item.
+        // In the undo of an item, the id of the loop stands for that one item, and not for the whole loop.
         let id = |step| self.run.definition(step).map(|step| &step.id);
         Some(
             self.undone
@@ -102,10 +109,12 @@ impl<'a> Inside<'a> {
         }
     }
 
+    /// The nearest enclosing `for_each`, and the number of its current item.
     fn item(&self) -> Option<(StepIndex, u32)> {
         self.nearest(|repeat| matches!(repeat, Repeat::Each { .. }))
     }
 
+    /// The nearest enclosing `until` loop, and the number of its current turn.
     fn turn(&self) -> Option<(StepIndex, u32)> {
         self.nearest(|repeat| matches!(repeat, Repeat::Until { .. }))
     }
@@ -135,8 +144,10 @@ impl ScopeSource for Inside<'_> {
 
     fn input(&self) -> &Json {
         let mut part = self.part;
+        // Walk outward to the nearest part that has an input of its own: a nested plan, a function's call or the run.
         let input = loop {
             let Some(parent) = self.run.facts.graph.part(part).and_then(|part| part.parent) else {
+                // The items of a slice were written for the parent's plan, so for them `input` is the parent's input.
                 if let Some(slice) = self.run.slice_input().filter(|_| self.part != PartIndex(0)) {
                     return &slice.input;
                 }
@@ -199,6 +210,7 @@ impl ScopeSource for Inside<'_> {
                     .map(Cow::Borrowed)
             }
             Word::Index => Some(Cow::Owned(self.item()?.1.to_string())),
+            // If this run has no `until` loop around the step, it may run a slice, and the loop is in the parent.
             Word::Turn if self.turn().is_none() => {
                 Some(self.run.slice_input()?.turn.as_ref()?.as_str().into())
             }
@@ -214,6 +226,8 @@ impl ScopeSource for Inside<'_> {
             Word::Last if self.turn().is_none() => self.run.slice_input()?.last.as_ref(),
             Word::Last => {
                 let (step, turn) = self.turn()?;
+                // Turns count from 1 and parts from 0, so the previous turn is at `turn - 2`. The first turn gets an
+                // empty object.
                 let Some(before) = turn.checked_sub(2) else {
                     return Some(&*NOTHING);
                 };
@@ -243,7 +257,8 @@ impl Run {
         Inside::part(self, PartIndex(0))
     }
 
-    /// The output of a step, once it is completed. That of a group or loop follows from its steps.
+    /// The output of a step that has completed. The output of a group or a loop is not stored, but assembled from its
+    /// steps on first use.
     pub fn output(&self, step: StepIndex) -> Option<&Json> {
         let state = self.step(step)?;
         if state.status != StepStatus::Completed {
@@ -278,7 +293,8 @@ impl Run {
         )
     }
 
-    /// What a part gave: the output of its last step; `None` when it failed, or that step gave nothing.
+    /// The result of a part, which is the output of its last step; `None` if the part failed or that step has no
+    /// output.
     pub(in crate::run) fn result_of(&self, index: PartIndex) -> Option<&Json> {
         if self.part(index).failed.is_some() {
             return None;
@@ -291,6 +307,7 @@ impl Run {
     /// Why a step failed, as expressions see it. For a loop, this includes its failed items.
     pub fn error_of(&self, step: StepIndex) -> Option<Json> {
         let has_ended = self.step(step)?.status.is_ended();
+        // The error of a loop is gathered from all of its items, so it is cached once the step has ended.
         match self.facts.groups.get(&step).filter(|_| has_ended) {
             Some(group) => group.error.get_or_init(|| self.find_error(step)).clone(),
             None => self.find_error(step),

@@ -1,9 +1,10 @@
-//! Shows a call that waits for approval, with its arguments by name: truncated (*cut*) for lists, or whole for the
-//! person who decides.
+//! Shows a call that waits for approval, with its arguments by name. A list of open approvals shows long arguments
+//! truncated (*cut*), but the person who decides must be able to see them whole.
 //!
-//! The arguments come from the approval's recorded details, its *terms* (`ApprovalTerms`). A *short form* such as
-//! `approve: true` records no terms, so the arguments are parsed from the question instead. Both sources may have
-//! truncated long arguments, which are then read from the call's input. Only that last case needs payloads.
+//! An approval can record the arguments in their `ApprovalTerms`. A *short form* such as `approve: true` records only
+//! the text of its question, so the arguments come from the function's recorded call, or are parsed back from that
+//! text. The terms and the question may both have truncated long arguments. `whole_call` then reads them from the
+//! call's input, and is the only function here that may need payloads.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -64,6 +65,8 @@ impl Run {
         call: Option<&CallToApprove>,
     ) -> Option<Cow<'_, str>> {
         let question = self.step(step)?.question.as_deref()?;
+        // A long question that Crane worded itself contains the arguments. Word it again with the truncated ones,
+        // between the same warning and the files. A text that the user wrote stays as it is.
         let worded = |call: &CallToApprove| {
             (call.text.is_none() && question.len() > SHOWN_INPUT_BYTES).then_some(())?;
             let opening = opening(&call.target);
@@ -76,12 +79,14 @@ impl Run {
         Some(call.and_then(worded).map_or(question.into(), Cow::Owned))
     }
 
+    /// Builds the view of a waiting call from these arguments, of which `cut` names the truncated ones.
     fn call_with(&self, step: StepIndex, arguments: Arguments, cut: Vec<String>) -> CallToApprove {
         let terms = self.approval_terms(step);
         let mut files = terms.map_or_else(Vec::new, |terms| terms.files.clone());
         files.extend(arguments.values().flat_map(file_values));
         let mut seen = BTreeSet::new();
         files.retain(|file| seen.insert(file.to_string()));
+        // A short form has its warning only at the beginning of its question.
         let warning = match terms {
             Some(terms) => terms.warning.clone(),
             None => (self.short_question(step))
@@ -109,13 +114,14 @@ impl Run {
             let cut = (terms.input_bytes > QUESTION_BYTES).then(|| cut_names(&terms.arguments));
             return Some((Cow::Borrowed(&terms.arguments), cut.unwrap_or_default()));
         }
+        // This is a short form. Prefer the input that a function recorded, which is whole, unless it is a payload.
         let (_, shown) = self.short_question(step)?;
         let recorded = self.recorded_call(step).map(|call| &call.input);
         if let Some(input) = recorded.filter(|input| input.reference().is_none()) {
             let arguments = self.with_parameters(step, by_name(input));
             return Some((Cow::Owned(arguments), Vec::new()));
         }
-        // Earlier releases truncated the input as a whole, so it may not be valid JSON.
+        // That leaves the text in the question. Earlier releases truncated it as a whole, so it may not be valid JSON.
         let shown = serde_json::from_str(shown).unwrap_or_else(|_| shown.into());
         let arguments = self.with_parameters(step, by_name(&Json::from_value(&shown)));
         // The question about an agent's call is never truncated.
@@ -169,6 +175,8 @@ impl Run {
 
 /// Gives these names to positional arguments, which an input has as the list `args`. Other arguments are unchanged.
 fn with_names(mut arguments: Arguments, names: Vec<String>) -> Arguments {
+    // The names must fit exactly, with one distinct name for each item. If the only name is `args`, the list is the
+    // value of a parameter of that name.
     let is_alone = arguments.len() == 1 && names != ["args"];
     let distinct = BTreeSet::from_iter(&names).len();
     match arguments.get_mut("args") {

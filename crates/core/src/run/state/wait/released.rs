@@ -1,6 +1,6 @@
 //! `StepWait` is the public form of the reason why a step waits. It was released and cannot get new variants, so the
-//! machine works with [`WaitReason`](super::WaitReason), and `compat` converts. A *reader* is code that prepares a
-//! read-only copy of a run for users, and a *turn* here is one iteration of a loop.
+//! machine works with [`WaitReason`](super::WaitReason), and `compat` converts between the two. `state/wait.rs`
+//! explains the reasons.
 
 use super::Hold;
 use crate::event::WaitKind;
@@ -24,7 +24,7 @@ pub enum StepWait {
         /// Whether the tool's breaker is open. Only readers set this.
         is_behind_breaker: bool,
     },
-    /// It is a loop between two turns.
+    /// It is a loop between two iterations.
     NextTurn,
     /// Its child run has not ended.
     Child,

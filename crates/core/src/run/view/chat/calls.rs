@@ -1,5 +1,9 @@
-//! Computes what a chat page sees of a call: its state, its output, and its arguments without the hidden ones. The
-//! `Sight` of the page's chat pass says which calls are shown.
+//! Computes what a chat page sees of a call that its `Sight` lists: the call's state, its output and its arguments.
+//!
+//! The recorded input cannot be shown as it is, because it may have values that the end user must not see. In
+//! `refund(order, customer_id)`, for example, the application may have fixed `customer_id`. So this file removes the
+//! arguments that an agent's definition or a chat pass has fixed, the credentials in headers, and the SDKs' own
+//! bookkeeping.
 
 use serde_json::{Map, Value, json};
 
@@ -30,7 +34,7 @@ pub(super) struct ShownCall {
     pub(super) name: String,
     /// Its arguments, once they are known.
     pub(super) input: Option<Json>,
-    /// The value in the run from which `input` was computed.
+    /// The value in the run from which `input` was computed, so that it is computed again only if that changes.
     source: Option<Json>,
     /// The output, once the call has completed. It stays `None` for an approval whose default answer was no.
     output: Option<Json>,
@@ -65,8 +69,8 @@ impl ShownCall {
             self.input = input.transpose()?.map(|input| shown_input(sight, input));
             self.source = source.cloned();
         }
-        // Use the approval's arguments if a plan's step has no input yet, or if a worker validated them: no input has
-        // those.
+        // Two kinds of arguments are recorded only with the approval: those of a plan's step that has not started, and
+        // so has no input yet, and those that a worker's validation has produced.
         let terms = run.approval_terms(step);
         if let Some(terms) = terms.filter(|it| source.is_none() || it.validated_from.is_some()) {
             let arguments = (terms.input_bytes <= CHAT_VALUE_BYTES)
@@ -114,14 +118,17 @@ impl ShownCall {
         let Some(state) = run.step(step) else {
             return CallState::Failed;
         };
-        // A call that started fails with the same kind of error if a step inside it is rejected, which is not a denial.
+        // A call is denied if its own approval was refused, or if it is an approval that expired. A call fails with the
+        // same kind of error when a step inside it is rejected, so also check that its body never began: it has no
+        // input, or validation returned it for approval.
         let is_refused = || {
             let kind = state.error.as_ref().map(|error| error.kind);
             state.error.as_ref().is_some_and(ToolError::is_refusal)
                 && (state.input.is_none() || run.was_returned(step))
                 || kind == Some(ErrorKind::Timeout) && run.is_wait(step)
         };
-        // The steps inside of a call that was stopped may have had their effects.
+        // A call that was stopped after it began may have had an effect, if only through the steps inside it. The page
+        // must not present that as a plain failure.
         let is_cut_off = state.status == StepStatus::Running
             || state.status == StepStatus::Cancelled
                 && run.last_attempt(step).0 > 0
@@ -136,6 +143,7 @@ impl ShownCall {
             }
             StepStatus::Failed if is_refused() && sight.may_confirm(run, step) => CallState::Denied,
             StepStatus::Failed | StepStatus::Cancelled | StepStatus::Skipped => no_result,
+            // This call is open but will not go on. Without a final state, a client would show it as busy forever.
             _ if run.status().is_ended() || is_dormant(run, step) => no_result,
             StepStatus::Waiting if sight.asks(run, step) => CallState::Asking {
                 approval: ids::of_approval(id, state.attempted_at),
@@ -146,7 +154,8 @@ impl ShownCall {
     }
 }
 
-/// The value that has the arguments of a call. For an agent it is a person's edit, or else the answer of its model.
+/// The value in the run that contains the arguments of a call. For an agent's call, that is a person's edit or else the
+/// model's answer, because the step's own input also has the fixed arguments.
 fn source_of_input(run: &Run, step: StepIndex) -> Option<&Json> {
     match (run.recorded_call(step), asked_in(run, step)) {
         (Some(call), _) => Some(&call.input),
@@ -155,7 +164,7 @@ fn source_of_input(run: &Run, step: StepIndex) -> Option<&Json> {
     }
 }
 
-/// The turn of an agent in which its model has asked for a call, and the position of the call in that answer.
+/// For an agent's call, the model step whose answer asked for it, and the position of the call in that answer.
 fn asked_in(run: &Run, step: StepIndex) -> Option<(StepIndex, usize)> {
     let graph = &run.facts.graph;
     let part = graph.part(graph.part_of(step))?;
@@ -176,6 +185,7 @@ fn input(
     proxied: ProxiedReply<'_>,
 ) -> Result<Option<Value>, Wanted> {
     let Some(((turn, position), _)) = asked_in(run, step).zip(conversation_of(run, step)) else {
+        // No agent of Crane asked for this call, so `source` is its input.
         if source.size() > CHAT_VALUE_BYTES {
             return Ok(None);
         }
@@ -183,6 +193,8 @@ fn input(
         match input.as_object_mut() {
             // Hide an agent's `tools`, which would reveal their names and fixed arguments.
             Some(input) if is_conversation(run, step) => _ = input.shift_remove("tools"),
+            // A call in the function's own process may be a tool of another framework. Its input can then have the id
+            // of the model's call, which is found in the preceding answer.
             Some(input) if run.executor(step).is_inline() => {
                 let asking =
                     answer_before(run, step).map(|asking| values.reply(run, asking, proxied));
@@ -193,6 +205,7 @@ fn input(
         }
         return Ok(Some(input));
     };
+    // An agent asked for this call. Show what a person edited, or else what the model wrote.
     let written = match edit_of(run, step) {
         Some(edit) => values.read(edit)?,
         None => {
@@ -206,7 +219,7 @@ fn input(
     Ok((Json::from_value(&input).size() <= CHAT_VALUE_BYTES).then_some(input))
 }
 
-/// Arguments without those that the agent of a call has fixed, if it has an agent.
+/// Removes the arguments that the call's agent has fixed. A call without an agent keeps all of them.
 fn without_fixed(
     run: &Run,
     step: StepIndex,
@@ -224,7 +237,8 @@ fn without_fixed(
     })
 }
 
-/// The latest proxied call that had its answer when a function made this call.
+/// The latest proxied model call that already had its answer when a function made this call. Only the `ANSWER_CALLS`
+/// preceding calls are searched, since one answer cannot ask for more.
 fn answer_before(run: &Run, step: StepIndex) -> Option<StepIndex> {
     let added = run.call_state(step)?.added;
     let earlier = run.record_around(step)?.calls.range(..step).rev();
@@ -239,6 +253,7 @@ fn answer_before(run: &Run, step: StepIndex) -> Option<StepIndex> {
 /// records it as `tool_call_id`, and Python under the name of the parameter.
 fn drop_context(input: &mut Map<String, Value>, asked: &[ToolCall]) {
     input.retain(|name, value| {
+        // An argument that the model itself wrote stays, even if its value equals the id.
         let is_written = |call: &ToolCall| {
             arguments(&call.arguments).is_ok_and(|written| written.get(name).is_some())
         };
@@ -247,11 +262,14 @@ fn drop_context(input: &mut Map<String, Value>, asked: &[ToolCall]) {
     });
 }
 
+/// The arguments without credentials and without the inputs that a chat pass has fixed. For `None`, it returns the note
+/// that they are too large.
 fn shown_input(sight: &Sight, input: Option<Value>) -> Json {
     let Some(input) = input else {
         return Json::from_trusted(TOO_LARGE);
     };
-    // The event stream has no credentials, so both sides are compared without them.
+    // A run that was built from the event stream has its credentials masked. Mask them in the arguments and in the
+    // fixed inputs alike, or the two would not compare equal there.
     let mut input = hide::input(&input).into_owned();
     let fixed = [&sight.fixed, &sight.sent];
     let fixed = fixed.map(|inputs| hide::input(&Value::Object(inputs.clone())).into_owned());

@@ -1,4 +1,8 @@
 //! Helps to decide which files of a run a chat page may download, and adds their URLs to the outputs that it sees.
+//!
+//! A file's id in a run does not prove that the user may read the file, because a model can write any id, and a tool
+//! may repeat its arguments. So the node looks for better evidence, such as that the thread's state names the file
+//! (`state_names`), or that code returned it without having its id in the input (`calls_of_code`).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -69,6 +73,7 @@ pub fn calls_of_code(run: &Run) -> Vec<(&Json, &Json)> {
 /// neither do the files in a tool's result, which may be hidden.
 pub fn state_names(state: &Json, file: FileId) -> bool {
     type Item<'a> = BTreeMap<String, &'a RawValue>;
+    // A state that is not a list of objects is no conversation, and every file in it counts.
     let Ok(items) = serde_json::from_str::<Vec<Item<'_>>>(state.as_str()) else {
         return files_in(state.as_str()).contains(&file);
     };

@@ -1,5 +1,8 @@
 //! Tracks the *grounds* of a model's answer for a chat page: the model's reasoning, and the sources that it cites. The
 //! `Sight` of the page's chat pass says how much of them is shown.
+//!
+//! While the model runs, the reasoning that precedes its text arrives in streamed pieces. When the attempt ends, the
+//! recorded grounds replace those pieces, and bring the sources and any later reasoning.
 
 use super::message::Text;
 use super::sight::Sight;
@@ -15,10 +18,11 @@ pub(super) struct ShownGrounds {
     grounds: Grounds,
     /// The attempt that streamed the reasoning, and its length in characters; `None` if it came from the record.
     pub(super) streamed: Option<(Attempt, usize)>,
+    /// A counter that changes whenever the reasoning was replaced and not merely extended.
     version: u32,
 }
 
-/// The id of the reasoning before the text with this id.
+/// The id of the reasoning that precedes the text with the id `text`.
 pub(super) fn reasoning_id(text: &str) -> String {
     format!("{text}:reasoning")
 }
@@ -51,9 +55,11 @@ impl ShownGrounds {
     pub(super) fn add(&mut self, piece: &StepDelta) -> bool {
         let own = self.streamed.filter(|(of, _)| *of == piece.attempt);
         let known = own.map_or(0, |(_, chars)| chars);
+        // A piece that begins after the known text would leave a gap, because an earlier piece was lost.
         if !self.shows_reasoning || piece.from > known {
             return false;
         }
+        // The first piece of an attempt discards the reasoning of any earlier attempt.
         if own.is_none() {
             self.replace(Grounds::default());
         }
@@ -72,6 +78,7 @@ impl ShownGrounds {
             version: self.version,
             ..Text::new(id, words.to_owned(), is_done)
         };
+        // Streamed reasoning is over as soon as the text begins.
         let is_done = self.streamed.is_none() || !text.text.is_empty();
         let before = part(reasoning_id(&text.id), self.reasoning(), is_done);
         let later = part(
@@ -80,6 +87,7 @@ impl ShownGrounds {
             true,
         );
         text.sources.clone_from(&self.grounds.sources);
+        // Only the first of the remaining parts may begin a step.
         let mut begins_step = text.begins_step;
         let mut parts = vec![before, text, later];
         parts.retain(|part| !part.text.is_empty());

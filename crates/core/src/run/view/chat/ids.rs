@@ -41,11 +41,14 @@ pub(super) fn of_result(run: RunId) -> String {
     of_part(run, "result")
 }
 
+/// The id of a part. It is a hash, so that every node computes the same id and the page learns no name of a step.
 fn of_part(run: RunId, what: &str) -> String {
     let hash = fingerprint(format!("{run} {what}").as_bytes()) >> 64;
     format!("{run}-{hash:016x}")
 }
 
+/// The id of an approval. It includes the time of the question, so that a stale answer cannot approve a later question
+/// of the same call.
 pub(super) fn of_approval(call: &str, since: Timestamp) -> String {
     format!("{call}-{}", since.0)
 }

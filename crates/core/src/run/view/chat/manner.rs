@@ -1,6 +1,9 @@
-//! Classifies how a model was asked to answer (its *manner*): as streamed text, as whole text, or as structured data.
-//! This decides whether a chat page sees the answer. It is read from the request, so it is known before the first word
-//! arrives.
+//! Reads from a stored request how a model was asked to answer (its *manner*): as streamed text, as whole text, or as
+//! structured data.
+//!
+//! A workflow may call models for the user's answer, but also to classify a message or to write a draft that a
+//! guardrail checks. By default a chat page sees only streamed text, since the program may still block or change any
+//! other answer. The manner comes from the request, so it is known before the first word arrives.
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -20,6 +23,7 @@ pub(super) enum Manner {
 
 /// What the start of a stored request says about its manner.
 pub(super) enum Start {
+    /// The request stores its own settings, which ask for this manner.
     Own(Manner),
     /// The request shares the settings of the call with this id.
     Like(String),
@@ -63,8 +67,8 @@ impl Head {
 impl Start {
     /// Reads the first bytes of a stored request; `None` if they do not have all of its settings.
     pub(super) fn read(request: &str) -> Option<Self> {
-        // Only strings precede `head` in the JSON, and their quotes are escaped, so the first match is the member
-        // itself.
+        // Find the member `head` or `head_of` by a search, since the text may be cut off and so cannot be parsed as a
+        // whole. Only strings precede it, in which quotes are escaped, so the first match is the member itself.
         let (before, member) = request.split_once(r#","head"#)?;
         if let Some(id) = member.strip_prefix(r#"_of":"#) {
             return first(id).map(Self::Like);

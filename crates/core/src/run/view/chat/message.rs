@@ -1,5 +1,8 @@
-//! The messages of a chat, independent of any wire protocol. A *page* is the chat client in a browser, its *pass* is
-//! the token that says what it may see, and a *turn* is one run of the thread.
+//! The messages that a chat page shows, independent of any wire protocol.
+//!
+//! One *turn* (one run of the thread) usually gives a `UserMessage` and an `Answer`, whose parts are texts and calls.
+//! If the turn asks a question and the user replies, the reply is another `UserMessage`, and a new `Answer` follows it.
+//! The page's *pass* is the token that says what it may see.
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -81,9 +84,11 @@ pub struct Text {
     pub text: String,
     /// Whether nothing more will be added.
     pub is_done: bool,
-    /// Whether it follows a call, and all earlier calls of its answer had ended before it began.
+    /// Whether the text follows a call, and all earlier calls of its answer had ended before it began. "Step" here
+    /// means a new stage of the answer, and not a step of the run.
     pub begins_step: bool,
-    /// A counter that changes, within one transcript, whenever `text` was replaced and not merely extended.
+    /// A counter that changes whenever `text` was replaced and not merely extended. It can be compared only between
+    /// updates of the same `TurnMessages`.
     pub version: u32,
     /// Whether it is the reasoning of a model, and not its answer.
     pub is_reasoning: bool,
@@ -212,7 +217,7 @@ impl Status {
         }
     }
 
-    /// Whether it is the page's turn to act, so that a response ends here.
+    /// Whether nothing more will happen until the user acts, so that a streamed response ends here.
     pub fn is_at_rest(self) -> bool {
         !matches!(self, Self::Running | Self::Waiting)
     }

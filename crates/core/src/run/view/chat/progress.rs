@@ -1,5 +1,8 @@
-//! Works out which steps of a chat *turn* (one run of a thread) are in progress, and from that the status that the chat
-//! page shows. `Sight` holds the page's permissions: which steps it may see, and which approvals it may answer.
+//! Works out the status that a chat page shows for a *turn* (one run of a thread).
+//!
+//! The run's own status is not enough. A streamed response ends as soon as the status says that the user must act. So a
+//! turn that asks for an approval while a visible answer is still streaming must count as running, and as asking only
+//! afterward. The page's `Sight` says which steps it may see, and which approvals it may answer.
 
 use std::collections::BTreeSet;
 
@@ -30,7 +33,8 @@ pub(super) fn is_at_work(run: &Run, step: StepIndex) -> bool {
     };
     match state.status {
         StepStatus::Running => state.wait_reason().is_none() && !is_dormant(run, step),
-        // After a crash, a function need not ask for a lost call again.
+        // This call starts only when its function sends it. That is not to be expected soon if the function is
+        // suspended or held. Nor is it after a crash, since the function need not ask for a lost call again.
         StepStatus::Pending if run.executor(step).starts_on_request() => {
             let code = run.record_around(step).and_then(|record| record.code);
             !state.was_lost
@@ -48,6 +52,8 @@ pub(super) fn is_at_work(run: &Run, step: StepIndex) -> bool {
 
 /// Whether the step asks the page for an approval, or has done so.
 pub(super) fn has_asked(sight: &Sight, run: &Run, step: StepIndex) -> bool {
+    // A wait has asked once it has a question. A call that has begun but has no input was held before its first
+    // attempt, which may also have been for a budget.
     let has_waited = run.step(step).is_some_and(|state| match run.is_wait(step) {
         true => state.question.is_some(),
         false => state.started_at.is_some() && state.input.is_none(),
@@ -58,7 +64,7 @@ pub(super) fn has_asked(sight: &Sight, run: &Run, step: StepIndex) -> bool {
             && sight.may_confirm(run, step)
 }
 
-/// Whether a call had its output when the function made a later one.
+/// Whether the call `step` already had its output when the function made the call that is or contains `later`.
 pub(super) fn precedes(run: &Run, step: StepIndex, later: StepIndex) -> bool {
     let later = run.outward_steps(later).find_map(|it| run.call_state(it));
     let calls = run.call_state(step).zip(later);
@@ -81,6 +87,7 @@ pub(super) fn status(sight: &Sight, run: &Run, at_work: &[StepIndex]) -> Status 
     } else if open().any(|step| sight.asks(run, step)) {
         Status::Asking
     } else if open_question(run).is_some() {
+        // The user replies to a question with an ordinary message, so for the page this answer is complete.
         Status::Completed
     } else if !blocked.is_empty() {
         Status::Waiting

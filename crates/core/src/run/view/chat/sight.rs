@@ -1,5 +1,8 @@
 //! Defines `Sight`, the permissions in a chat pass (the short-lived token of a chat page): which texts and calls of a
 //! turn the page may see, and which approvals it may answer.
+//!
+//! With `tools: ["search"]` and `confirm: ["refund"]`, for example, the page sees the calls of both, and its user may
+//! approve a refund. All other calls stay hidden.
 
 use std::collections::BTreeMap;
 use std::ops::Not;
@@ -25,7 +28,8 @@ use crate::time::Timestamp;
 #[serde(default)]
 #[non_exhaustive]
 pub struct Sight {
-    /// The steps whose text is shown; `None` for the model calls that stream outside of every step.
+    /// The steps whose text is shown. With `None`, the page sees the streaming model calls and agents that the turn's
+    /// function calls itself, and not those inside its steps.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub steps: Option<Vec<String>>,
     /// The targets and labels of the calls that are shown.
@@ -88,11 +92,14 @@ impl Sight {
     /// stale or decided already.
     pub fn approval(&self, run: &Run, id: &str) -> Option<(Address, Timestamp)> {
         let (call, since) = ids::in_approval(id)?;
+        // The id has only a hash of the address, so try each step that the page may confirm.
         let steps = (0..run.steps.len()).map(StepIndex::from_position);
         let mut steps = (steps.filter(|step| self.may_confirm(run, *step)))
             .filter_map(|step| Some((step, run.address(step)?)));
         let (step, address) = steps.find(|(_, address)| ids::of_call(run.id, address) == call)?;
-        // A call can also ask for a higher budget. A page must not be able to answer that by guessing its time.
+        // A call can also ask for a higher budget, and a page must not be able to answer that by guessing its time. So
+        // refuse the time of such a question, and any time that is still ahead. An earlier time passes, because the run
+        // itself recognizes a stale answer.
         let latest = run.step(step)?.attempted_at;
         let asks_for_more = run.hold(step).is_some_and(|hold| hold != Hold::Approval);
         (since < latest || since == latest && !asks_for_more).then_some((address, since))
@@ -111,11 +118,12 @@ impl Sight {
             && self.may_confirm(run, step)
     }
 
-    /// Whether an approval of this step is the page's to answer.
+    /// Whether the page may answer an approval of this step, whether or not one is open.
     pub(super) fn may_confirm(&self, run: &Run, step: StepIndex) -> bool {
         let allowed = run.thread().map_or(&[][..], |thread| &thread.confirm);
         let is_allowed = |name: &str| allowed.iter().any(|known| **known == *name);
-        // The question for an agent's call has its arguments, so no payload is needed to know their size.
+        // Find the size of the arguments without loading a payload. The question for an agent's call contains its
+        // arguments, so its length serves if nothing else is recorded.
         let bytes = || match run.recorded_call(step).filter(|_| !run.is_wait(step)) {
             Some(call) => {
                 let validated = run
@@ -130,13 +138,16 @@ impl Sight {
                 }
             },
         };
+        // Both the pass and the run's thread must list the call, and the approval must not be reserved for named
+        // approvers. The user must also be able to see what is approved, which rules out large arguments and undos.
         names(run, step).any(|name| has(&self.confirm, name) && is_allowed(name))
             && !has_approvers(run, step)
             && bytes() <= limits::CHAT_VALUE_BYTES
             && !run.is_in_undo(step)
     }
 
-    /// Whether a listed call is hidden after all: only `confirm` names it, and its approval is for others.
+    /// Whether a listed call is hidden after all, because only `confirm` names it and its approval is reserved for
+    /// named approvers.
     pub(super) fn hides(&self, run: &Run, step: StepIndex) -> bool {
         has_approvers(run, step) && !names(run, step).any(|name| has(&self.tools, name))
     }
@@ -163,6 +174,7 @@ pub(super) fn takes_words(run: &Run, step: StepIndex) -> bool {
     question.is_some_and(|wait| wait.schema.as_ref().is_none_or(admits_string))
 }
 
+/// Whether a JSON schema evidently allows a string: by its `type`, by a branch of `anyOf`, or by being empty.
 fn admits_string(schema: &Value) -> bool {
     let kinds = &schema["type"];
     let has = |member: &Value, fits: fn(&Value) -> bool| {
@@ -196,8 +208,9 @@ fn has(list: &[String], name: &str) -> bool {
 /// The target and the label under which a pass can list this step as a call.
 pub(super) fn names(run: &Run, step: StepIndex) -> impl Iterator<Item = &str> {
     let (target, label) = match (run.recorded_call(step), run.facts.graph.call(step)) {
-        // The workflow is the turn itself.
+        // Step 0 is the workflow of the turn itself, and an agent's request to its model is no call either.
         _ if step == StepIndex(0) || run.begins_turn(step) => (None, None),
+        // Of all waits, only an approval is shown as a call.
         (recorded, _) if run.is_wait(step) => {
             let name = match recorded {
                 Some(call) => Some(call.name.as_deref().unwrap_or(call.target.as_str())),

@@ -1,6 +1,8 @@
-//! Warns when a chat *turn* (one run of a thread) completes and its page showed none of the models' answers, for
-//! example because they were not streamed. `Sight` holds the rules for what the page may see, which come from its token
-//! (the *chat pass*). `Manner` says how a model was asked to answer: as streamed text, as whole text or as data.
+//! Warns when a chat *turn* (one run of a thread) completes and its page showed none of the models' answers.
+//!
+//! This typically happens when a workflow calls a model through the proxy without streaming, and returns an object. The
+//! page sees neither that answer nor the result, so the user gets an empty reply although the run succeeded. To detect
+//! it, the run applies the page's own rules (`Sight`) to its steps just before it completes.
 
 use super::manner::Manner;
 use super::sight::Sight;
@@ -23,7 +25,9 @@ impl Run {
             return None;
         };
         let steps = || (0..self.steps.len()).map(StepIndex::from_position);
+        // The warning is only about proxied model calls.
         steps().find(|step| self.executor(*step).stores_a_request())?;
+        // A result that is a text is shown as the answer, so the page is not empty.
         let result = self.payload(result)?.as_str();
         if serde_json::from_str::<String>(result).is_ok_and(|text| !text.trim().is_empty()) {
             return None;
@@ -41,6 +45,8 @@ impl Run {
             };
             // If a payload is missing, the decision is made again after it is loaded.
             let manner = lending(self, &mut values, |it| text.read_manner(self, step, it));
+            // One visible text is enough. An answer that did not stream is visible too if the turn returns nothing,
+            // because the page then gets it at the end.
             if text.is_shown(self, step) || manner == Some(Manner::Whole) && result == "null" {
                 return None;
             }

@@ -1,6 +1,11 @@
-//! Tracks the text that a chat page shows for a step: the streamed text while the step runs, and then the recorded one.
-//! The page's permissions (`Sight`) select the steps. `Manner` says how a model was asked to answer: as streamed text,
-//! as whole text or as data. *Grounds* are the reasoning and the cited sources of an answer.
+//! Tracks the text that a chat page shows for one step.
+//!
+//! While the step runs, its text grows by streamed pieces, which are stored nowhere. When the attempt ends, the
+//! recorded text replaces them, so that the page ends up with what a reload would show. If that does not simply extend
+//! the streamed text, as after a failed attempt, `version` changes, and the page's stream starts over.
+//!
+//! The page's `Sight` selects the steps. Whether a selected model's answer is shown also depends on its `Manner`, that
+//! is, on whether it was requested as streamed text, as whole text or as data.
 
 use super::grounds::ShownGrounds;
 use super::manner::Manner;
@@ -46,6 +51,8 @@ impl ShownText {
         let source = if takes_words(run, step) {
             Source::Question
         } else if executor.stores_a_request() || definition.is_model_call() {
+            // An `agent` or `llm` step makes its model calls as inner steps, which are judged by where that step was
+            // called.
             let caller = conversation_of(run, step).unwrap_or(step);
             let is_selected = match named {
                 Some(named) => named.around(run, address.as_str()).is_some(),
@@ -56,12 +63,15 @@ impl ShownText {
                 false => Source::Model(caller),
             })?
         } else {
+            // Any other call shows its output only if the pass names it exactly. Otherwise naming a step would show the
+            // outputs of all tools inside it.
             let is_call = definition.is_call() && !executor.is_body_of_parent();
             (is_call && named?.name_exactly(run, step, address.as_str()))
                 .then_some(Source::Output)?
         };
         Some(Self {
             source,
+            // A pass with `unstreamed` treats every proxied answer as if it had streamed.
             manner: (sight.unstreamed && source == Source::Proxied).then_some(Manner::Streamed),
             text: String::new(),
             streamed: None,
@@ -75,7 +85,7 @@ impl ShownText {
         self.source == Source::Question
     }
 
-    /// Whether it is a text for the page, as far as is known by now.
+    /// Whether the page is shown this text, as far as is known by now.
     pub(super) fn is_shown(&self, run: &Run, step: StepIndex) -> bool {
         match self.source {
             Source::Question => true,
@@ -83,13 +93,16 @@ impl ShownText {
             // A model's summary of the conversation is hidden, since it repeats the results of tools.
             Source::Model(_) => self.manner != Some(Manner::Data) && !run.is_summary(step),
             Source::Output => {
+                // A step that has made calls of its own shows no text. While empty, that text would hold back all later
+                // parts, including an approval that the step itself waits for.
                 let call = run.record_around(step).zip(run.recorded_call(step));
                 call.is_none_or(|(record, call)| !record.parents.contains(&call.id))
             }
         }
     }
 
-    /// Whether this is a text answer that was not streamed. A page sees such an answer only in exceptional cases.
+    /// Whether this is a text answer that was not streamed. A page sees such an answer only before a question or an
+    /// approval, or at the end of a turn that has no result and has shown no other answer.
     pub(super) fn is_withheld(&self) -> bool {
         self.manner == Some(Manner::Whole)
     }
@@ -135,6 +148,8 @@ impl ShownText {
         };
         let is_shown = self.is_shown(run, step);
         let output = run.output(step).filter(|_| is_shown || self.is_withheld());
+        // The reasoning and the text stream separately. Each is left alone while its attempt runs, since the record has
+        // nothing yet, and is otherwise replaced from the record.
         if !self.grounds.streamed.is_some_and(is_streaming) {
             let grounds = match (self.source, output) {
                 (Source::Proxied, Some(_)) => values.grounds(run, step, proxied)?,
@@ -147,6 +162,7 @@ impl ShownText {
         }
         let text = match (self.source, output) {
             (Source::Question, _) => state.question.as_deref().unwrap_or_default().to_owned(),
+            // An attempt that did not complete has no text, unless a page stopped it and so had the text recorded.
             (_, None) if is_shown => run.stopped_text(step).unwrap_or_default().to_owned(),
             (_, None) => String::new(),
             (Source::Proxied | Source::Model(_), Some(_)) => {
@@ -172,7 +188,9 @@ impl ShownText {
         if is_appended {
             self.text.push_str(&piece.text);
         } else {
-            // A reader that connects again gets the text from its start, and a new owner has only its later pieces.
+            // The piece overwrites the text from its position on. That happens with a new attempt, or when a reader
+            // connects again and is sent the text once more. A node that has taken the run over has only the later
+            // pieces, so what precedes the piece is kept.
             let kept = self.text.chars().take(piece.from);
             self.replace(kept.chain(piece.text.chars()).collect());
         }

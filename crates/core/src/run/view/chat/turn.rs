@@ -1,5 +1,11 @@
-//! Keeps the chat messages of one turn (one run of a thread) up to date. It rereads only the steps that changed, and
-//! puts their texts and calls in order. The `Sight` of the page's chat pass says which steps are shown.
+//! Keeps the chat messages of one turn (one run of a thread) up to date while a page follows it.
+//!
+//! `update` is called when the run has new events. It makes an `Entry` for each new text or call that the page's
+//! `Sight` selects, reads again the entries whose steps have changed, and arranges all entries into messages. Between
+//! events, `add_piece` appends streamed text, usually without arranging anything again.
+//!
+//! The server sends the page only what was added to these messages, and a stream cannot put a part in front of one that
+//! it has sent. Several rules here exist for that reason.
 
 use std::sync::Arc;
 
@@ -25,10 +31,11 @@ pub struct TurnMessages {
     entries: Vec<Entry>,
     /// How many steps were scanned for entries.
     scanned: usize,
-    /// An event, and how many entries are up to date with it.
+    /// The run's latest event during the last update, and how many entries that update got through. An update that
+    /// stopped for a payload continues from there.
     updated: (Seq, usize),
     values: Values,
-    /// Whether the user's messages have their content.
+    /// Whether the user's messages are read with their text and files, or left empty.
     has_words: bool,
     /// The message that has started the turn, if a pass has sent it.
     sent: Option<UserMessage>,
@@ -46,7 +53,8 @@ pub struct TurnMessages {
 struct Entry {
     step: StepIndex,
     id: String,
-    /// The state of the step when it was last read. The step's input and output change only together with this state.
+    /// The step's status, its attempt, the start of that attempt and whether it was approved, when the entry was last
+    /// read. The step's input and output change only together with one of these.
     read: Option<(StepStatus, Attempt, Timestamp, bool)>,
     content: Content,
 }
@@ -95,6 +103,8 @@ impl TurnMessages {
         if self.shown == Some(run.seq) {
             return Ok(());
         }
+        // Read the user's message once. The other members of the run's input were fixed by the pass that sent it, so
+        // they must be hidden before any call is read.
         if let (None, Some(sent), Some(accepted)) = (&self.sent, run.sent(), &run.accepted) {
             let input = self.values.whole(&accepted.input)?;
             let words = if self.has_words { input } else { "{}" };
@@ -105,6 +115,8 @@ impl TurnMessages {
         if self.updated.0 != run.seq {
             self.updated = (run.seq, 0);
         }
+        // Any entry may return early to ask for a payload. Each drops what it was lent when it is done, so the payloads
+        // of only one entry are in memory at a time.
         while let Some(entry) = self.entries.get_mut(self.updated.1) {
             entry.update(&self.sight, run, &mut self.values, proxied)?;
             self.values.give_back();
@@ -130,12 +142,14 @@ impl TurnMessages {
             let state = run.step(*step);
             state.is_some_and(|it| it.status == StepStatus::Running && it.attempt == piece.attempt)
         };
+        // Ignore a piece of an attempt that is over. The record has the last word on its text.
         let Some(step) = run.find(piece.step.as_str()).filter(is_running) else {
             return;
         };
         self.scan(run);
-        let behind = self.entries.partition_point(|entry| entry.step <= step);
-        let entry = self.entries[..behind].last_mut();
+        // The entries are sorted by step, and a step's text is its last entry.
+        let end = self.entries.partition_point(|entry| entry.step <= step);
+        let entry = self.entries[..end].last_mut();
         let Some(Entry {
             id,
             content: Content::Text(text),
@@ -146,13 +160,14 @@ impl TurnMessages {
         };
         if live.channel == Channel::Reasoning {
             if text.grounds.add(piece) && self.shown == Some(run.seq) {
-                let all = text.grounds.reasoning();
+                let reasoning = text.grounds.reasoning();
                 match find_text(&mut self.messages, &reasoning_id(id)) {
                     Some(part) => {
-                        let new = all.get(part.text.len()..);
+                        let new = reasoning.get(part.text.len()..);
                         part.text.push_str(new.unwrap_or_default());
                     }
-                    None if all.len() <= piece.text.len() => self.arrange(run),
+                    // These are the first words of the reasoning, so its part has yet to be made.
+                    None if reasoning.len() <= piece.text.len() => self.arrange(run),
                     // The reasoning is hidden, or held back.
                     None => {}
                 }
@@ -163,6 +178,8 @@ impl TurnMessages {
         if self.shown != Some(run.seq) {
             return;
         }
+        // A text that was replaced needs a new arrangement. So does one that was empty, since it had no part yet and
+        // may have held back later parts. Otherwise it is enough to extend the existing part.
         if !is_appended || was_empty {
             self.arrange(run);
         } else if let Some(part) = find_text(&mut self.messages, id) {
@@ -170,7 +187,7 @@ impl TurnMessages {
         }
     }
 
-    /// Makes the entries of new steps. The text of a step comes behind its call.
+    /// Makes the entries of new steps. If a step has both a call and a text, the call comes first.
     fn scan(&mut self, run: &Run) {
         for step in (self.scanned..run.steps.len()).map(StepIndex::from_position) {
             let Some(address) = run.address(step).filter(|_| !run.is_in_undo(step)) else {
@@ -191,7 +208,7 @@ impl TurnMessages {
         self.scanned = self.scanned.max(run.steps.len());
     }
 
-    /// Reads what pages have answered, and the result.
+    /// Reads the user's replies to the turn's questions, and the run's result if it is a string.
     fn read_words(&mut self, run: &Run) -> Result<(), Wanted> {
         for answer in run.sent_answers().iter().skip(self.answers.len()) {
             let text = self.has_words.then(|| self.values.string(&answer.data));
@@ -209,15 +226,19 @@ impl TurnMessages {
         Ok(())
     }
 
+    /// Rebuilds `messages` from the entries: the user's message, then each answer followed by the user's reply to it.
     fn arrange(&mut self, run: &Run) {
         self.shown = Some(run.seq);
         self.messages.clear();
         self.messages.extend(self.sent.clone().map(Message::User));
+        // A message that still waits in the thread has no answer yet. One that another turn has taken is answered by
+        // that turn, and a run that only replaces the state has nothing to say.
         let has_begun = run.was_admitted() || run.status().is_ended();
         if !has_begun || run.joined().is_some() || run.replaces_state() {
             return;
         }
         let (mut drafts, at_work) = self.drafts(run);
+        // A workflow often returns the text that its model has just streamed, which must not appear twice.
         if !is_said(&self.result, &drafts)
             && let Some(last) = drafts.last_mut()
         {
@@ -226,6 +247,7 @@ impl TurnMessages {
                 ..result_text(run.id, self.result.clone())
             }));
         }
+        // An answer that the user has replied to is over. Only the last one has the status of the run.
         let mut replies = self.answers.iter();
         for (earlier, draft) in drafts.into_iter().enumerate() {
             let reply = replies.next();
@@ -241,8 +263,10 @@ impl TurnMessages {
         }
     }
 
-    /// The parts of each answer, and the steps among the entries that are in progress.
+    /// Distributes the entries over the turn's answers. It also returns the shown steps that are in progress.
     fn drafts(&self, run: &Run) -> (Vec<Draft>, Vec<StepIndex>) {
+        // Each reply of the user ends an answer. It recorded how many steps the run had then, and later steps belong to
+        // the next answer.
         let answers = run.sent_answers().iter();
         let ends = Vec::from_iter(answers.map(|answer| answer.steps_before));
         let mut drafts = Vec::from_iter((0..=ends.len()).map(|_| Draft::new()));
@@ -286,13 +310,15 @@ impl TurnMessages {
                     }
                     draft.add_text(id, text, state.attempted_at);
                     if text.text.is_empty() && is_coming {
-                        // A stream cannot put a part in front of one that it has sent.
+                        // This text is about to begin. Hold back all later parts until it has, because a stream could
+                        // not put it in front of them afterward.
                         break;
                     }
                 }
                 Content::Text(text) => recent.push((*step, id.as_str(), text)),
             }
         }
+        // A turn that has completed without a result or any visible text shows its last unstreamed answer after all.
         let has_result = run.result.as_ref().is_some_and(|it| it.as_str() != "null");
         let is_mute = run.phase == Phase::Completed && !has_result && !has_answered;
         if let Some(last) = drafts.last_mut().filter(|_| is_mute) {
@@ -327,7 +353,7 @@ impl Entry {
 /// An answer while its parts are gathered.
 struct Draft {
     parts: Vec<Part>,
-    /// When the last of its calls has ended; `None` if one has not.
+    /// When the last of the answer's calls ended; `None` while one of them is open.
     calls_ended: Option<Timestamp>,
 }
 
@@ -359,16 +385,19 @@ impl Draft {
         self.parts.extend(parts.into_iter().map(Part::Text));
     }
 
-    /// Adds the last of the `recent` texts if it was withheld because it did not stream. This happens before a question
-    /// or at the end of the turn. The text goes here and not at its step, since a stream cannot put a part in front of
-    /// one that it has sent.
+    /// Shows a model's answer that was withheld because it did not stream, if it is the last of the `recent` texts.
+    /// This happens before the step `question`, which the user might not understand without it, or for `None` at the
+    /// end of the turn. The text goes here and not at its step, since a stream cannot put a part in front of one that
+    /// it has sent.
     fn add_withheld(
         &mut self,
         run: &Run,
         recent: &mut Vec<(StepIndex, &str, &ShownText)>,
         question: Option<StepIndex>,
     ) {
-        // The approval of a call is about its arguments, so only the words that came with them belong to it.
+        // The approval of a call is about its arguments, so only the very last text, which came with them, belongs to
+        // it. In the other cases, skip back over empty texts and those that could not be shown. If the text found was
+        // streamed, the user has it already and nothing is added.
         let is_of_call = question.is_some_and(|step| !run.is_wait(step));
         let last = recent.drain(..).rfind(|(step, _, text)| {
             let is_earlier = question.is_none_or(|question| precedes(run, *step, question));
@@ -406,7 +435,8 @@ fn result_text(run: RunId, text: String) -> Text {
     Text::new(ids::of_result(run), text, true)
 }
 
-/// Whether the result repeats one of the texts, or the end of their concatenation. White space is ignored.
+/// Whether the result repeats one of the texts, or the end of their concatenation. White space is ignored, and an empty
+/// result counts as said.
 fn is_said(result: &str, drafts: &[Draft]) -> bool {
     fn letters(text: &str) -> impl DoubleEndedIterator<Item = char> {
         text.chars().filter(|letter| !letter.is_whitespace())
