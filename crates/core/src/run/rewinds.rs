@@ -46,7 +46,7 @@ pub(super) use transitions::{fold_rewind_cleared, fold_run_rewound};
 use crate::event::Record;
 use crate::run::Run;
 
-/// Follows an ordinary record of a rewound run, before that record is applied.
+/// Updates the rewind state for an ordinary event of a rewound run. It must be called before that event is folded.
 pub(super) fn track(run: &mut Run, record: &Record) {
     reach::track(run, record);
     eras::track(run, record);

@@ -1,11 +1,16 @@
-//! *Holds*: calls that wait before they start, for a person's approval or for room in a budget. A workflow's function
-//! (`code`) is also held for a person if it has *diverged*, that is, its replay did not match its recorded calls.
+//! Keeps a call waiting before it starts, and lets it start or fail when the wait ends.
+//!
+//! A call that is ready may still need a person's approval, or room in a budget. It is then *held*. For example, an
+//! agent asks for `refund`, which needs approval: the step records a question, and the answer arrives as a signal.
 //!
 //! ```text
 //!   step_waiting ──> signal_received ─┬─ yes ──> step_released ──> step_started
 //!        │                            └─ no ───> step_failed
 //!        └─────────── its time is over ────────> step_failed
 //! ```
+//!
+//! A workflow's function is held in the same way if it has *diverged*, that is, if its replay did not match its
+//! recorded calls. A person then decides how it goes on.
 
 use std::sync::{Arc, LazyLock};
 
@@ -37,7 +42,8 @@ impl Run {
         }
     }
 
-    /// The wait of a step: that of the plan, or the approval that a call asks for or has got.
+    /// The wait against which answers to this step are checked. A `wait` step has one in the plan. A call has none
+    /// there, so it gets a built-in one while it asks a person, and after it was answered.
     pub fn wait(&self, step: StepIndex) -> Option<&Wait> {
         match &self.definition(step)?.action {
             Action::Wait(wait) => Some(wait),
@@ -49,7 +55,7 @@ impl Run {
         }
     }
 
-    /// The fold of a call that begins to wait.
+    /// Folds the `step_waiting` event with which a step is held before its start.
     pub(in crate::run) fn begin_hold(
         &mut self,
         step: StepIndex,
@@ -61,6 +67,8 @@ impl Run {
             return;
         };
         let hold = match kind {
+            // If a person is asked to raise the budget, the preceding `budget_exhausted` has left that request in the
+            // ledger. Without one, the call waits for something other than a person.
             WaitKind::Budget => self.facts.ledger.question.take().unwrap_or(Hold::Room),
             WaitKind::Diverged => Hold::Diverged,
             _ => Hold::Approval,
@@ -71,14 +79,16 @@ impl Run {
         if hold == Hold::Approval {
             self.forget_approvers(step);
         }
+        // All other holds are ended by a person. A step can be held several times, so drop its last answer, which
+        // would otherwise count for this question too.
         if hold != Hold::Room {
             self.facts.signals.ask_again(step);
-            let asks = if hold == Hold::Diverged {
+            let question_kind = if hold == Hold::Diverged {
                 kind
             } else {
                 WaitKind::Approval
             };
-            self.facts.agenda.asking.insert(step, asks);
+            self.facts.agenda.asking.insert(step, question_kind);
         }
     }
 
@@ -109,7 +119,8 @@ impl Run {
         cx.note(self.failure(step, error));
     }
 
-    /// The fold of a call that may start now.
+    /// Folds the `step_released` event of a waiting step, which becomes ready to start. `input` is set if the approver
+    /// has edited the call's input.
     pub(super) fn end_hold(&mut self, step: StepIndex, input: Option<&Json>) {
         // A call that runs in its function's own process is also released when its next attempt is due. So check that
         // somebody really answered.
@@ -138,16 +149,20 @@ impl Run {
         self.facts.agenda.asking.contains_key(&step) && self.facts.signals.sent_to(step).is_some()
     }
 
-    /// Lets a held call start or fail, as the person has decided.
+    /// Lets a held call start or fail, as the person has decided. It does nothing while there is no answer.
     pub(super) fn follow_hold(&self, cx: &mut Context<'_>, step: StepIndex, hold: Hold) {
-        let Some(given) = self.facts.signals.sent_to(step) else {
+        let Some(signal) = self.facts.signals.sent_to(step) else {
             return;
         };
-        let said = self.payload(&given.data).unwrap_or(&given.data).to_value();
-        let input = Some(&said["input"]).filter(|input| !input.is_null());
+        let answer = self
+            .payload(&signal.data)
+            .unwrap_or(&signal.data)
+            .to_value();
+        let input = Some(&answer["input"]).filter(|input| !input.is_null());
         let release = |input| self.about(step, Event::StepReleased { input });
-        let error = ToolError::rejected(given.by.as_deref(), said["comment"].as_str());
-        let facts = match (hold, said["approved"] == true) {
+        let error = ToolError::rejected(signal.by.as_deref(), answer["comment"].as_str());
+        let facts = match (hold, answer["approved"] == true) {
+            // The answer's `input` is here the amount to add to the budget, and not a new input for the call.
             (Hold::Raise(owner, _), true) => {
                 let more = input.and_then(|input| Budget::read(input).ok());
                 vec![
@@ -155,6 +170,7 @@ impl Run {
                     release(None),
                 ]
             }
+            // From now on the budget counts as used up with `fail`, so later calls fail without asking again.
             (Hold::Raise(owner, kind), false) => {
                 let failure = self.failure(step, ToolError::raise_refused(kind.as_str(), &error));
                 vec![
@@ -162,12 +178,12 @@ impl Run {
                     failure,
                 ]
             }
-            (Hold::Diverged, _) => vec![self.follow_answer(step, &said, given.by.as_deref())],
+            (Hold::Diverged, _) => vec![self.follow_answer(step, &answer, signal.by.as_deref())],
             (Hold::Approval | Hold::Room, true) => vec![release(input.map(Json::from_value))],
             (Hold::Approval | Hold::Room, false) => vec![self.failure(step, error)],
         };
         cx.decision
             .events
-            .extend(facts.into_iter().map(|fact| fact.by(given.by.clone())));
+            .extend(facts.into_iter().map(|fact| fact.by(signal.by.clone())));
     }
 }

@@ -142,7 +142,8 @@ impl Run {
         self.model_use(step)
     }
 
-    /// Reads the terms on which an agent may use the tool of a call; `None` if no agent has such terms.
+    /// Applies `read` to the `Grant` of a call: the settings with which an agent may use the call's tool. Returns
+    /// `None` if no agent has such settings.
     pub(in crate::run) fn read_grant<T>(
         &self,
         call: StepIndex,

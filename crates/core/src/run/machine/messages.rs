@@ -1,6 +1,10 @@
-//! What goes into a run and what comes out: inputs, effects, refusals, and the outcome of a turn.
+//! The types that go into the run machine and come out of it.
 //!
-//! Data only; which input leads to what is in [`super::decide`].
+//! The machine does no I/O, so the runtime talks to it only through these values. For example, a call returns, and the
+//! runtime passes its `Outcome` to the run in a command. The machine answers with a `Turn`, which has the event
+//! `step_completed` to store, and an `Effect` that starts the next step once that event is durable.
+//!
+//! This module has only data. Which command leads to what is in [`super::decide`].
 
 pub(in crate::run) mod child;
 pub(in crate::run) mod command;
@@ -49,9 +53,9 @@ pub enum Control {
 /// A request of the planner to a model.
 #[derive(Clone, Debug)]
 pub enum PlannerCall {
-    /// It is sent once this is durable.
+    /// The planner is about to send the request, and reserves its cost. The request is sent once that is durable.
     Begins(Box<Reservation>),
-    /// It has ended.
+    /// The request has ended, and its real cost replaces the reservation.
     Ends(Box<Settlement>),
 }
 
@@ -61,9 +65,10 @@ pub enum PlannerCall {
 pub struct RetryOptions {
     /// Steps that are done, by id, with their outputs; they do not run again.
     pub assume: BTreeMap<String, Json>,
-    /// Steps that run again, by id. After undos also completed `at_most_once` steps, if their input changes.
+    /// The ids of the steps that may run again. After undos, these can also be completed `at_most_once` steps, which
+    /// then run again if their input changes.
     pub repeat: BTreeSet<String>,
-    /// What is added to the budget of the run, and to those of steps that are used up.
+    /// The amount to add to the run's budget, and to each budget of a step that is used up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub budget: Option<Budget>,
 }
@@ -82,7 +87,7 @@ pub struct Signal {
     /// Which waits it may end.
     #[serde(default)]
     pub kind: SignalKind,
-    /// What else the run needs to know of its sender.
+    /// What the run needs to know about the sender besides the name, such as the sender's groups.
     #[serde(default, skip_serializing_if = "Sender::is_plain")]
     pub sender: Sender,
 }
@@ -102,7 +107,7 @@ pub enum SignalKind {
     GroupDecision,
 }
 
-/// The receiver of something that was sent.
+/// The wait or step to which a signal is addressed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SignalTo {
@@ -127,26 +132,26 @@ impl SignalTo {
     }
 }
 
-/// What is submitted.
+/// The request that creates a run.
 #[derive(Clone, Debug)]
 pub struct Submission {
-    /// What becomes the first event.
+    /// The data of the run's first event, `run_accepted`.
     pub accepted: Accepted,
-    /// The compiled plan, when the run is submitted as one and the caller has it at hand; it counts
-    /// only if it was compiled from the very text in `accepted`.
+    /// The compiled plan, if the run is submitted as a plan and the caller has already compiled it. It is used only if
+    /// it was compiled from exactly the text in `accepted`.
     pub plan: Option<Arc<Plan>>,
-    /// What it takes over, if it is a fork.
+    /// The results that a fork takes over from its source run.
     pub inheritance: Option<Box<Inheritance>>,
 }
 
 /// How an attempt ended.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Outcome {
-    /// With this output.
+    /// The call returned this output.
     Completed(Json),
-    /// With this error.
+    /// The call failed with this error.
     Failed(ToolError),
-    /// With this error, which a worker has described for the workflow that has called it.
+    /// The call failed with this error, and its worker has described the exception for the calling workflow.
     Raised(ToolError, Box<ErrorDetail>),
     /// The tool was not called, because it refuses calls for a while, as behind an open circuit breaker. The step tries
     /// again after the error's `retry_after`, and this attempt does not count.
@@ -168,7 +173,7 @@ pub enum Outcome {
     Unanswered(ModelFailure),
     /// The provider has responded to a proxied call.
     Forwarded(Arc<Forwarded>),
-    /// With this failure, of which a worker has sent a traceback or log lines.
+    /// The call failed with the inner outcome, and its worker has sent a traceback or log lines with it.
     Traced(Box<Outcome>, Box<ErrorTrace>),
 }
 
@@ -208,7 +213,8 @@ pub enum Effect {
     /// Read the values of these references once all events so far are durable, and bring them as [`Input::Loaded`](crate::run::Input::Loaded).
     /// No step starts until then.
     Load(Vec<Json>),
-    /// As [`Effect::Load`], for the conversation that this agent continues, with all that it continues itself.
+    /// Load the earlier conversation that this agent continues, including the conversations which that one continued.
+    /// As with [`Effect::Load`], no step starts until it arrives.
     Recall(StepIndex, EarlierStep),
     /// Send this to the child of a step once all events so far are durable, and bring [`Input::ChildReported`](crate::run::Input::ChildReported).
     OrderChild(StepIndex, Box<ChildOrder>),
@@ -226,26 +232,27 @@ pub struct StartStep {
     pub step: StepIndex,
     /// Its name for people and services.
     pub address: Address,
-    /// Which call of a poll it is, from 1; `None` for a step that is called once.
+    /// The iteration of a poll, counted from 1; `None` for a step that is called once.
     pub turn: Option<u32>,
     /// The attempt.
     pub attempt: Attempt,
-    /// The round whose idempotency key it uses: run, step and this round.
+    /// The round from which the call's idempotency key is made, together with the run and the step. It is an earlier
+    /// round if the call got no answer there, so that the service can recognize the repeat.
     pub round: Round,
     /// The tool to call.
     pub tool: ToolName,
     /// The resolved input.
     pub input: Json,
-    /// The places of the input that secrets replace, in order.
+    /// The positions in the input at which secrets are filled in, in order.
     pub secrets: Vec<SecretRef>,
-    /// The places of the input that links replace, in order.
+    /// The positions in the input at which answer links are filled in, in order.
     pub links: Vec<LinkRef>,
-    /// Longest time; `None` means what the tool declares.
+    /// The time limit of the attempt; `None` means the limit that the tool declares.
     pub timeout: Option<Duration>,
     /// How long the attempt may wait until the tool is called. `None` means no limit, except while the tool's circuit
     /// breaker is open.
     pub start_within: Option<Duration>,
-    /// Since when it has been waiting for that, if its tool has refused it before.
+    /// The time of the first refusal, if the tool has refused the call since its last attempt.
     pub refused_since: Option<Timestamp>,
     /// Whether an attempt of unknown outcome may be repeated.
     pub delivery: Delivery,
@@ -255,7 +262,7 @@ pub struct StartStep {
     pub proxied: Option<Forwarding>,
 }
 
-/// What one input leads to.
+/// The events and effects that were decided, but are not yet applied to the run.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Decision {
     /// The facts, in order.
@@ -265,7 +272,7 @@ pub struct Decision {
 }
 
 impl Decision {
-    /// Adds what happens next.
+    /// Appends an event to the decision.
     pub(in crate::run) fn note(&mut self, fact: impl Into<Fact>) {
         self.events.push(fact.into());
     }
@@ -280,25 +287,25 @@ pub struct Turn {
     pub spans: Vec<Span>,
     /// What to do once they are durable, or at once when the turn is not eager.
     pub effects: Vec<Effect>,
-    /// Whether its events must be durable before anything follows from them. Those of a lazy turn
-    /// may wait for the next eager one and be appended with it; until then they must not be published.
+    /// Whether the turn's events must be durable before anything follows from them. If not, the turn is *lazy*: its
+    /// events may be appended together with those of the next eager turn, and must not be published until then.
     pub eager: bool,
     /// The answers to the entries that workflow functions sent, in order. They may leave the node once all events so
     /// far are durable.
     pub answers: Vec<Answer>,
-    /// The running attempts of functions whose records have changes that no answer has shown. They are told once all
-    /// events so far are durable.
+    /// The running workflow functions whose calls have changed since their last answer, for example because a call has
+    /// ended. They are notified once all events so far are durable.
     pub news: Vec<(StepIndex, Attempt)>,
     /// The answers to requests to models, of this turn or of earlier ones, each with its ticket. They may leave the node
     /// once all events so far are durable.
     pub proxied: Vec<(u64, ProxyAnswer)>,
-    /// Bytes of the large inputs of the steps that it starts.
+    /// The total size of the large inputs of the steps that this turn starts, in bytes.
     pub(in crate::run) input_bytes: usize,
 }
 
 impl Turn {
-    /// Whether it has as many events or large inputs as a turn may have. What else follows is decided in the next turn, for which
-    /// [`Input::TimerFired`](crate::run::Input::TimerFired) is enough.
+    /// Whether the turn has reached its limit of events or of large inputs. The remaining work is decided in the next
+    /// turn, which needs no other command than [`Input::TimerFired`](crate::run::Input::TimerFired).
     pub fn is_full(&self) -> bool {
         self.records.len() >= limits::TURN_RECORDS || self.input_bytes >= limits::TURN_INPUT_BYTES
     }

@@ -1,5 +1,7 @@
-//! Records the settings of a new run that are not part of its request (its `Opening`): an inherited rewind, the people
-//! who asked for it, its delay, and its thread.
+//! Records the settings of a new run that are not part of its request.
+//!
+//! The first event of a run has the request. A delay, a thread, the people on whose behalf it runs, and a rewind that
+//! it inherits arrive separately, as an `Opening`. They are recorded in the same turn, before the run can start.
 
 use super::messages::Decision;
 use crate::approvers::People;
@@ -38,6 +40,8 @@ impl Run {
     #[doc(hidden)]
     pub fn was_created_by(&self, hash: Option<u128>) -> bool {
         match (&self.facts.origin.request_hash, &self.accepted) {
+            // The first event has room for only a part of the hash if it also stores a seed for references. The whole
+            // hash is then in an event of its own.
             (Some(whole), _) => hash == Some(whole.0),
             (None, Some(accepted)) => accepted.is_of_request(hash),
             (None, None) => hash.is_none(),

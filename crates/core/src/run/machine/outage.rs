@@ -1,4 +1,7 @@
-//! How long a step waits for a provider of models that is down, by the option `outage` of a workflow around it.
+//! Computes how long a step keeps trying while a model's provider is down.
+//!
+//! A workflow can wait an outage out instead of failing, for as long as its option `outage` says. The steps inside it
+//! then try again after pauses that grow with the outage, until that time is used up.
 
 use std::time::Duration;
 
@@ -9,7 +12,8 @@ use crate::run::Run;
 use crate::time::Timestamp;
 
 impl Run {
-    /// How long a step waits for a provider, by the nearest workflow around it that has the option.
+    /// The longest outage that a step waits out, as set by the nearest enclosing workflow that has the option
+    /// `outage`. `None` if there is no such workflow, and in a replay.
     pub(in crate::run) fn longest_outage(&self, step: StepIndex) -> Option<Duration> {
         let catalog = self
             .live

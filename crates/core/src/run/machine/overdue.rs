@@ -1,6 +1,8 @@
-//! Handles a step whose deadline has passed: a wait ends, a loop begins its next iteration (*turn*), a call in doubt is
-//! looked up, or a group or a call outside the node times out. A *hold* is a call's wait before it starts, as for an
-//! approval, and a *part* is a group, or one item or turn of a loop.
+//! Decides what happens when the deadline of a step passes.
+//!
+//! A step has at most one deadline, whose meaning depends on the step. For a wait, it is the end of the wait. For a
+//! loop between two iterations, it is the start of the next one. For a call in doubt, it is the time of the next
+//! look-up. For a group, a child run, a call outside the node or a call that waits for approval, it is a timeout.
 
 use super::advance::failed;
 use super::messages::{Effect, Outcome};
@@ -25,6 +27,8 @@ impl Run {
         }
         match (&definition.action, state.status) {
             (Action::Wait(wait), _) => self.end_wait(cx, step, definition, wait, state),
+            // The pause between two iterations of a loop is over. The next one adds steps, so it must fit into the
+            // run's limits.
             (Action::Steps(body), StepStatus::Waiting) => {
                 let numbers = self.next_turn(step);
                 cx.note(match self.check_growth(1, *body, cx.limits) {
@@ -36,6 +40,7 @@ impl Run {
                     Err(error) => failed(step, state.attempt, error),
                 });
             }
+            // The step has timed out. The steps inside it end first, so that nothing runs on in a step that has ended.
             (Action::Steps(_) | Action::Dynamic(_) | Action::Child(..), _) => {
                 let inside = self.active_inside(step);
                 self.give_up(cx, &inside);
@@ -46,6 +51,8 @@ impl Run {
                 let limit = definition.timeout.unwrap_or_default();
                 cx.note(failed(step, state.attempt, ToolError::out_of_time(limit)));
             }
+            // The call runs outside the node, and has not reported in time. Treat that like a reported timeout, so
+            // that the usual rules for retries and at-most-once calls apply.
             (Action::Call(_), _) => {
                 let error =
                     ToolError::new(ErrorKind::Timeout, "no report within the step's timeout");
@@ -59,8 +66,9 @@ impl Run {
     /// The steps inside this one that have begun and not ended, innermost first.
     pub(in crate::run) fn active_inside(&self, step: StepIndex) -> Vec<StepIndex> {
         let mut active = Vec::new();
-        let mut around = vec![step];
-        while let Some(step) = around.pop() {
+        let mut to_visit = vec![step];
+        while let Some(step) = to_visit.pop() {
+            // The steps inside a step come in *parts*: one for a group, and one for each item or iteration of a loop.
             let open = self.facts.graph.inside(step).iter();
             for part in open.filter(|part| !self.part(**part).is_over) {
                 let plan = self.plan.as_deref();
@@ -73,17 +81,17 @@ impl Run {
                     let step = first.plus(StepIndex::from_position(offset));
                     if self.step(step).is_some_and(StepState::is_active) {
                         active.push(step);
-                        around.push(step);
+                        to_visit.push(step);
                     }
                 }
             }
         }
-        // What came into the run later is further inside.
+        // A step is added after the step that encloses it, and so has a higher index.
         active.sort_unstable_by(|a, b| b.cmp(a));
         active
     }
 
-    /// Ends these steps here and now, and aborts what runs of them.
+    /// Cancels these steps at once. Running attempts are aborted, and the run does not wait for their reports.
     pub(in crate::run) fn give_up(&self, cx: &mut Context<'_>, steps: &[StepIndex]) {
         for step in steps {
             let Some(state) = self.step(*step) else {

@@ -1,4 +1,8 @@
-//! A paused run starts nothing, and its time stands still. Running calls end and count, and signals are kept.
+//! Pauses and resumes a run.
+//!
+//! A paused run starts nothing, and its time stands still: a sleep that has ten minutes left at the pause still has
+//! ten minutes left when the run is resumed. Calls that are already running go on, and their results are recorded.
+//! Signals that arrive meanwhile are stored.
 
 use crate::event::Event;
 use crate::ids::StepIndex;
@@ -14,32 +18,35 @@ impl Run {
     }
 
     /// Pauses or resumes the run, unless it is in that state already.
-    pub(in crate::run) fn set_paused(&self, cx: &mut Context<'_>, is_wanted: bool) {
-        match (self.is_paused(), is_wanted) {
+    pub(in crate::run) fn set_paused(&self, cx: &mut Context<'_>, should_be_paused: bool) {
+        match (self.is_paused(), should_be_paused) {
             (false, true) => cx.note(Event::RunPaused),
             (true, false) => cx.note(Event::RunResumed),
             (true, true) | (false, false) => {}
         }
     }
 
-    /// The earliest deadline of a step. During a pause only those of running calls count.
+    /// The earliest deadline of a step that the run has to enforce now.
     pub(super) fn first_deadline(&self) -> Option<(Timestamp, StepIndex)> {
+        // Leave out the timeouts that the task queues enforce, and the deadlines that are frozen until an operator
+        // clears a rewind.
         let mut deadlines = (self.facts.agenda.deadlines.iter().copied())
             .filter(|(_, step)| !(self.live.queues_time_tasks && self.is_with_worker(*step)))
             .filter(|(_, step)| !self.stands_still(*step));
+        // A pause does not stop calls that have started, so only their deadlines count during one.
         deadlines.find(|(_, step)| {
             !self.is_paused()
                 || (self.definition(*step).is_some_and(Step::is_call) && self.hold(*step).is_none())
         })
     }
 
-    /// The fold of a pause.
+    /// Folds `run_paused`, and passes the pause on to the open child runs.
     pub(super) fn begin_pause(&mut self, at: Timestamp) {
         self.facts.paused_at = Some(at);
         self.update_commands();
     }
 
-    /// The fold of an event after which the run is not paused.
+    /// Folds an event after which the run is not paused. If it was paused, its timers move by the length of the pause.
     pub(in crate::run) fn end_pause(&mut self, at: Timestamp) {
         if let Some(since) = self.facts.paused_at {
             self.resume_clocks(at);
@@ -49,9 +56,11 @@ impl Run {
         self.update_commands();
     }
 
-    /// Moves the end of every duration. A point in time stays, and so does the timeout of a running call.
+    /// Moves the run's deadlines and timers to the times that `later` gives.
     fn postpone(&mut self, later: impl Fn(Timestamp) -> Timestamp) {
         for (until, step) in std::mem::take(&mut self.facts.agenda.deadlines) {
+            // A call that has started kept running, and a wait until a fixed time still ends at that time. All other
+            // deadlines are the ends of durations.
             let until = match self.definition(step).map(|step| &step.action) {
                 Some(Action::Call(_)) if self.hold(step).is_none() => until,
                 Some(Action::Wait(wait)) if matches!(wait.on, WaitFor::Time(_)) => until,
@@ -67,6 +76,7 @@ impl Run {
             .iter()
             .map(|(at, step)| (later(*at), *step))
             .collect();
+        // A step that waits for its next attempt has its own copy of the timer, which must match the agenda's.
         for state in self
             .steps
             .iter_mut()

@@ -1,11 +1,12 @@
-//! Keeps a run from starting while it is delayed, or queued for a concurrency key. Such a run is pending.
+//! Keeps a run pending until its delay is over and its concurrency keys admit it.
 //!
-//! A key lets a limited number of runs execute at once. Each has one of its *places* (permits), and the others wait in
-//! its *line* (queue). A `Claim` is a run's need for one place. The runtime decides which run gets a place, and the run
-//! keeps it until its round ends. A *slot* is different: it counts against the node's limit on active runs.
+//! A concurrency key lets only a limited number of runs execute at once. The code calls its permits *places*, and its
+//! queue a *line*. A run has one `Claim` for each place that it needs. The runtime grants them one after the other,
+//! and the run records each with `run_admitted`. It keeps its places until it ends, so a retry, which begins a new
+//! *round*, has to queue again.
 //!
-//! A *round* is the run's first execution or a later one, as after a retry. A run in a thread must also wait for its
-//! *turn* there.
+//! A run starts when it has all of its places, when it is next in its thread (it has its *turn*), and when the node
+//! has given it a *slot*, which counts against the node's limit on active runs. Whichever comes last starts the run.
 
 use crate::concurrency::Claim;
 use crate::event::Event;
@@ -22,11 +23,12 @@ impl Run {
         claims.filter(move |claim| round == Round(1) || !claim.of_schedule)
     }
 
-    /// The place that it waits for.
+    /// The claim for which the run is queued now.
     pub fn queued_for(&self) -> Option<&Claim> {
         let accepted = self.accepted.as_ref().filter(|_| self.is_queued())?;
-        let later = self.facts.queuing.open_claims.checked_sub(1)?;
-        accepted.claims.iter().nth_back(later)
+        // Claims are granted in order, so the open ones are at the end of the list. This finds the first of them.
+        let claims_after_it = self.facts.queuing.open_claims.checked_sub(1)?;
+        accepted.claims.iter().nth_back(claims_after_it)
     }
 
     /// The time for which the run was scheduled, in the time zone of its plan's schedule, or its start if it was
@@ -37,7 +39,7 @@ impl Run {
         Some(schedule.local(tick.or(self.started_at)?))
     }
 
-    /// A round begins without any place, and waits for a delay that is not over.
+    /// Makes the run queue for all of its places, and for its turn in its thread, at the start of a round.
     pub(super) fn begin_queuing(&mut self) {
         self.facts.queuing.open_claims = self.claims(self.round).count();
         self.facts.queuing.needs_turn = self.thread().is_some();
@@ -59,7 +61,7 @@ impl Run {
         }
     }
 
-    /// Starts a run that nothing keeps back any more, if it has a slot.
+    /// Starts a pending run if it has a slot. The caller has checked that it is no longer delayed or queued.
     pub(in crate::run) fn start_with_slot(&self, cx: &mut Context<'_>) {
         if self.phase == Phase::Pending && self.live.slot {
             self.start(cx, self.plan.as_deref());
@@ -73,7 +75,7 @@ impl Run {
         }
     }
 
-    /// The run has got a place in a line. A repeated or late message changes nothing.
+    /// Records that the queue `line` has given the run a place. A repeated or late message changes nothing.
     pub(in crate::run) fn admitted(&self, cx: &mut Context<'_>, line: RunId, round: Round) {
         let Some(claim) = self
             .queued_for()
@@ -84,6 +86,7 @@ impl Run {
         cx.note(Event::RunAdmitted {
             key: claim.key.clone(),
         });
+        // The event is not folded yet, so 1 means that this was the last open claim.
         if self.facts.queuing.open_claims == 1 && !self.facts.queuing.needs_turn {
             self.start_with_slot(cx);
         }

@@ -1,10 +1,14 @@
-//! Which calls a retry, an undo or a fork would make again, although they may have had their effect. In a retry, failed
-//! and cancelled steps *start over*. A step is *stale* if it was undone, or encloses or follows an undone step, so that
-//! it may run again.
+//! Finds the at-most-once calls that a retry, a repeat of undos or a fork would make again, although they may have had
+//! their effect.
 //!
-//! Unlike an [unknown outcome](Run::is_outcome_unknown), a [possible effect](Run::may_have_had_effect) stops a retry only
-//! if the user asks for that. Otherwise the call is made again, with a warning. An at-most-once undo is treated in that
-//! way too, even if its outcome is unknown.
+//! Suppose that `charge` is at most once, and fails with a transient error. The error does not prove that no money was
+//! moved, so the call has a [possible effect](Run::may_have_had_effect). A retry of the run would charge again. Unlike
+//! an [unknown outcome](Run::is_outcome_unknown), this stops the retry only if the user asks for that check. Otherwise
+//! the call is made again, with a warning. An at-most-once undo is treated in that way too, even if its outcome is
+//! unknown.
+//!
+//! `round.rs` works out which steps run again: those that failed or were cancelled, and those that undos have made
+//! *stale*.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +30,7 @@ pub enum Repetition {
 }
 
 impl Run {
-    /// The undo of a step, if that undo still has to succeed although its last call may have had its effect.
+    /// The step that undoes `step`, if it was tried without success and may still have had its effect.
     fn uncertain_undo(&self, step: StepIndex) -> Option<StepIndex> {
         let done = self.facts.undos.done.get(&step)?;
         let undo = self.facts.graph.undo_of(step)?;
@@ -49,16 +53,18 @@ impl Run {
             Repetition::Anew => {
                 let calls = self.possible_effects().chain(self.unknown_calls());
                 calls
+                    // Leave out the calls that are themselves undos.
                     .filter(|step| self.facts.graph.undone_by(*step).is_none())
                     .collect()
             }
         }
     }
 
+    /// The calls with a possible effect that a retry would make again, not counting undos.
     fn retried_effects(&self) -> Vec<StepIndex> {
         let mut calls = Vec::from_iter(self.possible_effects());
         if !calls.is_empty() {
-            let over = self.starting_over();
+            let starting_over = self.starting_over();
             let stale = self.stale_steps(None);
             // An agent or a workflow that is undone as a whole makes its calls as new steps.
             let is_in_undone = |step| {
@@ -67,7 +73,7 @@ impl Run {
             };
             calls.retain(|step| {
                 self.facts.graph.undone_by(*step).is_none()
-                    && (over.binary_search(step).is_ok()
+                    && (starting_over.binary_search(step).is_ok()
                         || stale.contains_key(step)
                         || is_in_undone(*step))
             });
@@ -80,20 +86,22 @@ impl Run {
         if !self.has_children() {
             return Vec::new();
         }
-        let over = self.starting_over();
+        let starting_over = self.starting_over();
         let stale = self.stale_steps(None);
         let children = self.facts.children.all.iter().filter_map(|(step, child)| {
-            let is_reached = match how {
+            let is_repeated = match how {
+                // A child whose step is stale is not retried but restarted, perhaps with another input.
                 Repetition::Retry if stale.contains_key(step) => {
                     return Some((*step, child.run, Repetition::Anew));
                 }
-                Repetition::Retry => over.binary_search(step).is_ok(),
+                Repetition::Retry => starting_over.binary_search(step).is_ok(),
                 Repetition::Undo => self.facts.undos.is_by_child(*step),
+                // A child that completed without failed items, and that no undo affects, has nothing to repeat.
                 Repetition::Anew => {
                     !child.end.is_done || child.end.failed_items > 0 || stale.contains_key(step)
                 }
             };
-            is_reached.then_some((*step, child.run, how))
+            is_repeated.then_some((*step, child.run, how))
         });
         children.collect()
     }
@@ -113,7 +121,8 @@ impl Run {
         ))
     }
 
-    /// The warnings that follow the reopening of the run, about the calls that the user has not `named`.
+    /// The warnings about the calls with a possible effect that a retry or a restart is about to repeat. The user
+    /// already knows about the calls in `named`, so these get none.
     pub(in crate::run) fn warn_of_repeats(
         &self,
         is_restart: bool,
@@ -133,7 +142,8 @@ impl Run {
         warnings.collect()
     }
 
-    /// The warning that precedes the next undo, if that is a call which may have had its effect already.
+    /// The warning to record before `next`, the event that begins an undo, if an earlier try of that undo may have had
+    /// its effect.
     pub(super) fn warn_of_next_undo(&self, next: &Fact) -> Option<Fact> {
         self.repeat_warning(self.uncertain_undo(next.step?.0)?)
     }

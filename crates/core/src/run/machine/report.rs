@@ -1,9 +1,12 @@
-//! Decides what follows when an attempt ends, with a reported outcome or without one: the step completes, is retried,
-//! or fails.
+//! Decides what follows when an attempt of a call ends: the step completes, gets another attempt, or fails.
 //!
-//! To *settle* a model call is to record its real cost, and its *grounds* are the reasoning and the sources of its
-//! answer. A step's *part* is the group, loop item or iteration that contains it. Nothing new begins in a *stopped*
-//! part.
+//! An attempt that returns an output or an error follows the step's retry policy. The harder case is an attempt that
+//! ends without an answer, because its worker died or its node was stopped. Nobody knows whether it had its effect. A
+//! repeatable call then runs again, while an at-most-once call fails with an unknown outcome. A step whose attempts
+//! are lost too often in a row probably causes the crashes, and fails as *poisoned*.
+//!
+//! No further attempt starts if the step's *part* (its group, its item or iteration of a loop, or the run itself) is
+//! *stopped*, as after the failure of another step in it.
 
 use std::sync::Arc;
 
@@ -21,7 +24,7 @@ use crate::time::Timestamp;
 use crate::tool::{ErrorKind, RELEASED, ToolError};
 
 impl Run {
-    /// Whether this very attempt is running.
+    /// Refuses a report as stale unless `attempt` is the step's running attempt.
     pub(in crate::run) fn check_current(
         &self,
         step: StepIndex,
@@ -35,7 +38,7 @@ impl Run {
         }
     }
 
-    /// The current attempt of `step` ended.
+    /// Decides what follows from the outcome of the step's current attempt.
     pub(in crate::run) fn reported(
         &self,
         cx: &mut Context<'_>,
@@ -47,6 +50,9 @@ impl Run {
             return;
         };
         let attempt = state.attempt;
+        // Record what comes with the outcome: a traceback, or the real cost of a model call and the reasoning behind
+        // its answer. A model's response turns into an ordinary outcome here, or into `None` if nothing is left to
+        // decide.
         let outcome = match outcome {
             Outcome::Traced(outcome, trace) => {
                 cx.decision.events.extend(self.trace_of(step, trace));
@@ -58,6 +64,8 @@ impl Run {
             _ => self.settle_with_grounds(cx, step, outcome, duration_us),
         };
         let Some(outcome) = outcome else { return };
+        // A cancel waits for the running attempts, and each ends as cancelled whatever it reports. The call may have
+        // finished before the abort reached it, so its result is stored with the event.
         if self.phase == Phase::Cancelling {
             let late = self.late(outcome, cx.limits);
             let withdrawn = false;
@@ -84,6 +92,7 @@ impl Run {
                 }
                 cx.note(event.of(step, attempt));
             }
+            // The tool was never called, so even an at-most-once call can safely try again.
             Outcome::Refused(error) | Outcome::Withdrawn(error) => {
                 cx.note(match self.part_of(step).is_stopped {
                     false => self.refused(step, definition, state, error, cx.now),
@@ -137,8 +146,10 @@ impl Run {
         }
     }
 
-    /// Keeps the text of a call's error from passing for a cause that only the node can give. The code of a workflow
-    /// keeps such a cause if it passes on the error of a step that really had it.
+    /// Quotes the message of a call's error if it could be mistaken for a cause that only the node can give.
+    ///
+    /// The journal stores a cause as a phrase in the message. So a tool whose error happened to contain that phrase
+    /// would be treated as if the node had found that cause.
     pub(in crate::run) fn without_false_cause(
         &self,
         step: StepIndex,
@@ -151,10 +162,15 @@ impl Run {
             let executor = self.executor(step);
             executor.is_inline() || executor.is_body_of_parent()
         };
-        let has_it = |(other, state): (StepIndex, &StepState)| {
+        let really_had_cause = |(other, state): (StepIndex, &StepState)| {
             !is_code(other) && state.error.as_ref().and_then(ToolError::known_cause) == Some(cause)
         };
-        if is_code(step) && self.steps_that_are(StepStatus::Failed).any(has_it) {
+        // A workflow's own code may rethrow the error of a step that really had this cause. The cause is then true.
+        if is_code(step)
+            && self
+                .steps_that_are(StepStatus::Failed)
+                .any(really_had_cause)
+        {
             return error;
         }
         error.quoted()
@@ -169,9 +185,10 @@ impl Run {
         duration_us: u64,
     ) -> Result<(), ToolError> {
         let attempt = self.last_attempt(step);
-        let too_long = over_payload("output", &output, cx.limits);
-        // What is too long to be kept is not looked into either.
-        if too_long.is_none()
+        let over_value_limit = over_payload("output", &output, cx.limits);
+        // A poll whose condition is not met yet calls again later. An output that is too large to store is not tested
+        // against the condition, and fails the step below.
+        if over_value_limit.is_none()
             && let Some(next) = self.next_call(step, &output, cx.now)?
         {
             cx.note(match self.part_of(step).is_stopped {
@@ -180,9 +197,12 @@ impl Run {
             });
             return Ok(());
         }
-        let too_much = self.over_run(&output, cx.limits);
-        let whole_run = self.phase == Phase::Running && too_long.is_none() && too_much.is_some();
-        match too_long.or(too_much) {
+        // An output that is too large by itself fails only its step. One that takes the run over its total size fails
+        // the whole run.
+        let over_run_limit = self.over_run(&output, cx.limits);
+        let fails_whole_run =
+            self.phase == Phase::Running && over_value_limit.is_none() && over_run_limit.is_some();
+        match over_value_limit.or(over_run_limit) {
             None => {
                 self.notice_abandoned(step);
                 let event = Event::StepCompleted {
@@ -193,7 +213,8 @@ impl Run {
             }
             Some(error) => {
                 let text = self.blame(step, &error.message);
-                // The function must not mistake this for a call that had no effect.
+                // The call did succeed, and only its output is lost. A workflow's function gets an error that says so,
+                // or it might take the call for one that had no effect, and make it again.
                 let is_once =
                     self.call_state(step).is_some() && self.delivery(step) == Delivery::AtMostOnce;
                 let error = if is_once {
@@ -203,7 +224,7 @@ impl Run {
                 };
                 let event = Event::StepFailed { error, duration_us };
                 cx.note(event.of(step, attempt));
-                if whole_run {
+                if fails_whole_run {
                     self.end_at_once(cx, FailureReason::Limit, text, Some(step));
                 }
             }
@@ -238,9 +259,11 @@ impl Run {
         }
     }
 
-    /// The attempt of one step ended with its actor or worker; the rest of the run lives.
+    /// Decides about an attempt that was lost with its step actor or its worker, while the run itself lives on. `how`
+    /// describes the loss for the error message.
     fn lost(&self, cx: &mut Context<'_>, step: StepIndex, how: &str, state: &StepState) {
         let attempt = state.attempt;
+        // This event makes the step ready for another attempt, unless one of the failures below follows it.
         cx.note(Event::StepAttemptLost { suspected: true }.of(step, attempt));
         if self.delivery(step) == Delivery::AtMostOnce {
             cx.note(unknown(step, attempt, how));
@@ -249,6 +272,7 @@ impl Run {
                 // A step that kills its workers cannot harm the node, so the plan decides what its failure means.
                 return cx.note(poisoned(step, state));
             }
+            // The step keeps crashing inside the node, so the whole run fails, whatever its plan says about errors.
             let error = self.poison(cx, step, state);
             self.end_at_once(cx, FailureReason::Poisoned, error, Some(step));
         }
@@ -265,8 +289,10 @@ impl Run {
         now: Timestamp,
     ) -> Fact {
         let asked = error.retry_after.unwrap_or_default().min(LONGEST_DURATION);
+        // A refused attempt keeps its number, so the run's sequence number is mixed in to vary the jitter.
         let seed = self.seed(step, definition, state.attempt);
         let spread = retry::scale(asked, retry::fraction(seed.wrapping_add(self.seq.0)) / 2.0);
+        // By this kind of error, the fold knows not to count the attempt.
         let error = ToolError {
             kind: ErrorKind::Unavailable,
             ..error
@@ -279,8 +305,9 @@ impl Run {
         event.of(step, state.attempt)
     }
 
-    /// The attempt was cut off because its node or worker stops: nobody's failure, so that neither the
-    /// step's tries nor its losses count it, and the next attempt is due at once.
+    /// The event for an attempt that was cut off because its node or worker stops. That is not the step's fault, so
+    /// the attempt counts neither against its retries nor toward poisoning, and the next one is due at once. An
+    /// at-most-once call fails instead, since it may have had its effect.
     fn interrupted(
         &self,
         step: StepIndex,
@@ -307,7 +334,7 @@ impl Run {
         }
     }
 
-    /// Fails the step that was lost too often; the run's error in words.
+    /// Fails a step whose attempts were lost to crashes too often. Returns the error message for the run.
     pub(in crate::run) fn poison(
         &self,
         cx: &mut Context<'_>,
@@ -325,8 +352,8 @@ impl Run {
         text
     }
 
-    /// What is kept of an outcome that came after the cancellation: of an output that does not fit
-    /// any more only its size.
+    /// The JSON that records the outcome of an attempt which ended while the run was being cancelled. If the output
+    /// exceeds a limit, only its size is recorded. `None` if the attempt has neither an output nor an error.
     fn late(&self, outcome: Outcome, limits: &Limits) -> Option<Json> {
         match outcome {
             Outcome::Completed(output) if self.check_value("output", &output, limits).is_err() => {
@@ -385,16 +412,17 @@ fn poisoned(step: StepIndex, state: &StepState) -> Fact {
     event.of(step, state.attempt)
 }
 
+/// Whether one more lost attempt brings the step to the limit at which it counts as poisoned.
 pub(in crate::run) fn is_poison(state: &StepState, limits: &Limits) -> bool {
     state.lost_attempts + 1 >= limits.lost_attempts
 }
 
-/// How an attempt ended that nobody could stop.
+/// The words with which an error describes an attempt that was lost to a crash.
 pub(in crate::run) const CRASHED: &str = "lost to a crash";
 const SILENT: &str = "lost with its worker";
 const STOPPED: &str = "cut off by the stop of its node";
 
-/// The failure of a step that must not be repeated, by an attempt that ended without an outcome.
+/// The event that fails an at-most-once call whose attempt ended without an answer.
 pub(in crate::run) fn unknown(step: StepIndex, attempt: Attempt, how: &str) -> Fact {
     let event = Event::StepFailed {
         error: ToolError::unanswered_once(how),
@@ -441,7 +469,7 @@ fn for_good(delivery: Delivery, error: ToolError) -> ToolError {
     ToolError { kind, ..error }
 }
 
-/// The error with a message that is no longer than a message may be.
+/// Truncates the message of an error to `ERROR_BYTES`, and appends its original length if it does.
 pub(in crate::run) fn bounded(error: ToolError) -> ToolError {
     let length = error.message.len();
     if length <= ERROR_BYTES {

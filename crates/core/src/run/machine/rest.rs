@@ -1,9 +1,8 @@
-//! Whether a run is busy or idle (at *rest*), and when an idle run must be woken. An idle run gives up its actor, and
-//! its slot among the node's active runs.
+//! Tells the runtime whether a run still needs its actor, and if not, when the run must be woken.
 //!
-//! The `agenda` lists steps by what happens to them next: `ready` calls can start, and `unsettled` steps can advance
-//! without a command. A *part* is a list of steps that was added together, and part 0 is the run's top level. A *look*
-//! is a poll for a thread's new messages.
+//! A run may wait for months, for a time or for a person. Meanwhile it *rests*: it gives up its actor, and its slot
+//! among the node's active runs. It is loaded again when a command arrives or its next timer is due. So a run may rest
+//! only if nothing can happen before then, and if nothing that it needs would be lost with the actor.
 
 use crate::ids::{PartIndex, StepIndex};
 use crate::run::{Phase, Run};
@@ -23,12 +22,14 @@ pub enum Rest {
 impl Run {
     /// What the run waits for.
     pub fn rest(&self) -> Rest {
-        // What continues outside the node needs no actor here.
-        let is_outside =
+        // A call that runs on this node needs the actor. One that runs outside, or is recorded as queued, does not.
+        let no_call_runs_here =
             self.facts.calls.running == self.facts.calls.outside + self.facts.calls.queued;
+        // No call is ready to start, no other step can advance, and no call is about to get room in its budget.
         let is_settled = self.facts.agenda.ready.is_empty()
             && self.facts.agenda.unsettled.is_empty()
             && !self.may_get_room();
+        // A run with no open work must not rest, since it has yet to record its end.
         let has_work =
             self.part(PartIndex(0)).open > 0 || self.facts.children.are_open() || self.is_undoing();
         let awaits_children =
@@ -37,16 +38,19 @@ impl Run {
             || self.calls_in_doubt().next().is_some() && self.facts.agenda.unsettled.is_empty();
         let asleep = || self.wake_at().map_or(Rest::UntilTold, Rest::Until);
         match self.phase {
+            // A queued run is woken by its admission, and a delayed one by the end of its delay.
             _ if self.is_queued() => Rest::UntilTold,
             Phase::Pending | Phase::Running if self.was_never_due() => asleep(),
+            // The state of proxied model requests and of a rehearsal exists only in the actor's memory.
             Phase::Running if self.live.requests.need_actor() || self.live.rehearsal.is_some() => {
                 Rest::Busy
             }
-            Phase::Running if is_outside && (self.is_paused() || is_settled && has_work) => {
+            Phase::Running if no_call_runs_here && (self.is_paused() || is_settled && has_work) => {
                 asleep()
             }
+            // A failing run waits for its remaining calls, children and calls in doubt, which can take long.
             Phase::Failing
-                if is_outside
+                if no_call_runs_here
                     && (self.facts.calls.running > 0 || awaits_children || awaits_outcome()) =>
             {
                 asleep()
@@ -60,7 +64,9 @@ impl Run {
         }
     }
 
-    /// When the earliest timer of the run is due; `None` when nothing waits.
+    /// The earliest time at which the run has something to do: a step's next attempt, a deadline, the end of its
+    /// delay, a check on its children, a waiting model request, or a poll for its thread's messages. `None` if there
+    /// is none.
     pub fn wake_at(&self) -> Option<Timestamp> {
         let retry = self
             .facts
@@ -79,7 +85,7 @@ impl Run {
             .min()
     }
 
-    /// When the time of a step or of a budget is over next.
+    /// The earliest deadline of a step or of a time budget; `None` while the run is delayed or queued.
     pub(super) fn next_deadline(&self) -> Option<Timestamp> {
         if self.is_kept_back() {
             return None;
@@ -91,7 +97,8 @@ impl Run {
             .min()
     }
 
-    /// Whether nothing new may begin in the part of this step, for good or during a pause.
+    /// Whether nothing new may begin beside this step, because the run is paused, or the step's group, loop item or
+    /// run was stopped.
     pub fn is_given_up(&self, step: StepIndex) -> bool {
         self.part_of(step).is_stopped || self.is_paused()
     }

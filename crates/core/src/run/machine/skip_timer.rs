@@ -1,9 +1,8 @@
-//! Ends the run's next timer before its time, so that a test need not wait for days. The timeouts of calls and of the
-//! run itself are limits, not timers, and are never skipped.
+//! Ends the run's next timer before its time, so that a test need not wait for days.
 //!
-//! Besides sleeps, waits and backoffs, two more things count as timers: the deadline of a call that waits for a
-//! thread's messages (`gathering`), and the pause before a call in doubt is looked up with its `reconcile` function
-//! (`looks`). A *turn* here is one iteration of an `until` loop.
+//! A timer is anything that the run would just sit out: a sleep, a wait with a timeout, the pause before another
+//! attempt or iteration, a wait for a thread's messages, or the pause before a call in doubt is looked up. The
+//! timeouts of calls and of the run itself are limits, not timers, and are never skipped.
 
 use super::messages::Rejected;
 use crate::event::Event;
@@ -22,21 +21,24 @@ impl Run {
         if self.is_paused() {
             return Err(Rejected::Paused);
         }
+        // Collect the candidates of each kind, as pairs of a time and a step.
         let agenda = &self.facts.agenda;
         let backoff = agenda.timers.iter().find(|(due, _)| *due > cx.now);
         let wait = agenda.deadlines.iter().find(|(due, step)| {
             *due > cx.now && self.waits_for_time(*step) && !self.stands_still(*step)
         });
-        let gathering = self.facts.workflows.inbox.waiting_calls();
-        let gathering = gathering.filter_map(|step| Some((self.step(step)?.until?, step)));
-        let looks = self
+        let inbox_calls = self.facts.workflows.inbox.waiting_calls();
+        let inbox_calls = inbox_calls.filter_map(|step| Some((self.step(step)?.until?, step)));
+        let look_ups = self
             .calls_in_doubt()
             .filter(|step| self.look_up_in_progress(*step).is_none());
-        let looks = looks.filter_map(|step| Some((self.step(step)?.until?, step)));
+        let look_ups = look_ups.filter_map(|step| Some((self.step(step)?.until?, step)));
+        // Take the earliest. Only look-ups count in every phase, since a failing run still waits for its calls in
+        // doubt.
         let next @ (_, step) = (backoff.into_iter().chain(wait).copied())
-            .chain(gathering)
+            .chain(inbox_calls)
             .filter(|_| self.phase == Phase::Running)
-            .chain(looks)
+            .chain(look_ups)
             .min()
             .ok_or(Rejected::NoTimer)?;
         if let Some(request) = self.look_up_request(step) {
@@ -59,7 +61,8 @@ impl Run {
             || error.is_some_and(ToolError::is_refusal)
     }
 
-    /// Whether the step is a wait, a call that waits for its approval, or a loop between two of its turns.
+    /// Whether the step's deadline may be skipped: the step is a wait, a call that is held before its start, or a loop
+    /// between two iterations.
     pub(in crate::run) fn waits_for_time(&self, step: StepIndex) -> bool {
         // Skipping such a wait would let an operator choose its default answer in place of its approvers.
         if self

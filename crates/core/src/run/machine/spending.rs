@@ -1,9 +1,10 @@
 //! Checks whether a call or a child run fits into the budgets around it. `run/budget.rs` decides what happens if it
 //! does not.
 //!
-//! A budget's *owner* is the step that has it, or `None` for the run. A model call reserves its estimated cost, and
-//! *settles* when it ends and the real cost is known. `kept` is what agents set aside so that they can give a last
-//! answer when the budget runs out.
+//! The run can have a budget, and so can any step around the call. That step is the budget's *owner*, and `None`
+//! stands for the run. The cost of a model call is known only afterward, so the call reserves an estimate when it
+//! starts, and *settles* the real cost when it ends. For example, with a limit of $1.00, $0.60 spent and $0.30
+//! reserved, a call that needs $0.20 does not fit now. It may still fit once the other calls have settled.
 
 use crate::budget::{Amounts, Budget, BudgetKind, OnExhausted};
 use crate::event::{Event, Fact, Settlement};
@@ -21,7 +22,7 @@ use crate::warning::{Warning, WarningKind};
 pub(in crate::run) struct Shortfall {
     pub(in crate::run) owner: BudgetOwner,
     pub(in crate::run) kind: BudgetKind,
-    /// What the call needs of it.
+    /// The amount of this kind that the call needs.
     pub(in crate::run) need: u64,
     /// Whether the shortfall may go away: calls in progress have reserved a part of the limit, and may cost less in the
     /// end.
@@ -42,12 +43,15 @@ impl Run {
                 .spent_at(self.budget_time(now))
                 .plus(account.reserved)
                 .plus(need);
+            // With `finish`, each agent sets an amount aside (`kept`) for a last answer. The shares of other agents
+            // are not available to this step, but that of its own agent is.
             if budget.on_exhausted() == OnExhausted::Finish {
                 let own = self
                     .added_by(step)
                     .and_then(|around| self.facts.ledger.kept.get(&around));
                 total = total.plus(account.kept.minus(own.copied().unwrap_or_default()));
             }
+            // A limit does not stop a call that needs nothing of its kind, even if it is exceeded already.
             let is_short = |kind: &BudgetKind| {
                 need[*kind] > 0
                     && budget
@@ -64,7 +68,8 @@ impl Run {
         })
     }
 
-    /// The warnings for a model call that is about to settle. `limit` is the limit of its answer, if Crane has chosen it.
+    /// The warnings for a model call that is about to settle: that its answer was cut off, or that it exceeded a
+    /// budget. `limit` is the maximum length of the answer in tokens, if Crane has chosen it.
     pub(in crate::run) fn warnings_of_answer(
         &self,
         step: StepIndex,
@@ -73,7 +78,8 @@ impl Run {
     ) -> Option<Fact> {
         let request = self.facts.models.request(step)?;
         let model = entry_of(&request.model);
-        // A much shorter answer has met another limit, such as the context. Providers do not all count reasoning.
+        // Blame Crane's limit only if the answer came near it. A much shorter one met another limit, such as the size
+        // of the context. The margin is wide because not all providers count the tokens of reasoning.
         let is_near = |limit: u64| end.usage.is_none_or(|usage| usage.output >= limit / 2);
         let cut = (end.stop == Some(StopReason::Length) && limit.is_some_and(is_near)).then(|| {
             let length = end.usage.map(|usage| format!(" after {} tokens, reasoning included", usage.output));
@@ -94,7 +100,8 @@ impl Run {
         self.warnings_of(step, &Vec::from_iter(cut.into_iter().chain(over)), None)
     }
 
-    /// The innermost limit around a step that this cost passes, in words.
+    /// Describes the innermost limit of tokens or money around a step that `cost` exceeds. A limit that was exceeded
+    /// before does not count.
     fn overrun(&self, step: StepIndex, cost: Amounts) -> Option<String> {
         self.budget_owners(step).find_map(|owner| {
             let (budget, before) = (self.budget(owner)?, self.facts.ledger.account(owner).spent);
@@ -126,6 +133,7 @@ impl Run {
         kind: BudgetKind,
         action: OnExhausted,
     ) -> Fact {
+        // The event names the owner by its distance from the step, and the run by `None`.
         let levels_up = self
             .outward_steps(step)
             .position(|step| Some(step) == owner);
@@ -139,7 +147,7 @@ impl Run {
         )
     }
 
-    /// The record of a new budget.
+    /// The event that gives a step or the run a new budget.
     pub(in crate::run) fn budget_set(
         &self,
         owner: BudgetOwner,

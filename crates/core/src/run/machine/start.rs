@@ -1,5 +1,8 @@
-//! Starts the calls that are ready, and advances a run as far as it can go without another command. A run has
-//! `parallel_steps` slots for running calls, which the code calls *places*.
+//! Starts the calls that are ready, and advances a run as far as it can go without another command.
+//!
+//! When the last dependency of a call ends, the fold puts the call into the ready queue. After a failed attempt, it
+//! sets a timer for the next one. This module takes calls from both, for as long as fewer than `parallel_steps` calls
+//! are running. The code calls those slots *places*.
 //!
 //! ```text
 //!   due timers ──┐
@@ -8,12 +11,11 @@
 //!                      └──> input ─────> StepStarted + StartStep
 //! ```
 //!
-//! Every step is looked at once per release: the queue and the timers are kept by the fold, and no path here walks over
-//! all steps of a plan unless the run is ending.
+//! Before a call starts, `decide_start` goes through the reasons not to make it: an earlier result can be reused, it
+//! needs an approval, a budget has no room, or it may have been made before a backup was restored.
 //!
-//! A *held* call waits before it starts, as for an approval. A *kept* step takes an earlier result instead of running:
-//! in a fork from its `memory` of the source run, and after undos from its own earlier execution. To *settle* a run is
-//! to advance it until nothing more follows without a command.
+//! A step is looked at once each time that it becomes ready. No path here walks over all steps of a plan, unless the
+//! run is ending.
 
 use super::advance::failed;
 use super::messages::{Effect, StartStep, Turn};
@@ -31,8 +33,9 @@ use crate::tool::ToolError;
 use crate::workflow::Call;
 
 impl Run {
-    /// Starts what may start, until the run's share of steps is running.
+    /// Starts calls until none is ready, the run has no free place, or the turn must stop.
     pub(super) fn start_ready(&mut self, cx: &mut Context<'_>) {
+        // Calls that waited for room in a budget go first, or newer calls could keep taking that room.
         if !self.facts.agenda.held.is_empty() {
             self.start_held(cx);
         }
@@ -50,8 +53,8 @@ impl Run {
             && !self.must_pause(turn)
     }
 
-    /// The running calls that count against `parallel_steps`. Functions do not, or they could keep their own calls from
-    /// starting.
+    /// The number of running calls that count against `parallel_steps`. Workflow functions do not count, or they could
+    /// take all places and then wait forever for their own calls.
     pub(in crate::run) fn calls_with_place(&self) -> usize {
         self.facts
             .calls
@@ -64,7 +67,8 @@ impl Run {
         self.phase == Phase::Running && !self.is_paused() && !self.is_kept_back()
     }
 
-    /// A call starts, is skipped, is held, or fails.
+    /// Decides whether a call starts, is skipped, waits or fails, and applies that along with all that follows from
+    /// it.
     pub(in crate::run) fn try_start(&mut self, cx: &mut Context<'_>, step: StepIndex) {
         if let Err(error) = self.decide_start(cx, step) {
             cx.note(failed(step, Attempt(0), error));
@@ -73,7 +77,7 @@ impl Run {
         self.settle(cx);
     }
 
-    /// Steps whose back-off is over come before those that never ran.
+    /// The next call to start. Calls whose backoff is over come before those in the ready queue.
     fn next_to_start(&self, now: Timestamp) -> Option<StepIndex> {
         match self.facts.agenda.timers.first() {
             Some((at, step)) if *at <= now => Some(*step),
@@ -81,13 +85,17 @@ impl Run {
         }
     }
 
+    /// Decides what happens to a call that is ready. If this returns an error, the step fails without being called.
     fn decide_start(&self, cx: &mut Context<'_>, step: StepIndex) -> Result<(), ToolError> {
+        // A fork reuses the result of its source run, if that has done the same step.
         if self.facts.memory.is_some() && self.try_keep(cx, step) {
             return Ok(());
         }
-        let (definition, executor) = (self.definition(step), self.executor(step));
+        let definition = self.definition(step);
+        let executor = self.executor(step);
         if executor.starts_on_request() {
-            // The call waited for its next attempt or for a budget. Its function is now told that it may send the call.
+            // The node cannot start a local or proxied call; only its function can. The call waited for its next
+            // attempt or for a budget, and the function is now told that it may send the call.
             match executor.stores_a_request() {
                 true => self.release_proxied(cx, step),
                 false => self.let_local(cx, step, Event::StepReleased { input: None }),
@@ -103,10 +111,12 @@ impl Run {
         if let Some(error) = over_payload("input", &input, cx.limits) {
             return Err(error);
         }
+        // A replay must have no effects, so it answers the call from the run that it repeats.
         if self.mode().serves_from_source() && self.intercept(cx, step, &input) {
             return Ok(());
         }
-        // Only undos, and restarts by a parent run, make completed steps begin again.
+        // After undos, or a restart by the parent, a completed step can come here again. It keeps its earlier output
+        // if its input is the same. If not, an at-most-once call fails unless the user has allowed the repeat.
         if self.facts.undos.is_used() {
             if let Some(kept) = self.kept_for_input(step, &input) {
                 cx.note(kept);
@@ -117,6 +127,7 @@ impl Run {
         if self.hold_for_approval(cx, step, &input, None) {
             return Ok(());
         }
+        // The input is stored with `step_started`. If the run has no room for it, the whole run fails.
         if let Some(error) = self.over_run(&input, cx.limits) {
             let text = self.blame(step, &error.message);
             cx.note(failed(step, Attempt(0), error));
@@ -128,8 +139,12 @@ impl Run {
         } else if let Some(short) = self.tool_shortfall(step, cx.now) {
             self.lack_budget(cx, step, short);
         } else if self.hold_for_parent(cx, step) {
+            // A child run makes a call with `reconcile` only after the runs above it have recorded that it has such
+            // calls.
             return Ok(());
         } else if rewinds::may_have_been_made(self, step) {
+            // The store has lost events, and this call may be among them. Record an attempt, but call nothing: the
+            // attempt is in doubt until a look-up or a person says whether the call was made.
             let attempt = self.last_attempt(step).next();
             cx.note(Event::StepStarted { input }.of(step, attempt));
             rewinds::doubt_lost_attempt(self, cx, step, attempt);
@@ -139,24 +154,27 @@ impl Run {
         Ok(())
     }
 
-    /// Starts a call with the terms that its tool or its agent has for it.
+    /// Starts the call of a tool, and records the `reconcile` and the delivery that its tool or its agent declares.
+    /// The fold cannot read declarations, so they must be in events.
     fn start_tool(&self, cx: &mut Context<'_>, step: StepIndex, input: Json) {
         let declared = self.declared_reconcile(step);
         let set = declared.map(|how| AddedEvent::ReconcileSet { how, retry: None });
         cx.decision
             .events
             .extend(set.map(|set| self.added(step, set)));
+        // A call with `reconcile` is never repeated unchecked, so it is at most once.
         let delivery = match declared.or(self.reconcile(step)) {
             Some(_) => Some(Delivery::AtMostOnce),
             None => self.new_delivery(step),
         };
-        let terms = delivery.map(|delivery| Event::DeliverySet { delivery });
-        self.start_call(cx, step, input, terms, |start| {
+        let delivery_set = delivery.map(|delivery| Event::DeliverySet { delivery });
+        self.start_call(cx, step, input, delivery_set, |start| {
             start.delivery = delivery.unwrap_or(start.delivery)
         });
     }
 
-    /// Starts a local call that its function has sent. Its input is the recorded one.
+    /// Starts a local call, which runs in the process of the workflow function that has sent it. The input is already
+    /// in the workflow's record, so `step_started` does not repeat it.
     pub(in crate::run) fn start_local(&self, cx: &mut Context<'_>, step: StepIndex, call: &Call) {
         if self.mode().serves_from_source() && self.intercept_local(cx, step, call) {
             return;
@@ -179,10 +197,11 @@ impl Run {
         }
     }
 
-    /// Notes the release or the start of a local call, if its budgets have room for it.
+    /// Records `event`, the release or the start of a local call, if its budgets have room for it.
     fn let_local(&self, cx: &mut Context<'_>, step: StepIndex, event: Event) {
         match self.tool_shortfall(step, cx.now) {
             Some(short) => self.lack_budget(cx, step, short),
+            // A start needs the same last checks as any other call in `decide_start`.
             None if matches!(event, Event::StepStarted { .. }) => {
                 if self.hold_for_parent(cx, step) {
                     return;
@@ -197,7 +216,7 @@ impl Run {
         }
     }
 
-    /// Lets a proxied call that does not fit into a budget ask for more, wait for such a question, or fail.
+    /// Handles a proxied call that does not fit into a budget. It asks a person for more, waits, or fails.
     pub(in crate::run) fn refuse_call(
         &self,
         cx: &mut Context<'_>,
@@ -228,8 +247,9 @@ impl Run {
         Ok(())
     }
 
-    /// Starts the next attempt. The event `terms` is recorded after `step_started`, and `adjust` applies the same terms
-    /// to the call.
+    /// Starts the next attempt of a call. `terms` is an optional event with settings of the attempt, such as its
+    /// delivery, and is recorded after `step_started`. `adjust` applies the same settings to the effect that makes the
+    /// call.
     pub(in crate::run) fn start_call(
         &self,
         cx: &mut Context<'_>,
@@ -249,7 +269,7 @@ impl Run {
             .extend(terms.map(|terms| terms.of(step, attempt)));
     }
 
-    /// What the call of an attempt is made with.
+    /// Collects all that the runtime needs to make an attempt; `None` if the step calls no tool.
     pub(in crate::run) fn start_of(
         &self,
         step: StepIndex,
@@ -286,12 +306,15 @@ impl Run {
         cx: &mut Context<'_>,
         step: StepIndex,
     ) -> Result<Option<Json>, ToolError> {
-        // A further attempt of a round gets what the first got: nothing it depends on has changed.
+        // A further attempt gets the input of the first, since nothing that it depends on has changed. If that input
+        // is a payload that is not in memory, the null is never used: the commit drops this decision and loads the
+        // payload.
         if let Some(input) = self.step(step).and_then(|state| state.input.as_ref()) {
             return Ok(Some(
                 self.payload(input).cloned().unwrap_or_else(Json::null),
             ));
         }
+        // A step that an agent or a workflow has added gets its input from there, and not from the plan.
         if let Some(driver) = self.driver_around(step) {
             return driver.added_input(cx, self, step);
         }
@@ -304,11 +327,14 @@ impl Run {
             .transpose()
     }
 
-    /// Ends the run or advances its steps until nothing more follows without a command, or the turn must stop.
+    /// Advances the run until nothing more follows without a command, or the turn must stop. For example, the end of a
+    /// call completes its group, which was the last open step, and so completes the run.
     pub(in crate::run) fn settle(&mut self, cx: &mut Context<'_>) {
         loop {
+            // The run's end comes first. Only if there is nothing to record for it does a step advance.
             self.ending(cx);
-            // A node that goes down begins nothing new.
+            // A node that shuts down sets `parallel_steps` to 0, and then begins nothing new. The steps of a failing
+            // or cancelling run still advance, since the run cannot end before they do.
             let may_follow = match self.phase {
                 Phase::Running => cx.limits.parallel_steps > 0 && self.may_begin_work(),
                 phase => matches!(phase, Phase::Failing | Phase::Cancelling),

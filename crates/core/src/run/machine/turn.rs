@@ -1,4 +1,5 @@
-//! A turn: a batch of commands becomes one batch of *records* (numbered events) and the effects that follow from it.
+//! The entry point of the run machine. A *turn* takes a batch of commands, and returns one batch of numbered events
+//! (*records*) with the effects that follow from them.
 //!
 //! ```text
 //!   for each command: decide ──> absorb ──> settle (a run with nothing left to do ends)
@@ -6,14 +7,14 @@
 //!   then:             leave out what is superfluous by now; timer, close
 //! ```
 //!
-//! To *commit* a decision is to fold (*absorb*) its events into the run in memory. To *settle* is to advance the run
-//! until nothing more follows without a command. The store's *marks* say that it may have lost events, as after a
-//! restore, and a turn records new ones first.
+//! A decision only proposes events. `commit` numbers them and folds (*absorbs*) them into the run in memory, so that
+//! the next decision sees them. `settle` then adds what follows by itself, such as the end of a group whose last step
+//! has ended. Nothing is stored here; the caller does that with the result.
 //!
 //! Steps start once per turn, after the last command: a run that is started and cancelled in the same turn starts
 //! nothing.
 //!
-//! A turn has a bound: what follows of its commands may be decided in further turns ([`Turn::is_full`]).
+//! The size of a turn is limited, so what follows from its commands may be left to further turns ([`Turn::is_full`]).
 
 use std::sync::Arc;
 
@@ -27,13 +28,13 @@ use crate::run::{Command, Phase, Run, doubts, rewinds};
 use crate::time::Timestamp;
 
 impl Run {
-    /// Decides and applies `commands` in order, starts what may start, and numbers what came of it. Each command has
-    /// the name of the person or client that it comes from, if it has one, and the events that are decided on the
-    /// command alone get that name. Returns the verdict on each; a refused command changes nothing.
+    /// Decides and applies `commands` in order, and then starts the steps that are ready. Returns the turn, and for
+    /// each command whether it was accepted. A refused command changes nothing.
     ///
-    /// The run is then ahead of the store: the records are to be appended in order, and nothing of
-    /// them may leave the node before they are durable ([`Run::saved`]). When that fails, this value
-    /// is to be dropped.
+    /// A command may come with the name of the person or client that sent it. Its direct events get that name.
+    ///
+    /// The run in memory is then ahead of the store. The caller must append the records in order, and nothing of them
+    /// may leave the node before they are durable ([`Run::saved`]). If the append fails, it must drop this `Run`.
     #[doc(hidden)]
     pub fn take_turn(
         &mut self,
@@ -42,14 +43,16 @@ impl Run {
         limits: &Limits,
     ) -> (Turn, Vec<Result<(), Rejected>>) {
         let mut cx = Context::new(now, limits);
-        let timer = self.next_timer(now);
+        let timer_before = self.next_timer(now);
+        // If the store has lost events, as after a restore, the run must record that first. Any other decision could
+        // repeat a call that the lost events had already made.
         rewinds::follow_marks(self, &mut cx);
         let mut verdicts = Vec::new();
         for (by, command) in commands {
             verdicts.push(self.take(&mut cx, by.as_ref(), command));
         }
         self.do_what_is_due(&mut cx);
-        self.end_turn(&mut cx, timer);
+        self.end_turn(&mut cx, timer_before);
         (cx.turn, verdicts)
     }
 
@@ -61,12 +64,16 @@ impl Run {
             self.settle(cx);
         }
         loop {
+            // Each stage can make more work due for the others, so they repeat until none has any.
             self.end_overdue(cx);
+            // Proxied model requests that waited for a free slot or for room in a budget may be able to go now.
             if !self.live.requests.waiting.is_empty() {
                 self.serve_waiting(cx);
                 self.settle(cx);
             }
             self.start_ready(cx);
+            // A workflow's function may wait for a person because of a question that has ended meanwhile. It runs
+            // again.
             let outdated = self.outdated_holds(&cx.turn);
             if !outdated.is_empty() {
                 cx.decision.events.extend(outdated);
@@ -74,6 +81,7 @@ impl Run {
                     continue;
                 }
             }
+            // A replay in which every step waits jumps ahead instead of sleeping.
             if self.mode().skips_time() && !self.must_pause(&cx.turn) && self.skip_idle_time(cx) {
                 continue;
             }
@@ -85,15 +93,17 @@ impl Run {
         }
     }
 
-    /// Adds the effects and answers that follow from the turn as a whole. `timer` is the one that was set before it.
-    fn end_turn(&mut self, cx: &mut Context<'_>, timer: Option<Timestamp>) {
+    /// Adds the effects and answers that follow from the turn as a whole. `timer_before` is the run's next timer as it
+    /// was before the turn.
+    fn end_turn(&mut self, cx: &mut Context<'_>, timer_before: Option<Timestamp>) {
         if self.facts.workflows.is_used() && cx.limits.parallel_steps > 0 && self.may_begin_work() {
             self.look_for_messages(cx);
         }
         self.order_children(cx);
-        // The next turn continues when this one is on disk, so that no batch grows without end.
+        // A full turn must be on disk before the next one continues its work. Otherwise lazy turns could pile up into
+        // a batch without bound.
         cx.turn.eager |= cx.turn.is_full();
-        self.revise(cx, timer);
+        self.revise(cx, timer_before);
         self.answer_functions(cx);
         self.end_claims(cx);
         self.close_ended(cx);
@@ -107,6 +117,7 @@ impl Run {
             && due <= cx.now
             && !self.must_pause(&cx.turn)
         {
+            // If the deadline is not that of a step, a time budget has run out.
             match self.first_deadline().filter(|(until, _)| *until == due) {
                 Some((_, step)) => self.time_is_over(cx, step),
                 None => self.run_out_of_time(cx, self.time_limit().and_then(|(_, owner)| owner)),
@@ -116,7 +127,8 @@ impl Run {
         }
     }
 
-    /// Whether what follows from the run's state must wait for the next turn.
+    /// Whether further work must be left to a later turn, because this one is full or the run waits for payloads to
+    /// load. This has nothing to do with a run that a user has paused.
     pub(in crate::run) fn must_pause(&self, turn: &Turn) -> bool {
         turn.is_full() || self.live.payloads.is_loading()
     }
@@ -128,6 +140,7 @@ impl Run {
         by: Option<&Arc<str>>,
         command: Command,
     ) -> Result<(), Rejected> {
+        // Parts of a provider's response are in no event, so save them in memory before the command is consumed.
         let mut proxied = None;
         if let Some((step, outcome)) = self.proxied_report(&command) {
             self.remember_response(step, outcome);
@@ -138,11 +151,13 @@ impl Run {
             cx.attribute_to(by);
         }
         let is_committed = self.commit(cx);
-        // Only the end that an abort decides may leave undos and children behind.
+        // An abort ends the run without waiting for undos and children. That exception must not outlast its own
+        // commit.
         self.live.is_aborting = false;
         if !is_committed {
             return Err(Rejected::NotLoaded);
         }
+        // An ended run records no rewinds. If this command has reopened it, it must catch up before it starts a call.
         rewinds::follow_marks(self, cx);
         if let Some(step) = proxied {
             self.after_proxied(cx, step);
@@ -154,15 +169,16 @@ impl Run {
     /// Removes the effects that the turn as a whole made unnecessary: a request for a plan that is repeated or already
     /// answered, and timers that are no longer the next one. Sets the next timer if it changed, or if a command asked
     /// for it again.
-    fn revise(&self, cx: &mut Context<'_>, before: Option<Timestamp>) {
+    fn revise(&self, cx: &mut Context<'_>, timer_before: Option<Timestamp>) {
         // A delayed run asks for its plan only when it is due.
-        let mut answered =
+        let mut needs_no_plan =
             self.plan.is_some() || self.phase != Phase::Pending || self.was_never_due();
-        let mut gone = false;
+        let mut was_timer_requested = false;
         cx.turn.effects.retain(|effect| match effect {
-            Effect::MakePlan { .. } => !std::mem::replace(&mut answered, true),
+            // Keep at most one request, the first.
+            Effect::MakePlan { .. } => !std::mem::replace(&mut needs_no_plan, true),
             Effect::SetTimer { .. } => {
-                gone = true;
+                was_timer_requested = true;
                 false
             }
             Effect::Load(_)
@@ -173,17 +189,19 @@ impl Run {
             | Effect::AbortStep { .. }
             | Effect::Close => true,
         });
+        // The run has a single timer, and setting it replaces the earlier one.
         if let Some(at) = self.next_timer(cx.now)
             && at > cx.now
-            && (gone || before != Some(at))
+            && (was_timer_requested || timer_before != Some(at))
         {
             cx.turn.effects.push(Effect::SetTimer { at });
         }
     }
 
-    /// The earliest timer that is not due yet. A call that is due only waits for a free slot, which the report of
-    /// another call will bring.
+    /// The time for which the run's timer should be set.
     fn next_timer(&self, now: Timestamp) -> Option<Timestamp> {
+        // Skip the attempts that are due already. They only wait for a free slot, which comes with the report of
+        // another call and not with time.
         let later = (Timestamp(now.0.saturating_add(1)), StepIndex(0));
         let next = self
             .facts
@@ -216,19 +234,22 @@ impl Run {
         }
     }
 
-    /// Turns what was decided into records of the turn and leaves the decision empty. Returns false if it was
-    /// decided without a payload that it needs: then the turn asks for that instead.
+    /// Applies the pending decision: numbers its events, folds them into the run, and moves them and its effects into
+    /// the turn. Returns false if the decision had to be dropped, because it read a payload that is not in memory.
     pub(in crate::run) fn commit(&mut self, cx: &mut Context<'_>) -> bool {
+        // A decision that could not read a value may be wrong. Drop it, and ask the runtime to load the value.
         let was_loading = self.live.payloads.is_loading();
         let missing = self.take_missing();
         if !missing.is_empty() {
             cx.decision = Decision::default();
-            // One request at a time: this decision is made again, and asks again.
+            // Only one load runs at a time. If one is in progress, the decision is made again after it, and asks again.
             cx.turn
                 .effects
                 .extend((!was_loading).then_some(Effect::Load(missing)));
             return false;
         }
+        // Features now amend the decision. First, a cancelled task that no worker has taken is recorded as still
+        // queued, so that it does not count as a call that may have had its effect.
         self.record_untaken(cx);
         if self.facts.calls.doubts.is_used() {
             // Every way for an attempt to fail passes here, so none can fail a call that belongs in doubt.
@@ -239,16 +260,18 @@ impl Run {
         }
         for fact in cx.decision.events.drain(..) {
             let mut record = fact.record(self.seq.next(), cx.now);
+            // A run with undos or open children cannot fail or be cancelled yet, so that event becomes `run_undoing`.
             self.defer_end(&mut record.event);
             if let Event::StepStarted { input } = &record.event
                 && input.size() > UNCOUNTED_BYTES
             {
                 cx.turn.input_bytes += input.size();
             }
+            // Keep the event small: leave out an input that is recorded already, and store large values as payloads.
             self.shorten_start(&mut record);
             let inline_bytes = self.inline_bytes(&record, cx.limits);
             self.live.payloads.set_apart(&mut record, inline_bytes);
-            // What is decided on a state always fits it; the tests hold this for every event.
+            // A decision must produce only events that the check accepts, or the run could not be loaded again.
             debug_assert_eq!(self.check(&record, &record.event.unpack()), Ok(()));
             match self.durability(&record) {
                 Durability::Eager => cx.turn.eager = true,
@@ -263,6 +286,7 @@ impl Run {
             self.absorb(&record);
             cx.turn.records.push(record);
         }
+        // An agent needs an earlier conversation. The run waits for it as it does for a payload.
         if matches!(cx.decision.effects.last(), Some(Effect::Recall(..))) {
             self.live.payloads.pause();
         }

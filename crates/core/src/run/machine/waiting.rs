@@ -1,5 +1,8 @@
-//! What a step begins to wait for with the event `step_waiting`. The check and the fold both ask `Run::waiting_for`, which
-//! reads that from the stored event.
+//! The four meanings of the event `step_waiting`.
+//!
+//! One stored event serves for waits that change a step in different ways: a queued call stays running, for example,
+//! while a call that needs approval has not started. The check and the fold must agree on the meaning, so both get it
+//! from `Run::waiting_for`.
 
 use crate::ids::StepIndex;
 use crate::run::{Run, StepState};
@@ -18,8 +21,9 @@ pub(crate) enum WaitingFor {
 }
 
 impl Run {
-    /// Whether the running attempt of a step is recorded as waiting in the queue of its tool. Such a call counts as not
-    /// made if it ends now. A pure one may just have begun, but the fold cannot depend on what tools declare.
+    /// Whether the running attempt of a step is recorded as waiting in the queue of its tool. If such a call ends now,
+    /// it counts as not made. A pure call may in fact just have begun, but the fold cannot tell, since it must not
+    /// depend on what tools declare.
     pub fn is_in_tool_queue(&self, step: StepIndex) -> bool {
         self.step(step).is_some_and(StepState::is_in_tool_queue)
     }

@@ -1,8 +1,8 @@
-//! Creates and folds the warnings of a run. A warning never fails a run: if the run has no room for it, it is left out.
+//! Creates and folds the warnings of a run, such as that a model's answer was cut off.
 //!
-//! A `Fact` is an event that is decided but not numbered yet. `code` is the step that runs a workflow's function, and
-//! an *entry* is a numbered message from that function to the run. A workflow is *quiet* about the kinds of warning
-//! that it has switched off.
+//! A warning is recorded as an event, but must never fail a run. So the functions here return `None` instead of an
+//! error if the run has no room for a warning, or if its workflow has switched that kind off (is *quiet* about it). A
+//! warning with the same kind and message as an earlier one only raises that one's count.
 
 use crate::concurrency::constant::ConstantKey;
 use crate::event::{Event, Fact, Record};
@@ -37,7 +37,7 @@ impl Run {
     }
 
     /// The fact that gives several warnings about a step; `None` if there is nothing to record. If the step is a
-    /// function, `entry` is the number of the entry that brought the warnings.
+    /// workflow's function, `entry` is the number of its message (*entry*) that brought the warnings.
     pub(in crate::run) fn warnings_of(
         &self,
         step: StepIndex,
@@ -59,11 +59,17 @@ impl Run {
         entry: Option<u64>,
     ) -> Option<Fact> {
         let known = &*self.facts.warnings;
-        let last = known.entries.get(&step).zip(entry);
-        let is_repeat = last.is_some_and(|(last, entry)| (self.last_attempt(step), entry) <= *last);
+        // A function may resend an entry, whose warnings must not be counted twice. Counting also stops once the
+        // events of warnings have reached their size limit. In both cases, a warning that is new is still recorded.
+        let last_entry = known.entries.get(&step).zip(entry);
+        let is_repeat =
+            last_entry.is_some_and(|(last, entry)| (self.last_attempt(step), entry) <= *last);
         let may_count = !is_repeat && known.bytes < RUN_WARNING_BYTES;
-        let (mut trial, mut warnings) = (known.clone(), Vec::<Warning>::new());
+        // Add the warnings to a copy of the run's bounded list, to record only those that the fold will have room for.
+        let mut trial = known.clone();
+        let mut warnings = Vec::<Warning>::new();
         for warning in given.iter().filter(|one| !self.is_quiet(step, &one.kind)) {
+            // A warning may name another step. If the run has no such step, the warning is about this one.
             let named = warning.step.as_ref();
             let about = named.and_then(|address| self.find(address.as_str()));
             let warning = Warning {
@@ -83,7 +89,7 @@ impl Run {
         (!warnings.is_empty()).then(|| self.about(step, Event::WarningsGiven { warnings, entry }))
     }
 
-    /// Decides the warnings that the node gives a function.
+    /// Records the warnings that the node has about a workflow's function. `code` is the step that runs the function.
     pub(super) fn warn(&self, cx: &mut Context<'_>, code: StepIndex, given: &[Warning]) {
         if self.step(code).is_some() && self.executor(code).sends_entries() {
             cx.decision
@@ -92,8 +98,8 @@ impl Run {
         }
     }
 
-    /// Queues a warning from code that cannot add an event, unless the run already has it. A decision can queue only
-    /// one.
+    /// Queues a warning for the next commit, for code that has no `Context` to which it could add an event. A warning
+    /// that the run already has is dropped. Only one can be queued, and further ones are dropped too.
     pub(in crate::run) fn notice(&self, step: StepIndex, kind: WarningKind, message: &str) {
         let warning = Warning::new(kind, message);
         if !self.facts.warnings.has(&warning) {
@@ -113,7 +119,7 @@ impl Run {
     }
 
     /// Warns a starting run if the concurrency key of its plan or workflow is a constant that spells the name of an
-    /// input.
+    /// input. The author probably meant the input's value, and with the constant all runs share one key.
     pub(super) fn notice_constant_key(&self, plan: &Plan) {
         let is_input = |name: &str| {
             let mut given = self
@@ -139,6 +145,7 @@ impl Run {
         }
     }
 
+    /// Whether the run is in a phase in which warnings can be recorded.
     pub(super) fn takes_warnings(&self) -> bool {
         matches!(
             self.phase,
@@ -154,7 +161,7 @@ impl Run {
         declared.is_some_and(|declared| declared.quiet.iter().any(|quiet| quiet == kind))
     }
 
-    /// The fold of an event of this step that gives warnings.
+    /// Folds the warnings of an event about this step into the run's list.
     pub(super) fn add_warnings(&mut self, step: StepIndex, record: &Record) {
         for warning in record.event.warnings().iter() {
             let warning = Warning {

@@ -1,6 +1,8 @@
-//! The decisions that only a replay makes. A replay repeats another run, its *source*, with the recorded results. It
-//! fails when it can no longer follow the source (it *diverges*), skips idle time, and reports the calls that a
-//! function has reused.
+//! The decisions that only a replay makes.
+//!
+//! A replay repeats another run, its *source*, and takes the results of its calls from there. Nobody answers its
+//! questions, and it should not take as long as the source did. So a sleep of a week ends at once, and when every step
+//! waits, the replay jumps to a deadline. If it needs something that the source cannot give, it *diverges*, and fails.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +25,8 @@ impl Run {
         }))
     }
 
-    /// Why the functions of the run cannot be replayed, if they use tools without a step.
+    /// The reason why the run cannot be replayed, if its functions use tools that are not steps, and so have no
+    /// recorded results.
     pub(in crate::run) fn unrecorded_problem(&self) -> Option<String> {
         let names = Vec::from_iter(self.facts.workflows.unrecorded.iter().map(|name| &**name));
         (!names.is_empty()).then(|| {
@@ -47,7 +50,8 @@ impl Run {
         true
     }
 
-    /// Makes a wait for a time due at once in a replay, unless the source never saw the end of that wait.
+    /// Changes an event that begins a wait for a time, so that in a replay the wait is due at once. A wait whose end
+    /// the source never saw keeps its time, since the replay should not get past it either.
     pub(in crate::run) fn without_time(
         &self,
         step: StepIndex,
@@ -68,7 +72,9 @@ impl Run {
     }
 
     /// The event that lists the copied calls which the function of a workflow has made since the last such event.
-    /// `unreached` has the ids of all calls that the function has not made.
+    ///
+    /// A replay copies the source's calls before the function runs, but a call counts only if the function really
+    /// makes it. `unreached` has the ids of all calls that the function has not made so far.
     pub(in crate::run) fn reused_calls(
         &self,
         workflow: StepIndex,
@@ -101,7 +107,8 @@ impl Run {
         if is_busy || self.phase != Phase::Running || self.is_undoing() || self.is_paused() {
             return false;
         }
-        // What timed out in the source does so first. Otherwise the next wait for a time ends.
+        // A step that timed out in the source times out first, so that the replay takes the same path. Otherwise the
+        // earliest wait ends.
         let with_deadline = || agenda.deadlines.iter().map(|(_, step)| *step);
         let due = with_deadline()
             .find(|step| self.was_cut_short(*step) == Some(true))
@@ -119,6 +126,7 @@ impl Run {
         } else {
             return false;
         }
+        // The caller repeats this for as long as it returns true, so only a new event counts as progress.
         let before = self.seq;
         self.commit(cx);
         self.settle(cx);

@@ -1,5 +1,8 @@
-//! The order in which a workflow's function saw its calls end in the run that is replayed (the *source*). A replay
-//! shows its function the results in the same order; `workflow/fold/end_order.rs` does that.
+//! The order in which a workflow's function saw its calls end in the run that is replayed (the *source*).
+//!
+//! A function that races two calls takes another path if the other one ends first. In a replay, copied results are
+//! there at once, while others take time. So the replay hides each result until those before it in the source's order
+//! have arrived. `workflow/fold/end_order.rs` decides when to show the next ones.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,7 +34,8 @@ impl EndOrder {
         self.ranks.contains_key(id)
     }
 
-    /// The position at which the function sees the end of a call; `None` while that end is hidden.
+    /// The position of a call's end in the order that the function sees; `None` while that end is hidden. `ended` is
+    /// the number of the event that ended the call in the replay.
     pub(in crate::run) fn position(&self, id: &str, ended: Seq) -> Option<Seq> {
         match self.ranks.get(id) {
             Some(rank) => (*rank < self.shown).then_some(Seq(*rank as u64 + 1)),

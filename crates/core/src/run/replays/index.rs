@@ -1,8 +1,11 @@
-//! The indexes in which a replay looks up the calls of the run that it repeats (its *source*): by address, by tool, and
-//! by a hash of the input.
+//! The indexes in which a replay looks up the calls of the run that it repeats (its *source*).
 //!
-//! The replay has copied each call into an event of its own, whose number (`Seq`) identifies the call. A call is *used*
-//! once a step of the replay has taken its outcome.
+//! When the replay is about to call a tool, it needs the source's call with the same tool and input. It prefers the
+//! call at the same address, then the first one that no other step has *used*, and then the last one again. The
+//! indexes by tool alone serve when no input matches.
+//!
+//! The replay has copied each call of the source into an event of its own. The indexes store that event's number
+//! (`Seq`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

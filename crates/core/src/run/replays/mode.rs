@@ -1,8 +1,8 @@
 //! What the run machine does differently in a replay, which repeats another run (its *source*) with the recorded
 //! results. A replay *diverges* when it can no longer follow the source.
 //!
-//! Architecture Invariant: the kernel asks the mode of a run for the property that it needs, so the table below lists
-//! how it treats a replay.
+//! Architecture Invariant: the kernel never asks whether a run is a replay. It asks the run's mode for the property
+//! that it needs, such as `has_effects`. So the table below lists every way in which it treats a replay differently.
 
 use crate::run::Run;
 
@@ -31,7 +31,7 @@ macro_rules! properties {
     (-) => { false };
 }
 
-// The columns are Live and Replay.
+// The columns are Live and Replay. An `x` means that a run in that mode has the property.
 properties! {
     /// Its calls have effects outside, which may be unknown, in doubt, or in need of an undo.
     [x -] has_effects;

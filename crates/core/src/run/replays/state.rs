@@ -1,10 +1,11 @@
-//! The state of a replay, and its fold. A replay is a fork that repeats another run, its *source*, with the recorded
-//! results. A *miss* is the point at which it could not follow the source. A step is *cut short* if the source left it
-//! without an outcome.
+//! The state of a replay, and the fold of its events.
 //!
-//! `ReplayTerms` has the replay's options and what it must know of the source beside the results. An *end order* is the
-//! order in which a function of the source saw its calls end. A *rehearsal* replays an open run with new code, to
-//! predict what a deployment would do to it.
+//! A replay is a fork that repeats another run, its *source*, with the recorded results. To take the same path, it
+//! needs more than the results. It must know in which order a function saw its calls end, so that a race has the same
+//! winner. And it must know which steps were *cut short*, that is, left without an outcome, as when their group timed
+//! out. A missing result is expected there. Anywhere else it is a *miss*, and the replay fails.
+//!
+//! All of that arrives as `ReplayTerms` in the event `run_replayed`, together with the replay's options.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,6 +32,8 @@ pub(in crate::run) struct Replay {
     approximate: BTreeSet<StepIndex>,
     /// Where the replay diverged.
     miss: Option<Arc<Miss>>,
+    /// Set if the replay is a *rehearsal*, which runs new code against a run that is still open, to predict what a
+    /// deployment would do to it.
     rehearsed: Option<(Address, Arc<str>)>,
 }
 
@@ -50,7 +53,7 @@ impl Replay {
         }
     }
 
-    /// What the replay changes.
+    /// The options that say how the replay differs from its source, for example by swapping a model.
     pub(in crate::run) fn options(&self) -> &Options {
         &self.terms.options
     }
@@ -114,7 +117,7 @@ impl Run {
         self.facts.replay.is_some()
     }
 
-    /// What the run changes, if it is a replay.
+    /// The options that say how a replay differs from its source; `None` if the run is no replay.
     pub fn replay_options(&self) -> Option<&Options> {
         Some(self.facts.replay.as_ref()?.options())
     }
@@ -129,7 +132,7 @@ impl Run {
         self.facts.replay.as_ref()?.miss.as_ref()
     }
 
-    /// The model that is asked when a step names this one.
+    /// The model to call when a step names `model`. It is another one only if a replay's options swap it.
     pub(in crate::run) fn swapped(&self, model: Arc<str>) -> Arc<str> {
         let other = self
             .replay_options()
@@ -137,8 +140,8 @@ impl Run {
         other.map_or(model, Into::into)
     }
 
-    /// The key of a step in [`ReplayTerms`]. It is the address, except for a function's call, whose address depends on
-    /// the record and which is known by its id.
+    /// The key under which [`ReplayTerms`] lists a step. That is its address, except for a call of a workflow's
+    /// function. Such a call may have another address in the replay than in the source, so its id is used.
     pub(in crate::run) fn replay_key(&self, step: StepIndex) -> Arc<str> {
         match self.recorded_call(step) {
             Some(call) => call.id.clone(),
@@ -167,7 +170,8 @@ impl Run {
         around.any(|step| self.was_cut_short(step).is_some())
     }
 
-    /// If the source left this very step without an outcome: whether the step's timeout was the cause.
+    /// Whether a timeout of this step ended it in the source. `Some(false)` means that something else left it without
+    /// an outcome, and `None` that it was not cut short.
     pub(in crate::run) fn was_cut_short(&self, step: StepIndex) -> Option<bool> {
         let cut_short = &self.facts.replay.as_ref()?.cut_short;
         if cut_short.is_empty() {

@@ -1,5 +1,8 @@
-//! When the events of a replay may occur. [`super::state`] folds them. A replay repeats another run, its *source*, with
-//! the recorded results.
+//! Checks that the events of a replay occur only in a replay, and only in the right phase. [`super::state`] folds
+//! them.
+//!
+//! A replay repeats another run, its *source*, with the recorded results. It begins as a fork of that run, and must
+//! become a replay while it is still pending, before any step could make a real call.
 
 use crate::run::{Phase, Run};
 

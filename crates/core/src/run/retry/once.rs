@@ -1,6 +1,8 @@
-//! Keeps a retry from repeating a completed `at_most_once` call unasked. After undos, such a call can be *stale*: a
-//! step before it runs again, so its input may change. The call is made again with the new input only if the retry
-//! names it, which *releases* it.
+//! Keeps a retry from repeating a completed `at_most_once` call without the user's consent.
+//!
+//! Suppose that `book` and then `pay` completed, the run failed later, and only `book` was undone. A retry books
+//! again, so `pay` may get another input, and could not keep its earlier output. Calling it again would pay twice. So
+//! the step fails instead, unless the retry names it, which *releases* it.
 //!
 //! ```text
 //!   retry                      run_reopened ────────────────────> new input ──> step_failed, without a call
@@ -19,6 +21,8 @@ use crate::tool::{ErrorKind, ToolError};
 const NAMED_CALLS: usize = 5;
 
 impl Run {
+    /// Whether the step is an at-most-once call that completed in an earlier round, has not begun again, and was not
+    /// released.
     fn needs_release(&self, step: StepIndex) -> bool {
         let earlier = self.facts.undos.earlier.get(&step);
         earlier.is_some_and(|earlier| self.was_called_once(step, earlier))
@@ -28,7 +32,8 @@ impl Run {
                 .is_some_and(|state| state.started_at.is_none())
     }
 
-    /// The error for a stale call that cannot keep its earlier output, if it must not be made again.
+    /// The error for a call that would be made again after undos, if it needs a release and has none. The caller has
+    /// found that the call cannot keep its earlier output.
     pub(in crate::run) fn refused_repeat(&self, step: StepIndex) -> Option<ToolError> {
         if !self.needs_release(step) {
             return None;

@@ -1,7 +1,8 @@
 //! Validates the options `repeat` and `assume` of a retry, and turns them into events.
 //!
-//! The user must name each at-most-once step whose outcome is unknown. With `repeat` the step is *released*, that is,
-//! allowed to run again. With `assume` it counts as done, with the output that the user gives.
+//! Suppose that the at-most-once step `charge` timed out, so that nobody knows whether the customer paid. A plain
+//! retry is refused. The user finds out, and names the step. With `repeat`, the step is *released*, that is, allowed
+//! to run again. With `assume`, it counts as done, with the output that the user gives.
 
 use std::collections::BTreeSet;
 
@@ -35,7 +36,8 @@ impl Run {
     /// The events that release the steps in `repeat`, and that complete the steps in `assume`.
     ///
     /// # Errors
-    /// When the options name other steps than those that start over, or lack one of unknown outcome.
+    /// When the options name a step that cannot be repeated or assumed, or leave out one that they must name, and when
+    /// a call that would be repeated may still be running.
     pub(in crate::run) fn assumed(
         &self,
         retry: &Retry,
@@ -43,26 +45,33 @@ impl Run {
     ) -> Result<Vec<Fact>, Rejected> {
         let options = &retry.options;
         let refuse = |problem: String| Err(Rejected::RetryOptions(problem));
-        let over = self.starting_over();
-        let (mut assumed, mut releasing) = self.released_by(&options.repeat, &over);
+        let starting_over = self.starting_over();
+        // First release the completed at-most-once calls and the child runs in the named steps.
+        let (mut events, mut valid_names) = self.released_by(&options.repeat, &starting_over);
+        // An undo that may have had its effect can be named too. That needs no event, but a guarded retry requires it.
         let effects = self.repeated_effects(Repetition::Retry);
         let is_undo = |step: &&StepIndex| self.facts.graph.undone_by(**step).is_some();
-        releasing.extend(effects.iter().filter(is_undo));
+        valid_names.extend(effects.iter().filter(is_undo));
         for id in &options.repeat {
             if options.assume.contains_key(id) {
                 return refuse(format!("step {id:?} is in \"assume\" and in \"repeat\""));
             }
+            // A failed call that its workflow has handled runs again only if it is named. Any other name must be valid
+            // for one of the reasons above, or be that of a call that starts over.
             if let Some(step) = self
                 .find(id)
-                .filter(|step| self.may_repeat_handled(*step, &over))
+                .filter(|step| self.may_repeat_handled(*step, &starting_over))
             {
-                assumed.push(self.release_of(step));
-            } else if !self.find(id).is_some_and(|step| releasing.contains(&step)) {
-                assumed.push(self.release_of(self.named(id, &over)?.0));
+                events.push(self.release_of(step));
+            } else if !self
+                .find(id)
+                .is_some_and(|step| valid_names.contains(&step))
+            {
+                events.push(self.release_of(self.named(id, &starting_over)?.0));
             }
         }
         for (id, output) in &options.assume {
-            let (step, state) = self.named(id, &over)?;
+            let (step, state) = self.named(id, &starting_over)?;
             if let Some(undone) = self.reconcile(step).and_then(|_| self.undone_with(step)) {
                 return refuse(format!(
                     "step {id:?} cannot be assumed, since the undo of {} has taken its effect back; to make the call again, name it in \"repeat\" (--repeat {id})",
@@ -76,8 +85,10 @@ impl Run {
                 output: output.clone(),
                 duration_us: 0,
             };
-            assumed.push(event.of(step, state.attempt));
+            events.push(event.of(step, state.attempt));
         }
+        // A worker may still be executing a call that got no answer. Repeating it now could have the effect twice,
+        // whatever the user has found out, so such a call can only be assumed.
         let is_running = |step: &&StepIndex| {
             let is_unanswered =
                 self.is_outcome_unknown(**step) || self.settlement(**step).is_some();
@@ -86,11 +97,9 @@ impl Run {
                 && !options.assume.contains_key(&self.name_of(**step))
         };
         let named = Vec::from_iter(options.repeat.iter().filter_map(|id| self.find(id)));
-        let running = over.iter().chain(&named).find(is_running);
+        let running = starting_over.iter().chain(&named).find(is_running);
         self.check_named(retry, effects)?;
-        running.map_or(Ok(assumed), |step| {
-            refuse(self.still_running_message(*step))
-        })
+        running.map_or(Ok(events), |step| refuse(self.still_running_message(*step)))
     }
 
     /// The step whose undo has taken a call back: the call itself, or one in which it was made.
@@ -113,7 +122,8 @@ impl Run {
         self.check_named(retry, self.repeated_effects(Repetition::Retry))
     }
 
-    /// Refuses options that lack an unknown outcome, or one of these possible effects if they ask for that.
+    /// Refuses a retry that does not name every call with an unknown outcome. A guarded retry must also name the calls
+    /// in `effects`, which failed but may have had their effect.
     fn check_named(&self, retry: &Retry, effects: Vec<StepIndex>) -> Result<(), Rejected> {
         let options = &retry.options;
         let is_named = |id: &str| options.repeat.contains(id) || options.assume.contains_key(id);
@@ -129,7 +139,8 @@ impl Run {
         }
     }
 
-    /// Whether the step is a failed call that would stay in the record of a function which runs again.
+    /// Whether the step is a failed call whose error its workflow's function has handled, and that function runs
+    /// again. Unless the retry names the call, the function gets the recorded error again.
     fn may_repeat_handled(&self, step: StepIndex, over: &[StepIndex]) -> bool {
         let starts_over = |step: StepIndex| over.binary_search(&step).is_ok();
         let runs_again = |workflow| {
@@ -141,20 +152,21 @@ impl Run {
             && self.parent_of(step).is_some_and(runs_again)
     }
 
-    /// The releases that these names cause, and the named steps that cause any. A group or loop stands for the steps in
-    /// it.
+    /// The events that release the steps in `names`, and the named steps that cause at least one such event. A group
+    /// or loop stands for the steps in it. `over` has the steps that start over.
     fn released_by(
         &self,
         names: &BTreeSet<String>,
         over: &[StepIndex],
     ) -> (Vec<Fact>, BTreeSet<StepIndex>) {
         let named: BTreeSet<_> = names.iter().filter_map(|id| self.find(id)).collect();
-        let (mut releases, mut releasing) = (Vec::new(), BTreeSet::new());
+        let mut releases = Vec::new();
+        let mut releasing = BTreeSet::new();
         for step in self.releasable(None, over) {
-            let around =
+            let named_around =
                 Vec::from_iter(self.outward_steps(step).filter(|step| named.contains(step)));
-            releases.extend((!around.is_empty()).then(|| self.release_of(step)));
-            releasing.extend(around);
+            releases.extend((!named_around.is_empty()).then(|| self.release_of(step)));
+            releasing.extend(named_around);
         }
         (releases, releasing)
     }

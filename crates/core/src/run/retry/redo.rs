@@ -13,9 +13,11 @@ use crate::plan::{Plan, Step};
 use crate::run::{Run, StepStatus};
 
 impl Run {
-    /// Resets the stale steps in the fold of a retry. Groups and loops keep their *parts*, the lists of steps that they
-    /// have added, which wait until the group or loop begins again. `restart` is set if a parent restarts this child
-    /// run.
+    /// Resets the stale steps in the fold of a retry, and saves the earlier state of those that may keep their output.
+    /// `ended` is the last round in which steps ran, and `restart` is set if a parent restarts this child run.
+    ///
+    /// Groups and loops keep their *parts*, the lists of steps that they have added. These wait until the group or
+    /// loop begins again.
     pub(super) fn reset_stale(&mut self, plan: &Plan, ended: Round, restart: Option<&Restart>) {
         let stale = self.stale_steps(restart);
         // Go from the inside out, since the progress of a part is counted from its steps.
@@ -24,6 +26,9 @@ impl Run {
             .rev()
             .map(|(step, is_undone)| (*step, *is_undone))
         {
+            // Save the state of a completed step, so that its input can be compared when the run reaches it again. A
+            // group has no output of its own to save, and a child with failed items has work left. An undone step must
+            // run again, so it also loses what an earlier retry saved.
             let is_group =
                 self.definition(step).and_then(Step::body).is_some() && !self.begins_anew(step);
             let completed = self.step(step).filter(|state| {
@@ -38,6 +43,8 @@ impl Run {
             }
             self.change(step, |state| *state = state.reopened(ended, false));
             self.forget_stale(step, is_undone);
+            // If the step has a child run, that child is restarted. It must learn whether an undo around it has taken
+            // all of its work back.
             let is_around_undone = match self.outward_steps(step).nth(1) {
                 Some(around) => stale.get(&around) == Some(&true),
                 None => restart.is_some_and(|restart| restart.is_undone),
@@ -45,6 +52,7 @@ impl Run {
             self.facts
                 .children
                 .mark_stale(step, is_undone, is_around_undone);
+            // The steps inside were reset before this one, so their parts can be counted again now.
             for part in self.facts.graph.ever_inside(step).to_vec() {
                 if let Some((first, body)) = self
                     .facts
@@ -56,6 +64,7 @@ impl Run {
                 }
             }
         }
+        // The undos are dealt with, and the releases of the previous retry do not carry over to this one.
         self.facts.undos.undone.clear();
         self.facts.undos.released.clear();
         if restart.is_some_and(|restart| restart.is_undone) {
@@ -77,8 +86,10 @@ impl Run {
         }
     }
 
-    /// The fold of a completion from `kept_instead`, which restores the step's earlier input, question and delivery.
+    /// Folds a completion from `kept_instead`. The step did not start in this round, so it gets its earlier input,
+    /// question and delivery back.
     pub(in crate::run) fn restore_kept(&mut self, step: StepIndex) {
+        // Every completion comes here. A step that really ran again has a higher attempt than the saved one.
         if let Some(earlier) = self.facts.undos.earlier.get(&step)
             && earlier.attempt == self.last_attempt(step)
         {

@@ -1,14 +1,16 @@
-//! Reopens an ended run for a retry: steps that are done keep their results, and the rest start over. This works on
-//! *parts*, each of which is the run itself, a group, or one item or turn of a loop. A *place* is one of a loop's
-//! `max_parallel` slots.
+//! Folds the event that reopens an ended run for a retry, which begins a new *round*. Steps that are done keep their
+//! results, and the rest start over.
+//!
+//! The work is done on *parts*. A part is a list of steps: the run's top level, a group, or one item or iteration of a
+//! loop. It takes two stages:
 //!
 //! ```text
 //!   reopen_part   what was not done starts over, at every depth; nothing begins yet
 //!   admit         a part begins: the run itself at once, an item when its loop has a place for it
 //! ```
 //!
-//! Each retry begins a new *round*. A *turn* here is one iteration of an `until` loop or an agent, and `code` is the
-//! step that runs a workflow's function.
+//! The stages are separate because of loops. If 50 items failed in a loop with a `max_parallel` of 4, all 50 are
+//! reopened, but only four may begin. The others are *held* until one of those four slots (*places*) is free.
 
 use std::collections::VecDeque;
 
@@ -29,6 +31,8 @@ impl Run {
         restart: Option<&Restart>,
         at: Timestamp,
     ) {
+        // A child that runs a batch of its parent's loop can complete although items have failed. Mark its loop as
+        // failed, or the retry would find nothing to start over.
         if self.has_failed_items() {
             self.change(StepIndex(0), |state| state.status = StepStatus::Failed);
         }
@@ -36,13 +40,16 @@ impl Run {
         if let Some(restart) = restart {
             self.replace_input(&restart.input);
         }
+        // The run ended before it had a plan, so it has no steps to reset.
         let Some(plan) = self.plan.clone() else {
             self.phase = Phase::Pending;
             return;
         };
         self.phase = Phase::Running;
+        // A run that never started does so now, unless it is delayed or must queue first.
         self.started_at = self.started_at.or((!self.is_kept_back()).then_some(at));
         self.facts.ledger.reopen();
+        // Drop what was left to do when the run ended. `admit` lists the steps that can begin now.
         self.facts.agenda.ready.clear();
         self.facts.agenda.unsettled.clear();
         self.reset_stale(&plan, ended, restart);
@@ -50,8 +57,8 @@ impl Run {
         self.admit(PartIndex(0), at);
     }
 
-    /// Opens the part of a function's call that was withdrawn, or whose failure a retry has named. The call is dormant
-    /// until the function asks for it. Returns its workflow, unless the part was open.
+    /// Reopens the part of a workflow's call that was withdrawn, or whose failure a retry has named. The call does not
+    /// start until the workflow's function asks for it. Returns the workflow, or `None` if the part was still open.
     pub(in crate::run) fn reopen_call(&mut self, step: StepIndex) -> Option<StepIndex> {
         let part = self.facts.graph.part_of(step);
         let workflow = self.parent_of(step).filter(|_| self.part(part).is_over)?;
@@ -63,7 +70,8 @@ impl Run {
         Some(workflow)
     }
 
-    /// Opens a part: what is done in it is kept. Nothing of it begins before it is admitted.
+    /// Resets the steps of a part that start over, at every depth. None of them begins before the part is admitted.
+    /// `ended` is the last round in which steps ran.
     fn reopen_part(&mut self, plan: &Plan, index: PartIndex, ended: Round) {
         let Some((first, body)) = self.facts.graph.steps_of(plan, index) else {
             return;
@@ -75,6 +83,8 @@ impl Run {
         let over = to_start_over(body, states);
         for offset in over {
             let step = first.plus(offset);
+            // A group, loop, agent or workflow that has begun continues with the steps that it has. Any other step
+            // begins anew, and usually needs a new approval, since the earlier one was for the earlier call.
             let has_begun = self.facts.groups.contains_key(&step);
             if !has_begun && !self.keeps_approval(step) {
                 self.lapse_approval(step);
@@ -88,7 +98,7 @@ impl Run {
         self.recount(index, first, body);
     }
 
-    /// Opens the parts of a step that had not come to a good end; its turns count anew.
+    /// Reopens the parts of a step that did not complete, and resets the step's counts of failures and iterations.
     fn reopen_group(&mut self, plan: &Plan, step: StepIndex, ended: Round) {
         self.reopen_slices(step);
         let open = VecDeque::from(self.open_parts(step));
@@ -98,6 +108,8 @@ impl Run {
             // over.
             self.change(code, |state| state.status = StepStatus::Cancelled);
         }
+        // These parts wait to be admitted. Of a workflow that is only the function, since its calls start when the
+        // function asks for them.
         let held = match self.executor(step).keeps_a_record() {
             true => code
                 .iter()
@@ -113,16 +125,19 @@ impl Run {
             let count = |parts: usize| u32::try_from(parts).unwrap_or(u32::MAX);
             *group = Group {
                 open: count(open.len()),
+                // Completed iterations do not count against the loop's limit in the new round.
                 turns_before: count(begun - open.len()),
                 items: group.items.take(),
                 held,
                 ..Group::default()
             };
         }
+        // When the loop ended, it gave up the room that it had reserved for the steps of its remaining items.
         self.facts.agenda.promised += self.promised_by(step);
     }
 
-    /// A group or loop that had begun before a retry continues where it was.
+    /// Lets a group or loop that had begun before a retry continue, with a fresh timeout. It does nothing while the
+    /// part that contains the step is held or stopped.
     pub(in crate::run) fn resume_group(&mut self, step: StepIndex, at: Timestamp) {
         let part = self.part_of(step);
         if part.is_held || part.is_stopped {
@@ -134,7 +149,7 @@ impl Run {
         self.note(step);
     }
 
-    /// The parts of a loop that were opened again continue as far as it has places for them.
+    /// Admits the held parts of a step, for as long as it has free places for them.
     pub(in crate::run) fn fill_places(&mut self, step: StepIndex, at: Timestamp) {
         let repeat = self
             .definition(step)
@@ -145,6 +160,7 @@ impl Run {
             // A group has one part, and the calls of an agent run side by side.
             None => usize::MAX,
         };
+        // `open` includes the held parts, so the difference is the number of parts in progress.
         while let Some(group) = self.facts.groups.get_mut(&step)
             && !group.is_stopped
             && (group.open as usize).saturating_sub(group.held.len()) < places
@@ -154,7 +170,8 @@ impl Run {
         }
     }
 
-    /// Counts anew what depends on the statuses of the steps of a part.
+    /// Recomputes the counters of a part after its steps were reset: the open dependencies of each step, and the
+    /// numbers of open and active steps. The part is then held until it is admitted.
     pub(super) fn recount(&mut self, index: PartIndex, first: StepIndex, body: &Body) {
         let start = first.position();
         let Some(states) = self.steps.get_mut(start..start + body.steps.len()) else {
@@ -179,7 +196,8 @@ impl Run {
     }
 }
 
-/// The steps of a list that start over: one walk along its edges, from those that did not end well.
+/// The positions of the steps in a list that start over: the failed and cancelled ones, and the skipped steps that
+/// depend on those, directly or indirectly.
 fn to_start_over(body: &Body, steps: &[StepState]) -> Vec<StepIndex> {
     let mut seen = vec![false; steps.len()];
     let mut stack = Vec::new();
@@ -201,6 +219,7 @@ fn to_start_over(body: &Body, steps: &[StepState]) -> Vec<StepIndex> {
             }
             seen[position] = true;
             stack.push(*dependent);
+            // The step's `when` may have been false only because of the failure, so it is evaluated again.
             if steps[position].status == StepStatus::Skipped {
                 over.push(*dependent);
             }

@@ -1,7 +1,8 @@
-//! An operator ends the pause before the next attempt of a call. The attempt then starts like any other that is due.
+//! Lets an operator end the pause before the next attempt of a call, for example because a broken service is fixed and
+//! the backoff has an hour left. The attempt then starts like any other that is due.
 //!
-//! The same request reruns a workflow's function (`code`) that is *held* for a person after its replay did not match,
-//! or *suspended* while it waits for its calls. For a call in doubt it starts a *look-up*, an execution of the call's
+//! The same request ends two other waits. A workflow's function runs again if it is *held* for a person because its
+//! replay did not match, or *suspended* while it waits for its calls. And a call in doubt is looked up now, by its
 //! `reconcile` function.
 
 use crate::event::Event;
@@ -23,6 +24,7 @@ impl Run {
         if self.request_look_ups(cx, [step]) {
             return Ok(());
         }
+        // The address of a workflow stands for its function, which is the step that has attempts.
         let step = self.code_of(step).unwrap_or(step);
         let waits =
             self.is_resting_code(step) || self.step(step).and_then(StepState::retry_at).is_some();
@@ -39,6 +41,7 @@ impl Run {
             .filter(|step| self.divergence(**step).is_some());
         let steps = agenda.timers.iter().map(|(_, step)| step).chain(held);
         let tried = self.request_attempts(cx, steps.copied().collect(), Rejected::NoTimer);
+        // The request is refused only if there is neither an attempt nor a look-up to make.
         match self.request_look_ups(cx, self.calls_in_doubt()) {
             true => Ok(()),
             false => tried,
@@ -89,7 +92,7 @@ impl Run {
         Ok(())
     }
 
-    /// The fold of `step_retry_requested`.
+    /// Folds `step_retry_requested` by moving the step's next attempt to the time `at`.
     pub(in crate::run) fn make_due(&mut self, step: StepIndex, at: Timestamp) {
         if let Some(due) = self.step(step).and_then(StepState::retry_at) {
             self.facts.agenda.timers.remove(&(due, step));

@@ -1,12 +1,12 @@
-//! Keeps a run from repeating at-most-once calls after a *rewind*, in which the store lost acknowledged events, as
-//! after the restore of a backup. The run may have made calls in the *lost time* that its journal does not show.
+//! Keeps a run from repeating at-most-once calls after a *rewind*, in which the store lost acknowledged events.
 //!
-//! Each such call starts an attempt that calls nothing and is in doubt at once. The real call follows only if that
-//! doubt is settled as having had no effect, or a person orders a repeat.
+//! Suppose that a backup from 10:00 is restored at 11:00, and that a run charged a card at 10:30, in the *lost time*.
+//! The restored run comes to that call again, and its journal shows no trace of it. So instead of calling, it records
+//! an attempt that is in doubt at once. The call's `reconcile` function looks it up, or a person is asked. The real
+//! call follows only if the answer is that it had no effect, or a person orders a repeat.
 //!
-//! A *look-up* runs the call's `reconcile` function. The rewind's `Extent` says what may be lost: `Certain` that events
-//! were lost, `Possible` that they may have been, and `Resent` that the run is new but a lost run may have had its
-//! idempotency key.
+//! Which calls are treated so depends on the rewind's `Extent`. `Certain` means that events were lost, and `Possible`
+//! that they may have been. `Resent` means that the run is new, but a lost run may have had its idempotency key.
 
 use super::Extent;
 use super::reach::{catch_up, has_caught_up, rewind_at};
@@ -25,12 +25,13 @@ const REPEATABLE_TOOLS: [&str; 3] = [
     RunKind::ERASURE_TOOL,
 ];
 
-/// Whether a call must not be made before somebody has found out that it had no effect before the rewind.
+/// Whether the call may have been made in the lost time, and so must be checked before it is made.
 #[inline]
 pub(in crate::run) fn may_have_been_made(run: &Run, step: StepIndex) -> bool {
     let Some(rewind) = run.rewind() else {
         return false;
     };
+    // No check is needed if the call was checked already, or if the run cannot have come this far in the lost time.
     if rewind.checked.contains_key(&step) || has_caught_up(run, step) {
         return false;
     }
@@ -45,6 +46,7 @@ pub(in crate::run) fn may_have_been_made(run: &Run, step: StepIndex) -> bool {
     match rewound.extent {
         // Most likely no run has had this key before, which is worth a look-up but no question to a person.
         Extent::Resent if !undoes_found_effect => reconcile == Some(Reconcile::LookUp),
+        // The store may have lost nothing, so only the calls that have asked for such care, with `reconcile`, get it.
         Extent::Possible => reconcile.is_some(),
         Extent::Resent | Extent::Certain => reconcile.is_some() || will_be_at_most_once(run, step),
     }
@@ -63,6 +65,7 @@ fn will_be_at_most_once(run: &Run, step: StepIndex) -> bool {
     if run.delivery(step) == Delivery::AtMostOnce {
         return true;
     }
+    // Neither the plan nor the journal says, so it depends on what the tool declares.
     !run.executor(step).is_inline() && run.lacks_delivery(step) && is_tool_unsafe(run, step)
 }
 
@@ -80,7 +83,7 @@ fn is_tool_unsafe(run: &Run, step: StepIndex) -> bool {
     }
 }
 
-/// Puts an attempt in doubt, in place of those that the rewind may have lost.
+/// Puts an attempt in doubt. It stands for all attempts of the call that the rewind may have lost.
 pub(in crate::run) fn doubt_lost_attempt(
     run: &Run,
     cx: &mut Context<'_>,
@@ -107,13 +110,14 @@ pub(in crate::run) fn doubt_lost_attempt(
         rewound: true,
     };
     note(doubt.into());
+    // Without a function that can look the call up, only a person can say what happened.
     if declared.or(run.reconcile(step)) != Some(Reconcile::LookUp) {
         note(AddedEvent::OutcomeAsked {}.into());
     }
 }
 
-/// Whether a call is in doubt only because its run was sent with a key during a rewind. A look-up that finds nothing is
-/// then enough to let it go on.
+/// Whether a call is in doubt only because its run was submitted with an idempotency key that a lost run may have had.
+/// A look-up that finds nothing is then enough to let the call go on.
 pub(in crate::run) fn is_precaution(run: &Run, step: StepIndex) -> bool {
     run.doubt(step).is_some_and(|doubt| doubt.is_of_rewind)
         && run.rewound().is_some_and(|it| it.extent == Extent::Resent)
@@ -134,7 +138,8 @@ pub(in crate::run) fn may_have_other_reference(run: &Run, step: StepIndex) -> bo
     rewound.is_forked || was_asked
 }
 
-/// The fold of a call that is settled as having had no effect. It is not checked again.
+/// Folds the verdict that a call in doubt had no effect, so that the call is not checked again. `is_of_rewind` says
+/// that the doubt came from the rewind. Its attempt then does not count against the call's retries.
 pub(in crate::run) fn note_call_without_effect(run: &mut Run, step: StepIndex, is_of_rewind: bool) {
     let Some(rewind) = &mut run.facts.rewind else {
         return;

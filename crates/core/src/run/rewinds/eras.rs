@@ -1,9 +1,11 @@
-//! Tracks which attempts of a run began before which rewind. In a *rewind* the store lost, or may have lost, the events
-//! of some period, the *lost time*. The store records that with a *mark*, and the marks divide a run's journal into
-//! *eras*.
+//! Tracks which attempts of a run began before which rewind, so that workers from the lost time can be told apart.
 //!
-//! The lost time may have had an attempt with the same number as one that begins after the rewind, and its worker may
-//! still report. To tell the two apart, the token of a task covers the mark under which its attempt began.
+//! In a *rewind* the store lost, or may have lost, the events of some period, the *lost time*. Suppose that attempt 2
+//! of a call began in that period. The restored run does not know that, and starts an attempt 2 of its own. If the
+//! first worker now reports, its result must not count for the new attempt.
+//!
+//! The store records each rewind with a *mark*, and the marks divide a run's journal into *eras*. The token of a task
+//! covers the mark of the era in which its attempt began, so the two attempts have different tokens.
 
 use std::collections::BTreeMap;
 
@@ -16,9 +18,9 @@ use crate::time::Timestamp;
 /// The part of a journal that leads up to a `run_rewound`.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Era {
-    /// The mark with which it began; `None` for the first.
+    /// The time of the mark with which the era began; `None` for the first era.
     mark: Option<Timestamp>,
-    /// The last attempt of each step at its end.
+    /// The last attempt of each step at the end of the era, by the step's index.
     attempts: Vec<Attempt>,
     /// The workflow functions that were with a worker at the era's end and have sent the run no *entry* (a message with
     /// their calls and results) since, each with the position of that `run_rewound`.
@@ -62,6 +64,8 @@ impl Run {
             // A rewind ends the look-ups that are in progress.
             Execution::LookUp(_) => return latest,
         };
+        // Attempt numbers only grow, so the attempt began in the first era that had reached its number. If there is
+        // none, it began after the latest mark.
         let has_attempt = |era: &&Era| era.attempts.get(step.position()) >= Some(&attempt);
         let era = rewind.eras.iter().find(has_attempt);
         era.map_or(latest, |era| era.mark)

@@ -1,9 +1,12 @@
-//! Brings a run up to date with the *marks* of its store. A mark records a rewind: the store has or may have lost
-//! acknowledged events, as after the restore of a backup. An operator later *clears* it. A run records a new mark or a
-//! clearing before it decides anything else, and ends the running attempts that the mark affects.
+//! Makes a run record that its store was rewound.
 //!
-//! The *lost time* is the period whose events may be missing. A mark's `Extent` says which calls may have been made in
-//! it, and are therefore in doubt.
+//! When a store has or may have lost acknowledged events, as after the restore of a backup, it gets a *mark*. The fold
+//! sees only a run's own events, so each open run copies the mark into its journal, as `run_rewound`. It does so
+//! before it decides anything else, or it might repeat a call that it made in the *lost time*, the period whose events
+//! are missing. The attempts that the journal shows as running may have ended long ago, so those that the mark affects
+//! are put in doubt or interrupted.
+//!
+//! An operator later *clears* the mark, and the run records that in the same way.
 
 use std::sync::Arc;
 
@@ -15,7 +18,7 @@ use crate::run::machine::context::Context;
 use crate::run::{Effect, Outcome, Phase, Run, StepStatus};
 
 impl Run {
-    /// Gives the next turns the marks of the store.
+    /// Tells the run the marks of its store. Its next turn records those that are new to it.
     pub fn use_rewinds(&mut self, marks: &Arc<Rewinds>) {
         if !marks.all().is_empty() {
             self.live.rewinds = Some(marks.clone());
@@ -28,14 +31,16 @@ impl Run {
             && (mark_to_record(self, marks).is_some() || lacks_clearing(self, marks))
     }
 
-    /// What the marks that the run has not recorded mean for it.
+    /// The combined effect of the marks that are later than the run's creation and than its last recorded mark; `None`
+    /// if there are none.
     pub(in crate::run) fn marks_unseen(&self, marks: &Rewinds) -> Option<Rewound> {
         let seen = self.rewound().map_or(self.created_at, |it| it.marked_at);
         marks.for_tick(seen.max(self.created_at))
     }
 }
 
-/// Whether rewinds concern the run. An ended one learns of them when it is retried, and a replay has no effects.
+/// Whether the run records marks now. An ended run learns of them when it is retried, and a replay has no effects that
+/// it could repeat.
 fn records_marks(run: &Run) -> bool {
     run.accepted.is_some() && !run.status().is_ended() && run.mode().has_effects()
 }
@@ -99,6 +104,8 @@ fn end_running_attempt(run: &Run, cx: &mut Context<'_>, step: StepIndex, extent:
     if run.status_of(step) != Some(StepStatus::Running) || run.phase == Phase::Cancelling {
         return;
     }
+    // A call that must not be repeated goes into doubt. Another attempt is interrupted if it cannot go on, which does
+    // not count against its retries.
     let attempt = run.last_attempt(step);
     if may_have_been_made(run, step) {
         doubt_lost_attempt(run, cx, step, attempt);

@@ -1,13 +1,16 @@
-//! Works out which steps a run can have reached in the *lost time*, the period whose events the store lost in a rewind.
-//! That period ends at the rewind's *mark*. Only those steps must be checked for effects that already happened: a step
-//! after a sleep of a week was not reached in a lost hour.
+//! Works out which steps a run can have reached in the *lost time*, the period whose events the store lost in a
+//! rewind. That period ends at the rewind's *mark*. Only those steps must be checked for effects that already
+//! happened: if the run began a sleep of a week just before a lost hour, it cannot have reached the steps after that
+//! sleep.
 //!
-//! A sleep that begins after the mark may also have begun, and ended, in the lost time. So only its length counts: the
+//! A sleep that begins after the mark may also have begun, and ended, in the lost time. So only its length counts. The
 //! sleeps before a step add up to its *earliest arrival*, the earliest time at which the run can have come to it.
 //!
-//! In the lost time the run may also have taken a path without those sleeps, so they move the earliest arrival no
-//! further than the mark. From there on, a call is exempt only if an earlier call of the same *target* (tool or
-//! workflow) turned out not to have been made in the lost time. The run has then *caught up* for that target.
+//! In the lost time, the run may also have taken a path without those sleeps. So they move the earliest arrival no
+//! further than the mark, and do not exempt a call by themselves. It is exempt only if, in addition, an earlier call
+//! of the same *target* (tool or workflow) turned out not to have been made, and a sleep has ended since. The run has
+//! then *caught up* for that target. For example, a loop that pays once a day checks its first payment after a lost
+//! hour. If that one was not made, the later ones need no check.
 
 use super::state::RunRewind;
 use super::{Extent, Rewound};
@@ -19,25 +22,27 @@ use crate::run::{Run, StepStatus};
 use crate::time::Timestamp;
 
 impl Run {
-    /// The rewind that is inherited by the runs that this step creates. The creating run does not learn what their
-    /// checks find. So once an operator has cleared the rewind, and after sleeps as long as the lost time, the runs of
-    /// a loop's later iterations get the mildest extent, `Resent`. Their calls then only run their `reconcile` function
-    /// once.
+    /// The rewind that a run inherits if this step creates it; `None` if the lost time cannot have reached the step.
     pub fn rewind_for(&self, step: StepIndex) -> Option<Rewound> {
         let mut rewound = rewind_at(self, step)?;
+        // This run does not learn what the checks of the new runs find, so a loop would pass the full rewind on
+        // forever. Once an operator has cleared the rewind and the sleeps add up to the lost time, later iterations
+        // pass on only the mildest extent. The calls of those runs then only run their `reconcile` function once.
         if rewound.since == rewound.marked_at && rewound.is_cleared && self.is_later_turn(step) {
             rewound.extent = Extent::Resent;
         }
         Some(rewound)
     }
 
-    /// Whether the step counts as a later iteration (*turn*) of a loop, because a step with the same target ended
-    /// before a sleep. A loop may also consist of runs that start each other, so it is enough that the run has no lost
-    /// time left. For a step with a child run, the run must instead have caught up for its target.
+    /// Whether the step counts as a later iteration (*turn*) of a loop, because a step with the same target completed
+    /// before a sleep.
     pub(in crate::run) fn is_later_turn(&self, step: StepIndex) -> bool {
+        // A step with a child run counts only once the run has caught up for its target.
         if self.definition(step).is_some_and(Step::is_child) {
             return has_caught_up(self, step);
         }
+        // A loop may also consist of runs that start each other, each of which sees only one iteration. So it is also
+        // enough that the run as a whole has no lost time left.
         self.rewind().is_some_and(|rewind| {
             rewind.completed.has_slept_since(self.approval_target(step))
                 || rewind.rewound.since == rewind.rewound.marked_at
@@ -70,7 +75,7 @@ pub(super) fn rewind_at(run: &Run, step: StepIndex) -> Option<Rewound> {
     (since <= rewound.marked_at).then_some(Rewound { since, ..rewound })
 }
 
-/// Notes that the lost time has not reached this step.
+/// Notes that a step needs no further check, so that later steps with the same target can become exempt.
 pub(super) fn catch_up(run: &mut Run, step: StepIndex) {
     let target = run.approval_target(step).to_owned();
     if let Some(rewind) = &mut run.facts.rewind {
@@ -100,22 +105,25 @@ pub(super) fn is_sleeping(run: &Run, step: StepIndex) -> bool {
 }
 
 impl RunRewind {
-    /// The earliest arrival behind a sleep from `began` to `until`, given the earliest arrival before it.
+    /// The earliest arrival after a sleep from `began` to `until`, given the earliest `arrival` before it.
     fn after_sleep(&self, arrival: Timestamp, began: Timestamp, until: Timestamp) -> Timestamp {
         let marked_at = self.rewound.marked_at;
+        // In the lost time, the same sleep can have begun as soon as the run arrived, and lasted just as long.
         let earliest_end = arrival.min(began).after(until.since(began));
+        // A sleep that began before the first mark is in the surviving journal, so the run cannot have gone around it.
         let was_surely_taken = began < self.first_marked_at;
         let end = if was_surely_taken && earliest_end > marked_at {
             // The run was asleep for all of the lost time.
             until
         } else {
+            // Only an arrival after the mark exempts a step by itself, and this sleep does not prove that much.
             earliest_end.min(marked_at)
         };
         arrival.max(end)
     }
 }
 
-/// Follows a record before it is applied, and moves the earliest arrivals behind each sleep that it ends.
+/// Updates the earliest arrivals for an event that is about to be folded. An event that ends a sleep makes them later.
 pub(super) fn track(run: &mut Run, record: &Record) {
     match record.step {
         Some((step, _)) => _ = track_step(run, step, record),
@@ -140,7 +148,8 @@ fn track_run(run: &mut Run, record: &Record) {
     }
 }
 
-/// Returns `None` if the record leaves the step's earliest arrival as it is.
+/// Updates the rewind state for an event about a step. The `Option` only serves for early returns, and the caller
+/// ignores it.
 fn track_step(run: &mut Run, step: StepIndex, record: &Record) -> Option<()> {
     let definition = run.definition(step)?;
     let is_call = definition.is_call();
@@ -155,6 +164,7 @@ fn track_step(run: &mut Run, step: StepIndex, record: &Record) -> Option<()> {
         // The child has checked its own calls.
         catch_up(run, step);
     } else if let Some(until) = passed_deadline.filter(|_| is_sleep || can_expire) {
+        // A sleep has ended, or a wait has timed out. Its length delays all that follows it.
         let rewind = run.facts.rewind.as_mut()?;
         let mut end = rewind.after_sleep(arrival, began, until);
         if !is_sleep {
@@ -165,6 +175,7 @@ fn track_step(run: &mut Run, step: StepIndex, record: &Record) -> Option<()> {
         rewind.note_sleep();
     }
 
+    // Remember the target, so that a step with the same one after a sleep is recognized as a later iteration.
     let has_completed = matches!(
         record.event,
         Event::StepCompleted { .. } | Event::StepRepeats { .. }
@@ -191,6 +202,7 @@ fn track_step(run: &mut Run, step: StepIndex, record: &Record) -> Option<()> {
         _ => return None,
     }
     let rewind = run.facts.rewind.as_mut()?;
+    // `since` is the default for all steps, so only later times are stored.
     if arrival > rewind.rewound.since {
         for step in enclosing.into_iter().chain([step]) {
             rewind.arrivals.insert(step, arrival);
@@ -199,12 +211,14 @@ fn track_step(run: &mut Run, step: StepIndex, record: &Record) -> Option<()> {
     Some(())
 }
 
-/// The step around this one, if all that it will still do follows the end of this one.
+/// The step that encloses `step`, if nothing else is in progress in it. All that it does from now on then comes after
+/// the end of `step`, and so can take over its earliest arrival.
 fn step_waiting_only_for(run: &Run, step: StepIndex) -> Option<StepIndex> {
     let around = run.parent_of(step)?;
     let began = run.step(step)?.attempted_at;
     let function = run.code_of(around).and_then(|code| run.step(code));
-    // A function that has begun anew may yet make calls of its other branches.
+    // A workflow's function must be suspended, or still be in the attempt in which this step began. One that has begun
+    // anew since then may yet make calls of its other branches.
     let is_idle = function.is_none_or(|function| {
         function.wait_reason() == Some(WaitReason::Suspended)
             || function.until.is_some() && function.attempted_at <= began

@@ -1,9 +1,12 @@
-//! What a run remembers of rewinds. In a *rewind* the store lost, or may have lost, the events of some period (the
-//! *lost time*), as after the restore of a backup. The store records that with a *mark*. This state tracks which calls
-//! were already checked for effects in the lost time. A call's *target* is its tool or workflow.
+//! What a run remembers after a *rewind*, in which its store lost or may have lost the events of some period (the
+//! *lost time*), as after the restore of a backup. The store records each rewind with a *mark*.
 //!
-//! If events are lost for certain, the run is *held*: its deadlines and undos wait until an operator *clears* the
-//! rewind. Sleeps are tracked because they limit how far the run can have come in the lost time.
+//! The run may have made calls in the lost time, so it checks them before it makes them again. This state lets it stop
+//! doing so. It lists the calls that were checked, and tracks the run's sleeps, which limit how far the run can have
+//! come. `reach.rs` has those rules. They go by a call's *target*, the name of its tool or workflow.
+//!
+//! If events are lost for certain, an answer may be among them. The run is then *held*: its deadlines and undos wait
+//! until an operator *clears* the rewind.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +20,7 @@ use crate::time::Timestamp;
 /// The state of a run that has recorded a rewind.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct RunRewind {
-    /// All of its marks, merged into one.
+    /// All marks that the run has recorded, merged into one.
     pub(super) rewound: Rewound,
     pub(super) stage: Stage,
     /// The time of the run's first mark. Only a sleep that began before this is known to have been on the run's path
@@ -39,7 +42,7 @@ pub(in crate::run) struct RunRewind {
 /// A call that is known to have had no effect in the lost time.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct CheckedCall {
-    /// Whether finding that out has taken one of its attempts.
+    /// Whether the check used up an attempt number. That attempt does not count against the call's retries.
     pub(super) has_spent_attempt: bool,
 }
 
@@ -98,12 +101,12 @@ impl Run {
         self.facts.rewind.as_deref()
     }
 
-    /// How rewinds concern the run, also after they were cleared.
+    /// The combined effect of the marks that the run has recorded. It stays after they are cleared.
     pub fn rewound(&self) -> Option<&Rewound> {
         Some(&self.rewind()?.rewound)
     }
 
-    /// Whether its deadlines and undos wait until a rewind is cleared.
+    /// Whether the run's deadlines and undos wait until a rewind is cleared.
     pub fn is_held_by_rewind(&self) -> bool {
         self.rewind().and_then(RunRewind::held_since).is_some()
     }

@@ -1,9 +1,12 @@
-//! The stages of a run after a *rewind*, in which its store has or may have lost acknowledged events. `run_rewound`
-//! records the store's *mark* of a rewind, and `rewind_cleared` that an operator let the run go on. This file folds
-//! both events, which may follow at any time.
+//! Folds `run_rewound` and `rewind_cleared`, and with them stops and restarts the deadlines of a run.
 //!
-//! The *lost time* is the period whose events may be missing. A mark's *extent* is `Certain` if events were lost,
-//! `Possible` if they may have been, and `Resent` if the run is new but a lost run may have had its idempotency key.
+//! In a *rewind*, the store has or may have lost the events of some period, the *lost time*. Suppose that a person
+//! approved a step in that period. The restored run waits for the approval again, and its timeout may be long past. It
+//! would fail at once, and undo its steps. So if the store's *mark* says that the loss is `Certain`, the run is
+//! *held*: its deadlines and undos wait until an operator *clears* the rewind.
+//!
+//! The milder extents hold nothing. `Possible` means that events may have been lost, and `Resent` that the run is new
+//! but a lost run may have had its idempotency key. Both events may occur in any stage.
 
 use super::eras::Era;
 use super::reach::is_sleeping;
@@ -28,7 +31,7 @@ pub(super) enum Stage {
 /// What happens to a rewound run.
 #[derive(Clone, Copy, Debug)]
 enum RewindEvent {
-    /// It records a mark, and this is then the gravest extent of all its marks.
+    /// The run records a mark. The value is the most severe extent of all its marks, including the new one.
     Marked(Extent),
     /// It records the clearing, or a mark that is cleared already.
     Cleared,
@@ -50,7 +53,9 @@ impl Stage {
 }
 
 impl Run {
-    /// Whether the deadline of a step waits for the rewind to be cleared. Sleeps and calls go on.
+    /// Whether the deadline of a step is frozen until the rewind is cleared. That applies to the timeouts of
+    /// approvals, waits, groups and child runs. Sleeps, waits for a thread's messages, and calls that have started go
+    /// on.
     pub(in crate::run) fn stands_still(&self, step: StepIndex) -> bool {
         self.is_held_by_rewind()
             && !is_sleeping(self, step)
@@ -92,7 +97,7 @@ pub(in crate::run) fn fold_rewind_cleared(run: &mut Run, at: Timestamp) {
     change_stage(run, RewindEvent::Cleared, at);
 }
 
-/// Two marks as one. What the earlier rewind has lost stays lost.
+/// Combines two marks into one that covers both lost times, with the more severe extent.
 fn merge(old: Rewound, new: Rewound) -> Rewound {
     let gravest = if old.extent > new.extent { old } else { new };
     Rewound {
@@ -109,7 +114,7 @@ fn change_stage(run: &mut Run, event: RewindEvent, at: Timestamp) {
         return;
     };
     let after = before.after(event, at);
-    // This comes first, because only a held run can tell which of its deadlines stand still.
+    // Do this before the stage changes, since `stands_still` finds the frozen deadlines only while the run is held.
     if let (Stage::Held { since }, Stage::Cleared) = (before, after) {
         run.resume_clocks(at);
         postpone_deadlines(run, since, at);
@@ -125,6 +130,7 @@ fn postpone_deadlines(run: &mut Run, held_since: Timestamp, now: Timestamp) {
     for (mut until, step) in std::mem::take(&mut run.facts.agenda.deadlines) {
         if run.stands_still(step) {
             run.change(step, |state| {
+                // A wait that began while the run was held has been frozen only since its own start.
                 let stopped_at = held_since.max(state.attempted_at);
                 until = until.after(now.since(stopped_at));
                 state.until = Some(until);

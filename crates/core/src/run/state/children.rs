@@ -1,8 +1,11 @@
-//! What a run knows of its child runs, and of its parent. A parent controls a child through *orders*, idempotent
-//! messages that say what the child should be doing, and gives it a *grant*, a share of its budget.
+//! What a run knows of its child runs, and of its parent.
 //!
-//! A child is *restarted* when its step begins again after undos. A *round* is a run's first execution or a later one,
-//! as after a retry.
+//! A child may be on another node, so the parent's state says only what the parent wants of it and what it last heard.
+//! It sends *orders*, idempotent messages such as "run" or "undo", until the child reports its end. Until then the
+//! child is *open*. The parent also reserves a share of its own budget for the child, the child's *grant*.
+//!
+//! A child that has ended can be opened again: by a retry, to run its undos, or by a *restart*, when its step begins
+//! again after undos in the parent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,7 +27,8 @@ pub(in crate::run) struct Children {
     pub(in crate::run) all: BTreeMap<StepIndex, Child>,
     /// The steps whose children are not known to have ended.
     pub(in crate::run) open: BTreeSet<StepIndex>,
-    /// The steps whose children a function has called, by their calls.
+    /// The steps with a child that a workflow's function has called, sorted by the identity of the call. This finds
+    /// the earlier children of the same call.
     pub(in crate::run) by_call: BTreeSet<(Identity, StepIndex)>,
 }
 
@@ -43,10 +47,10 @@ pub(in crate::run) struct Child {
     /// Whether it is known to have been created.
     pub(in crate::run) exists: bool,
     pub(in crate::run) requested_at: Timestamp,
-    /// What is wanted of it, and since which event.
+    /// The state that the parent wants the child to be in, and the parent's event that decided so.
     pub(in crate::run) command: (Command, Seq),
     pub(in crate::run) grant: Grant,
-    /// Its last end.
+    /// How the child last ended.
     pub(in crate::run) end: ChildEnd,
 }
 
@@ -62,12 +66,13 @@ impl Unused for Children {
 }
 
 impl Children {
-    /// Whether any is not known to have ended.
+    /// Whether any child is not known to have ended.
     pub(in crate::run) fn are_open(&self) -> bool {
         !self.open.is_empty()
     }
 
-    /// Marks a step's child for a restart, since the step or one before it was undone.
+    /// Marks a step's child for a restart, since the step or one before it was undone. `is_undone` says that this step
+    /// was undone, and `is_around_undone` that the step or the run around it was.
     pub(in crate::run) fn mark_stale(
         &mut self,
         step: StepIndex,
@@ -75,7 +80,8 @@ impl Children {
         is_around_undone: bool,
     ) {
         if let Some(child) = self.all.get_mut(&step) {
-            // A child that has run its own undos knows what is left of its work.
+            // A higher `undone` tells the child that all of its steps must run again. That is not needed if its own
+            // undos alone took it back, since it then knows which of its effects are gone.
             child.restarts.undone +=
                 u32::from(is_around_undone || is_undone && child.command.0 != Command::Undo);
             child.restarts.total += 1;
@@ -94,7 +100,8 @@ impl Children {
                 .is_some_and(|child| child.command.0 == Command::Undo)
     }
 
-    /// The child of a step, unless an order that takes its work back may still be on its way.
+    /// The child of a step, if a fork may reuse its results. It may not while an order to stop, undo or restart could
+    /// still be on its way, since the child would then show work that is about to be taken back.
     pub(in crate::run) fn forkable(&self, step: StepIndex) -> Option<RunId> {
         let child = self.all.get(&step).filter(|child| !child.is_stale)?;
         let continues =
@@ -120,11 +127,12 @@ impl Children {
 /// What a child may spend.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct Grant {
-    /// In all of its rounds.
+    /// The child's budget, for its first execution and all retries together.
     pub(in crate::run) budget: Budget,
-    /// What its parent has been charged for it.
+    /// The amount that the parent has been charged for the child so far.
     pub(in crate::run) spent: Amounts,
-    /// The time on the clock of each budget around the step when it started, in microseconds.
+    /// The time that each budget around the step had used when the step started, in microseconds. The child's time is
+    /// added to this value, so that children which run in parallel do not add up.
     pub(in crate::run) clocks: Vec<u64>,
 }
 
@@ -132,7 +140,7 @@ pub(in crate::run) struct Grant {
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct LastOrder {
     order: Order,
-    /// The order as the journal has it, which [`Run::parent`] lends.
+    /// The order in its stored form, which [`Run::parent`] returns by reference.
     recorded: ParentOrder,
 }
 
@@ -161,12 +169,12 @@ impl Run {
         self.facts.children.all.get(&step).map(|child| child.run)
     }
 
-    /// Whether it has requested any child run.
+    /// Whether the run has requested any child run.
     pub fn has_children(&self) -> bool {
         !self.facts.children.all.is_empty()
     }
 
-    /// Whether it waits for child runs.
+    /// Whether the run waits for the end of a child run.
     pub fn has_open_children(&self) -> bool {
         self.facts.children.are_open()
     }

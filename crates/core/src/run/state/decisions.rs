@@ -1,5 +1,8 @@
-//! Finds the steps of a run whose outputs depend on a decision of named approvers. A fork must not reuse such a
-//! decision, and asks the approvers again. A child run reports them to its parent for the same purpose.
+//! Finds the steps of a run whose outputs depend on a decision of named approvers.
+//!
+//! A fork reuses the results of its source run, but may have other steps after an approval, which the approvers have
+//! never seen. So a fork asks them again, and cannot reuse a group or workflow with such a step inside as a whole. A
+//! child run reports its approvers to its parent for the same purpose.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,7 +19,8 @@ impl Run {
         self.deciding_steps().next().map(|(_, approvers)| approvers)
     }
 
-    /// The steps that a fork does not keep as a whole, since it would keep a decision of approvers with them.
+    /// The steps with a decision of approvers, and all that enclose or have called them. A fork does not reuse these
+    /// as a whole, since it would reuse the decision with them.
     pub(in crate::run) fn around_decisions(&self) -> BTreeSet<StepIndex> {
         let around = self
             .deciding_steps()
@@ -41,7 +45,7 @@ impl Run {
         })
     }
 
-    /// When somebody has answered the wait of a step.
+    /// The time at which somebody answered the wait of a step.
     pub fn answered_at(&self, step: StepIndex) -> Option<Timestamp> {
         Some(self.facts.signals.answer(step)?.at)
     }

@@ -1,8 +1,11 @@
-//! The state that is folded from the events of a run (its *facts*), beside its public fields. Folding the stored events
-//! gives the same facts as the live run has, and the tests compare the two after every turn.
+//! The state that is folded from the events of a run (its *facts*), beside its public fields.
 //!
-//! A *part* is a list of steps that was added together, such as a group or one item of a loop. The `ledger` has what
-//! was spent under each budget. `Sparse` state is allocated only when a run first changes it.
+//! After a crash, all of this is rebuilt from the stored events. So it may depend on nothing else, and the tests
+//! compare the live run with such a rebuilt one after every turn. State that only the run's actor knows belongs in
+//! `live.rs`.
+//!
+//! Most runs use few features. So a feature's state is `Sparse` or an optional box, and is allocated only when a run
+//! first changes it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -32,9 +35,9 @@ use crate::time::Timestamp;
 /// The facts that only the machine and its features read.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct RunFacts {
-    /// Where each step belongs.
+    /// The structure of the run: which step is inside which, and who carries each one out.
     pub(in crate::run) graph: Graph,
-    /// How far each part is.
+    /// The progress of each *part*, a list of steps that was added together, such as a group or one item of a loop.
     pub(in crate::run) parts: Vec<Progress>,
     /// The steps that have steps of their own and have begun.
     pub(in crate::run) groups: BTreeMap<StepIndex, Group>,
@@ -43,7 +46,9 @@ pub(in crate::run) struct RunFacts {
     /// Bytes of all events so far, as the run's limit counts them.
     pub(in crate::run) bytes: usize,
     pub(in crate::run) payloads: NamedPayloads,
+    /// What was spent and reserved under each budget.
     pub(in crate::run) ledger: Ledger,
+    /// What the run waits for before it starts.
     pub(in crate::run) queuing: Queuing,
     /// What the run knows of its thread, if it is a message for a thread or a fork of one.
     pub(in crate::run) turn: Option<Box<TurnFacts>>,
@@ -53,7 +58,7 @@ pub(in crate::run) struct RunFacts {
     pub(in crate::run) paused_at: Option<Timestamp>,
     /// What a fork remembers of its source.
     pub(in crate::run) memory: Option<Box<Memory>>,
-    /// What a replay knows beyond that.
+    /// The further state of a fork that is a replay.
     pub(in crate::run) replay: Option<Box<Replay>>,
     /// What the run has recorded of rewinds of its store.
     pub(in crate::run) rewind: Option<Box<RunRewind>>,
@@ -82,19 +87,19 @@ pub(in crate::run) struct Origin {
     pub(in crate::run) request_hash: Option<Box<crate::event::RequestHash>>,
 }
 
-/// The steps by what happens to them next, so that no turn has to search for them.
+/// The steps that have something coming, listed by what that is, so that no turn has to search all steps.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct Agenda {
-    /// Calls whose dependencies have ended and that have not started, in the order of release.
+    /// Calls whose dependencies have ended and that have not started, in the order in which they are to start.
     pub(in crate::run) ready: VecDeque<StepIndex>,
     /// Calls that wait for their next attempt, by the time when it is due.
     pub(in crate::run) timers: BTreeSet<(Timestamp, StepIndex)>,
     /// Steps for which something happens at a time without a call: an attempt outside the node or a group has taken too
     /// long, a wait is over, or a loop's next iteration begins.
     pub(in crate::run) deadlines: BTreeSet<(Timestamp, StepIndex)>,
-    /// Steps that can advance without a command.
+    /// Steps that can advance without a command, such as a group whose steps have all ended.
     pub(in crate::run) unsettled: BTreeSet<StepIndex>,
-    /// Steps with a wait that somebody can end.
+    /// Steps that wait for an answer, an approval or a signal, each with the kind of its wait.
     pub(in crate::run) asking: BTreeMap<StepIndex, WaitKind>,
     /// Steps that wait for a person or a budget before they start.
     pub(in crate::run) held: BTreeSet<StepIndex>,
@@ -103,7 +108,7 @@ pub(in crate::run) struct Agenda {
     pub(in crate::run) promised: usize,
 }
 
-/// How the calls of a run stand.
+/// Counters and sets that summarize the calls of a run.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct Calls {
     /// Calls that are running.
@@ -113,7 +118,7 @@ pub(in crate::run) struct Calls {
     /// The running calls that are recorded as waiting for a worker, or in the queue of their tool.
     pub(in crate::run) queued: usize,
     /// Whether a crash was blamed on a step, or a step was lost twice in a row. From then on, every call's start is
-    /// made durable first.
+    /// made durable first, so that the next crash is blamed on the right step.
     pub(in crate::run) is_suspect: bool,
     /// The steps that have ever ended without an answer. No other step can have an unknown outcome.
     pub(in crate::run) unanswered: BTreeSet<StepIndex>,

@@ -41,7 +41,7 @@ pub enum SlotRule {
     Extra,
 }
 
-/// The labels under which a run that lists hide is stored, and can still be found.
+/// How a run that ordinary lists hide can still be found, by filtering for a label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Unlisted {
@@ -53,7 +53,7 @@ pub struct Unlisted {
     pub index: Option<&'static str>,
 }
 
-/// What holds for all runs of a kind.
+/// The properties that all runs of one kind share. In the comments of the fields, "it" is such a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Traits {
@@ -75,11 +75,11 @@ pub struct Traits {
     pub carries_message: bool,
     /// Whether its input has plans, whose credentials are hidden as those of its own plan are.
     pub has_plans_in_input: bool,
-    /// Whether `limits.steps` holds for it.
+    /// Whether `limits.steps` applies to it.
     pub has_step_limit: bool,
     /// Whether an evaluation can select it.
     pub is_case: bool,
-    /// Why it cannot be forked or replayed.
+    /// The message that refuses a fork or a replay of it; `None` if those are allowed.
     pub no_forks: Option<&'static str>,
     /// How it gets its slot.
     pub slot: SlotRule,
@@ -146,7 +146,7 @@ const SCORER: Traits = Traits {
     ..REPLAY
 };
 
-/// A run that works on other runs.
+/// The properties of a *job*, a run with which Crane itself works on other runs.
 const JOB: Traits = Traits {
     has_tenant: false,
     is_case: false,
@@ -186,7 +186,7 @@ impl RunKind {
     pub(crate) const EVALUATION_KEY: &str = "eval";
     pub(crate) const SCORED_LABEL: &str = "scored_run";
 
-    /// The row of the table.
+    /// The properties of this kind.
     pub const fn traits(self) -> &'static Traits {
         match self {
             Self::Ordinary => &ORDINARY,
@@ -241,7 +241,7 @@ impl Run {
         }
     }
 
-    /// What holds for its kind.
+    /// The properties of the run's kind.
     pub fn traits(&self) -> &'static Traits {
         self.kind().traits()
     }

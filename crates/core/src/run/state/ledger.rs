@@ -1,4 +1,10 @@
-//! The fold of what a run has spent: an account for the run, and one for each step with a budget.
+//! Folds what a run has spent, so that budgets can be checked.
+//!
+//! The run has an account, and so has each agent and each step with a budget. A call is charged to all accounts around
+//! it: a model call of an agent counts for the agent, for a loop with a budget around that, and for the run.
+//!
+//! Time is an amount too, but calls in parallel must not count twice. So each account has a clock, which runs while at
+//! least one step inside it is working. It stands still while they only wait for people, and while the run is paused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,7 +28,7 @@ pub(in crate::run) type BudgetOwner = Option<StepIndex>;
 /// What was used under one budget.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(in crate::run) struct Account {
-    /// What ended calls have spent, and the time until `since`.
+    /// What ended calls have spent. Its time is the reading of the clock at `since`.
     pub(in crate::run) spent: Amounts,
     /// What is reserved for calls in progress.
     pub(in crate::run) reserved: Amounts,
@@ -32,11 +38,13 @@ pub(in crate::run) struct Account {
     pub(in crate::run) is_unpriced: bool,
     /// Whether a call without a reported usage counts with its reservation.
     pub(in crate::run) is_estimated: bool,
-    /// What happened when it was used up last.
+    /// The action that was taken when the budget last ran out. A new budget or a retry clears it.
     pub(in crate::run) exhausted: Option<OnExhausted>,
-    /// Steps that run, or wait for something other than a person. The time runs while there are any.
+    /// The number of steps inside that use up time. The clock runs while this is above 0.
     busy: u32,
+    /// The time at which the clock was last read into `spent`.
     since: Timestamp,
+    /// The time at which the budget runs out if the clock keeps running. The ledger's `deadlines` has the same entry.
     deadline: Option<Timestamp>,
 }
 
@@ -97,7 +105,7 @@ pub(in crate::run) struct Ledger {
     pub(in crate::run) changed: BTreeMap<BudgetOwner, Budget>,
     /// When budgets run out of time.
     deadlines: BTreeSet<(Timestamp, BudgetOwner)>,
-    /// What each agent keeps for its last answer.
+    /// The amount that each agent has set aside for its last answer.
     pub(in crate::run) kept: BTreeMap<StepIndex, Amounts>,
     /// The time after which the run fails with any `on_exhausted`, in microseconds.
     pub(in crate::run) max_time: Option<u64>,
@@ -131,7 +139,7 @@ impl Ledger {
             .filter_map(|(step, account)| account.exhausted.map(|_| *step))
     }
 
-    /// Another round begins; what was spent still counts.
+    /// Forgets that budgets ran out, because the run is retried. What was spent still counts.
     pub(in crate::run) fn reopen(&mut self) {
         self.fatal.clear();
         for account in self.steps.values_mut().chain([&mut self.run]) {
@@ -190,7 +198,7 @@ impl Run {
                 .is_some_and(|plan| plan.budget.is_some() || plan.uses().step_accounts)
     }
 
-    /// The accounts that a step is charged to, from the inside out.
+    /// The owners of the accounts that a step is charged to, from the innermost to the run.
     pub(in crate::run) fn budget_owners(
         &self,
         step: StepIndex,
@@ -208,6 +216,7 @@ impl Run {
         at: Timestamp,
         change: impl Fn(&mut Account),
     ) {
+        // This visits the same accounts as `budget_owners`, whose iterator would borrow the run while it is changed.
         let mut next = self.has_step_accounts().then_some(step);
         while let Some(step) = next {
             if self.has_account(step) {
@@ -229,17 +238,21 @@ impl Run {
         at: Timestamp,
         change: impl FnOnce(&mut Account),
     ) {
+        // Bring the clock up to date first, since the change may start or stop it. During a pause, `budget_time` stays
+        // at the start of the pause, so no time is added.
         let at = self.budget_time(at);
         let account = self.facts.ledger.account_mut(owner);
         account.spent[BudgetKind::Time] = account.time_at(at);
         account.since = at;
         change(account);
+        // The change can move the deadline. A run without a budget of its own has none to update.
         if owner.is_some() || self.may_have_budget() && self.budget(None).is_some() {
             self.set_deadline(owner);
         }
     }
 
-    /// Lets all clocks continue at the end of a pause.
+    /// Lets all clocks continue from `at`, without counting the time for which they stood still. It must be called
+    /// while the run still counts as paused or held.
     pub(in crate::run) fn resume_clocks(&mut self, at: Timestamp) {
         let steps: Vec<StepIndex> = self.facts.ledger.steps.keys().copied().collect();
         for owner in steps.into_iter().map(Some).chain([None]) {
@@ -247,7 +260,7 @@ impl Run {
         }
     }
 
-    /// Changes what an agent keeps for its last answer.
+    /// Sets the amount that an agent sets aside for its last answer, in all accounts around it. `None` frees it.
     pub(in crate::run) fn keep_room(
         &mut self,
         agent: StepIndex,
@@ -267,7 +280,8 @@ impl Run {
         }
     }
 
-    /// Counts the first attempt of a tool's call.
+    /// Charges one tool call to the budgets around a step, at the first attempt only. Undos, model calls and workflow
+    /// functions are not counted.
     pub(in crate::run) fn count_call(&mut self, step: StepIndex, at: Timestamp) {
         let is_new = self.step(step).is_some_and(|state| !state.is_counted);
         if is_new
@@ -282,14 +296,16 @@ impl Run {
         }
     }
 
-    /// Whether the time of the budgets around a step runs because of it.
+    /// Whether the step, in its present state, keeps the clocks of the budgets around it running.
     pub(in crate::run) fn takes_time(&self, step: StepIndex) -> bool {
         match self.step(step).map(|state| state.status) {
             // No budget limits an undo or a function, and a child has a clock of its own.
             _ if self.is_undoing() || !self.executor(step).is_charged() => false,
             Some(StepStatus::Waiting) if self.definition(step).is_some_and(Step::is_child) => false,
             Some(StepStatus::Waiting) if self.steps[step.position()].is_in_doubt() => false,
+            // A group takes time only through the steps inside it, which may all be waiting for a person.
             Some(StepStatus::Running) => !self.facts.groups.contains_key(&step),
+            // A sleep, a backoff or a wait for a signal counts. A wait for a person or for room in a budget does not.
             Some(StepStatus::Waiting) => {
                 !self.facts.agenda.held.contains(&step)
                     && self
@@ -303,7 +319,8 @@ impl Run {
         }
     }
 
-    /// Starts or stops the clocks around a step after an event.
+    /// Starts or stops the clocks around a step after an event. `took_time` is what `takes_time` said before the
+    /// event.
     pub(in crate::run) fn keep_time(&mut self, step: StepIndex, took_time: bool, at: Timestamp) {
         match (took_time, self.takes_time(step)) {
             (false, true) => self.charge(step, at, |account| account.busy += 1),
@@ -322,6 +339,7 @@ impl Run {
             .filter(|budget| budget.on_exhausted() == OnExhausted::Fail);
         let max_time = self.facts.ledger.max_time.filter(|_| owner.is_none());
         let account = self.facts.ledger.account_mut(owner);
+        // Without such a limit, the run is still bound by `max_time`. A clock that stands still has no deadline.
         let limit = budget
             .and_then(|budget| budget.limit(BudgetKind::Time))
             .or(max_time)
@@ -337,7 +355,8 @@ impl Run {
             .extend(deadline.map(|at| (at, owner)));
     }
 
-    /// The budget that runs out of time first.
+    /// The earliest time at which a budget runs out, with that budget's owner. `None` unless the run is running, and
+    /// is neither paused nor held by a rewind.
     pub(in crate::run) fn time_limit(&self) -> Option<(Timestamp, BudgetOwner)> {
         self.facts.ledger.deadlines.first().copied().filter(|_| {
             self.phase == Phase::Running && !self.is_paused() && !self.is_held_by_rewind()
@@ -351,7 +370,8 @@ impl Run {
         self.set_deadline(owner);
     }
 
-    /// The fold of a limit that a step has met.
+    /// Folds `budget_exhausted`. `levels_up` is the distance from the step to the budget's owner, or `None` for the
+    /// run.
     pub(in crate::run) fn exhaust(
         &mut self,
         step: StepIndex,
@@ -363,11 +383,14 @@ impl Run {
         let owner = levels_up.and_then(|levels| around.get(levels).copied());
         self.facts.ledger.account_mut(owner).exhausted = Some(action);
         match action {
+            // The failure must reach the budget's owner, so no step on the way there may excuse it.
             OnExhausted::Fail => self
                 .facts
                 .ledger
                 .fatal
                 .extend(around.into_iter().take_while(|step| Some(*step) != owner)),
+            // The `step_waiting` that follows does not say which limit it asks about, so its fold takes that from
+            // here.
             OnExhausted::Ask => self.facts.ledger.question = Some(Hold::Raise(owner, kind)),
             OnExhausted::Finish => {}
         }

@@ -1,9 +1,8 @@
-//! The part of a run's state that only its actor has in memory. It is not in the events, so a run that is loaded again
-//! begins without it.
+//! The part of a run's state that only its actor has in memory.
 //!
-//! A *form* is the small plan that defines a call of a workflow's function, and an *order* is a parent run's message to
-//! its child. `bodies` tells whether a worker is still running an attempt that has ended. A *rehearsal* replays an open
-//! run with new code, to predict what a deployment would do to it.
+//! It has caches, handles that the node lends to the run (such as the catalog of tools), and notes about work in
+//! progress. None of it is in the events, so a run that is loaded again begins without it. Anything that must survive
+//! a crash belongs in `facts.rs`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -34,31 +33,39 @@ pub(in crate::run) struct Live {
     pub(in crate::run) is_aborting: bool,
     /// The last event that may not be durable yet and that steps with effects must wait for; 0 without one.
     pub(in crate::run) unsaved: Seq,
-    /// The compiled form of the plan or form that the next event brings, if the caller has it at hand.
+    /// The plan that the next event brings as text, if the caller has already compiled it. This saves the fold from
+    /// compiling it again. It can also be a *form*, the small plan that defines a call of a workflow's function.
     pub(in crate::run) attached: Option<Arc<Plan>>,
     pub(in crate::run) catalog: TurnCatalog,
+    /// Tells whether a worker is still running an attempt that the run has already ended.
     pub(in crate::run) bodies: Option<Arc<dyn RunningBodies>>,
+    /// The store's marks of rewinds, if it has any.
     pub(in crate::run) rewinds: Option<Arc<Rewinds>>,
-    /// Whether the task queues, and no timer of the run, end the attempts that workers hold.
+    /// Whether the task queues enforce the timeouts of attempts that are with a worker. If so, the run sets no timer
+    /// for them.
     pub(in crate::run) queues_time_tasks: bool,
     /// Whether turns return spans.
     pub(in crate::run) makes_spans: bool,
     pub(in crate::run) payloads: PayloadCache,
-    /// The run's input over the defaults of a plan that a planner has made, once an expression has read it.
+    /// The run's input, merged over the defaults of a plan that a planner has made. It is computed when an expression
+    /// first reads it.
     pub(in crate::run) planned_input: OnceLock<Json>,
-    /// The parsed input of a run that executes a slice of its parent's loop, once it was read.
+    /// The parsed input of a child run that executes a *slice*, a batch of the items of its parent's loop. It is
+    /// computed on first use.
     pub(in crate::run) slice_input: OnceLock<Option<Arc<SliceInput>>>,
-    /// The conversations that agents continue.
+    /// The earlier conversations that were loaded for the agents that continue them.
     pub(in crate::run) recalled: BTreeMap<StepIndex, Result<Arc<History>, ToolError>>,
-    /// The children that get their order at the end of the turn, and whether it may create them.
+    /// The steps whose children get an order (the parent's message) at the end of the turn, each with whether that
+    /// order may create the child.
     pub(in crate::run) due_children: BTreeMap<StepIndex, bool>,
-    /// When all open children get their order again.
+    /// The time at which all open children get their order again, in case a message was lost.
     pub(in crate::run) check_children_at: Option<Timestamp>,
     /// A warning from the midst of a decision, which the next commit records.
     pub(in crate::run) noticed: OnceLock<Box<(StepIndex, Warning)>>,
     pub(in crate::run) functions: Functions,
     pub(in crate::run) requests: Requests,
-    /// Set while a replay rehearses a function.
+    /// Set during a *rehearsal*, in which a replay runs new code against a copy of an open run, to predict what a
+    /// deployment would do to it.
     pub(in crate::run) rehearsal: Option<Box<Rehearsal>>,
     /// In the copy of a rehearsed run: what the new code declares, whatever the node's declaration says.
     pub(in crate::run) new_code: Option<Box<Rehearsing>>,
@@ -92,7 +99,8 @@ impl Run {
         self.live.queues_time_tasks = true;
     }
 
-    /// The events up to this one are durable: steps with effects need not wait for them.
+    /// Tells the run that its events up to and including `upto` are durable, so that steps with effects need not wait
+    /// for them.
     pub fn saved(&mut self, upto: Seq) {
         self.live.payloads.trim(upto);
         if self.live.unsaved <= upto {

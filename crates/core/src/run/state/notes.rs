@@ -6,7 +6,8 @@ use crate::ids::StepIndex;
 use crate::run::{Phase, Run};
 
 impl Run {
-    /// The note that a person was asked inside of a function's call; `None` if that function accepts no more notes.
+    /// The fact that notes in a workflow's record that a person was asked inside its call `call`. `None` if the call's
+    /// part is stopped, if the run is not running, and in a replay.
     pub(in crate::run) fn noted_asking(&self, call: StepIndex) -> Option<Fact> {
         let workflow = self
             .parent_of(call)

@@ -1,6 +1,8 @@
-//! Progress counters for the parts of a run, and for the steps that contain parts. A *part* is a list of steps that is
-//! added as a whole: the run's own steps, a group, or one item or turn of a loop. A *turn* here is one iteration of an
-//! `until` loop or an agent, and a *round* is the run's first execution or a later one, as after a retry.
+//! The counters by which a run knows that a group, a loop or the run itself is finished, without scanning its steps.
+//!
+//! A *part* is a list of steps that is added as a whole: the run's own steps, a group, or one item or iteration of a
+//! loop. For example, a `for_each` over three pages has one `Group`, and three parts with a `Progress` each. A step
+//! that ends counts down in its part, and a part that is done counts down in its group.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -11,11 +13,11 @@ use crate::ids::{PartIndex, StepIndex};
 use crate::json::Json;
 use crate::model::task::ModelTask;
 
-/// How far a part is.
+/// The progress of one part.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::run) struct Progress {
-    /// Steps that have not come to an end of their own. One that was cancelled has not: it starts over with a
-    /// retry.
+    /// The number of steps that have yet to complete, fail or be skipped. A cancelled step stays open, since it starts
+    /// over with a retry.
     pub(in crate::run) open: u32,
     /// Steps that have begun and not ended.
     pub(in crate::run) active: u32,
@@ -23,7 +25,7 @@ pub(in crate::run) struct Progress {
     pub(in crate::run) failed: Option<StepIndex>,
     /// Nothing new begins in it: it has failed, or something around it has ended.
     pub(in crate::run) is_stopped: bool,
-    /// It was counted as over.
+    /// Whether the part was already counted as finished in its `Group`, so that this happens only once.
     pub(in crate::run) is_over: bool,
     /// A retry reopened the part, but nothing in it begins yet: its loop has no free slot under `max_parallel`, or the
     /// step around it waits for another one.
@@ -31,30 +33,30 @@ pub(in crate::run) struct Progress {
 }
 
 impl Progress {
-    /// Whether nothing is left to do.
+    /// Whether nothing is left to do: all steps have ended, or the part is stopped and its last active step has ended.
     pub(in crate::run) fn is_done(&self) -> bool {
         let has_ended = self.open == 0 && !self.is_held;
         has_ended || (self.is_stopped && self.active == 0)
     }
 
-    /// Whether it came to a good end: nothing of it starts over with a retry.
+    /// Whether all steps have ended without a failure that stops the part, so that a retry leaves the part alone.
     pub(in crate::run) fn is_completed(&self) -> bool {
         self.open == 0 && self.failed.is_none()
     }
 }
 
-/// A step that has steps of its own, once it has begun.
+/// The state of a step that has steps of its own, such as a group, a loop, an agent or a workflow, once it has begun.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct Group {
     /// Parts that are not over.
     pub(in crate::run) open: u32,
-    /// Parts that failed, of those that count in this round.
+    /// The number of parts that have failed since the run began or was last retried.
     pub(in crate::run) failed: u32,
-    /// The step whose failure was one too many.
+    /// The step whose failure exceeded the number of failures that this one tolerates.
     pub(in crate::run) cause: Option<StepIndex>,
     /// Nothing new begins in it.
     pub(in crate::run) is_stopped: bool,
-    /// Turns of earlier rounds, which do not count any more.
+    /// The number of iterations that completed before the last retry. They no longer count against the limit.
     pub(in crate::run) turns_before: u32,
     /// The items of a `for_each`.
     pub(in crate::run) items: Option<Items>,
@@ -72,7 +74,7 @@ pub(in crate::run) struct Group {
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct Items {
     count: u32,
-    /// Items for each part.
+    /// The number of items in each part. It is above 1 if the loop runs in batches (*slices*).
     size: u32,
     /// Where each item begins and ends in the text, once one was needed. Shared, since readers get copies of a run.
     places: Memo<Arc<[(u32, u32)]>>,
@@ -100,7 +102,7 @@ impl Items {
         Self { size, ..self }
     }
 
-    /// The parts that the loop needs.
+    /// The number of parts that the loop needs.
     pub(in crate::run) fn count(&self) -> u32 {
         self.count.div_ceil(self.size)
     }
@@ -118,6 +120,7 @@ impl Items {
     /// The JSON text of an item; `list` is the value of the list.
     pub(in crate::run) fn get<'a>(&self, list: &'a Json, number: u32) -> Option<&'a str> {
         let text = list.as_str();
+        // Each item is a subslice of `text`, so the difference of the pointers is its offset.
         let place = |item: &str| {
             let offset = |at: usize| u32::try_from(at).unwrap_or(u32::MAX);
             let at = item.as_ptr() as usize - text.as_ptr() as usize;

@@ -1,7 +1,10 @@
-//! Tracks the errors of a workflow's proxied model calls that are not caused by the request, such as a 500 or a refused
-//! connection. Such an error is *open* at first, and a replay of the function sends the request anew. It becomes
-//! *followed* once the caller goes on after it, as with a fallback model. A replay must then get the same error, so
-//! that it takes the same path.
+//! Tracks the errors of a workflow's proxied model calls that are not caused by the request, such as a 500 or a
+//! refused connection.
+//!
+//! When the function is replayed, such a request should normally be sent anew, since the provider may be back. But
+//! suppose that the function caught the error and went on with a fallback model. If the first model answered in the
+//! replay, the function would take another path than its recorded calls show. So an error is *open* at first, and
+//! becomes *followed* once its caller goes on after it.
 //!
 //! ```text
 //!   a request fails ──> open ─┬─ its caller goes on ──> followed: a replay gets the error again
@@ -38,18 +41,19 @@ pub(in crate::run) struct ProviderErrors {
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct Followed {
     pub(in crate::run) error: Arc<FollowedError>,
-    /// Its entry of [`ProviderErrors::failing_since`], which returns there if the error is forgotten.
+    /// The request's entry in [`ProviderErrors::failing_since`]. It is put back there if the error is forgotten, so
+    /// that the request is sent anew after all.
     pub(in crate::run) failing_since: Option<Timestamp>,
 }
 
 /// What only the live actor knows of a call that runs or has failed.
 #[derive(Clone, Debug, Default)]
 pub(in crate::run) struct SentRequest {
-    /// Its first message that is no instruction.
+    /// The request's first message that is not an instruction.
     pub(in crate::run) first_message: Option<Json>,
     /// The limit of the answer that Crane has put into the request.
     pub(in crate::run) limit: Option<u64>,
-    /// Whether it failed after its provider had begun to answer.
+    /// Whether the call failed after its provider had begun to answer.
     pub(in crate::run) has_begun: bool,
     /// How many tries of the request got the recorded error, before the request was sent anew.
     pub(in crate::run) replayed_tries: u32,

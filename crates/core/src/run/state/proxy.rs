@@ -1,13 +1,14 @@
-//! The state of the model calls that a workflow's function makes through the model proxy. These requests have no call
-//! ids, so when the function is replayed, they are matched with the recorded calls by hashes of their content.
+//! The state of the model calls that a workflow's function makes through the model proxy.
 //!
-//! An *occasion* is one execution of the function, or of a local call in it. On each occasion a request *claims* (uses
-//! up) at most one recorded call. A *match* records that a request with an edited prompt took a recorded answer. A
-//! request's *head* is the part with its instructions and tools, and a *link* is the hash of one message and all before
-//! it. `docs/internals/proxied-calls.md` has the rules.
+//! A function may use any model client, whose HTTP requests go to Crane's proxy. Crane records each answer among the
+//! workflow's calls (its *record*). When the function is replayed, it sends the same requests again, and must get the
+//! recorded answers instead of paying twice. The requests have no call ids, so they are matched by hashes of their
+//! content, which `RequestTerms` has.
 //!
-//! The recorded calls are the workflow's *record*, and a request's `terms` have the hashes by which it is matched. A
-//! *local call* is a step that runs in the function's own process.
+//! A function may send the same request twice and get two answers. So on each *occasion*, that is, in each execution
+//! of the function or of a step in its process (a *local call*), a recorded call answers only one request, which
+//! *claims* it. `Proxy` has the recorded calls, and is folded from events. `Requests` has the claims, and exists only
+//! in the actor's memory. `docs/internals/proxied-calls.md` has the rules.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -36,28 +37,32 @@ pub(in crate::run) struct Proxy {
     /// The calls by their ids, with which they refer to each other.
     pub(in crate::run) ids: HashMap<Arc<str>, StepIndex>,
     pub(in crate::run) by_caller: HashMap<Caller, Vec<StepIndex>>,
-    /// The call that stores the message with each of [`RequestTerms::links`].
+    /// The call that stores each message, by the hash of that message and all before it ([`RequestTerms::links`]).
+    /// Each request repeats the conversation so far, so a later call refers to these instead of storing them again.
     pub(in crate::run) links: HashMap<u128, StepIndex>,
-    /// The call that stores each head.
+    /// The call that stores each *head*, the part of a request with its instructions and tools, by the head's hash.
     pub(in crate::run) heads: HashMap<u128, StepIndex>,
     /// The call of each response, by the provider's id for it, with the number of tokens that a request reads if it
     /// continues that response.
     pub(in crate::run) responses: HashMap<Box<str>, (StepIndex, u64)>,
     /// The calls that neither run nor have an answer, by [`RequestTerms::exact`].
     pub(in crate::run) unanswered: BTreeSet<(u128, StepIndex)>,
-    /// The calls with a recorded error after which the function has made no further call.
+    /// The calls with a recorded error after which the function has made no further call. If the function fails, these
+    /// errors are forgotten, or each retry would get them again.
     pub(in crate::run) unread: Vec<StepIndex>,
     /// The provider errors that were not caused by their requests, by the caller that got them.
     pub(in crate::run) errors: HashMap<Caller, ProviderErrors>,
-    /// How many calls run.
+    /// The number of proxied calls that are running.
     pub(in crate::run) running: u32,
-    /// The latest event that has started or ended one.
+    /// The latest event that has started or ended a proxied call.
     pub(in crate::run) changed: Seq,
     /// How many calls wait until a person raises a budget.
     pub(in crate::run) held: u32,
-    /// Whether a budget has cut the latest answer off.
+    /// Whether a budget has cut the latest answer off. The next request is then not shortened to fit, since that would
+    /// only use up what is left.
     pub(in crate::run) is_cut_off: bool,
-    /// The [plain names](plain_name) of the other calls of the workflow.
+    /// The [plain names](plain_name) of the workflow's other calls. They help to tell whether a tool that a model has
+    /// called ran as a step.
     pub(in crate::run) step_names: HashSet<String>,
     /// The [edits](RequestMatch::edit) with which requests have taken recorded answers.
     pub(in crate::run) edits: HashSet<u128>,
@@ -67,7 +72,7 @@ pub(in crate::run) struct Proxy {
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct RecordedRequest {
     pub(in crate::run) terms: Arc<RequestTerms>,
-    /// When it was sent last.
+    /// The occasion on which the request was last sent.
     pub(in crate::run) asked: Occasion,
     /// The event of that try.
     pub(in crate::run) sent: Seq,
@@ -81,7 +86,7 @@ pub(in crate::run) struct RecordedRequest {
     pub(in crate::run) is_of_failure: bool,
     /// Whether it is from before a fork or the retry of a failed run, and the function has not asked for it since.
     pub(in crate::run) is_inherited: bool,
-    /// The requests with other prompts that have taken its answer.
+    /// The *matches* of this call: the requests with an edited prompt that have taken its answer.
     pub(in crate::run) matches: Vec<Arc<RequestMatch>>,
 }
 
@@ -96,9 +101,10 @@ pub(in crate::run) struct Requests {
     pub(in crate::run) claims: BTreeMap<StepIndex, Claims>,
     /// The requests of each function that wait for a slot, for room in a budget or for a match, oldest first.
     pub(in crate::run) waiting: BTreeMap<StepIndex, VecDeque<ProxyInput>>,
-    /// When the first of them stops waiting, if only time keeps it.
+    /// The earliest time at which a waiting request is looked at again, if it waits only for time to pass.
     pub(in crate::run) due: Option<Timestamp>,
-    /// The tools that answers have called, until a request continues them. Such a request may only have their ids.
+    /// The tool calls in each answer, until a request continues that answer. Such a request may name them only by
+    /// their ids.
     pub(in crate::run) tool_calls: BTreeMap<StepIndex, Vec<ToolCall>>,
     /// The calls that run or have failed.
     pub(in crate::run) sent: BTreeMap<StepIndex, SentRequest>,
@@ -114,10 +120,10 @@ pub(in crate::run) struct Claims {
     pub(in crate::run) opened: Seq,
     /// Whether this actor has decided that event, and so has seen all requests since.
     pub(in crate::run) is_complete: bool,
-    /// Whether another actor could not tell from the events which calls are used.
+    /// Whether these claims could not be rebuilt from the events. The run then keeps its actor while it waits.
     pub(in crate::run) is_needed: bool,
     pub(in crate::run) callers: HashMap<Caller, CallerClaims>,
-    /// In words, how the first request that the record could not answer differs from a call that is left.
+    /// A description of how the first request without a recorded answer differs from an unused call.
     pub(in crate::run) difference: Option<String>,
     /// When the replay will have been quiet for long enough that no recorded request is expected any more.
     pub(in crate::run) quiet_at: Option<Timestamp>,
@@ -131,13 +137,14 @@ pub(in crate::run) struct Claims {
 #[derive(Clone, Debug, Default)]
 pub(in crate::run) struct CallerClaims {
     pub(in crate::run) occasion: Occasion,
-    /// The calls that are not used.
+    /// The recorded calls that no request has claimed yet.
     pub(in crate::run) unused: BTreeSet<StepIndex>,
     /// The unused calls, under each of their hashes.
     pub(in crate::run) by_hash: BTreeSet<(u128, StepIndex)>,
     /// The unused calls, under the hash of each of their [matches](RequestMatch::masked).
     pub(in crate::run) by_match: BTreeSet<(u128, StepIndex)>,
-    /// The calls that have answered another prompt than their own, under [`RequestTerms::masked`].
+    /// The calls whose answers went to a request with an edited prompt, under [`RequestTerms::masked`]. If the
+    /// original request still comes, it finds here that its answer is gone.
     pub(in crate::run) given_away: BTreeSet<(u128, StepIndex)>,
     /// The conversation of each request that looked for an edited prompt, with the hash of that request. The hash
     /// becomes `None` once the conversation has appeared under several prompts, as for a panel of judges.
@@ -150,7 +157,7 @@ pub(in crate::run) struct CallerClaims {
     pub(in crate::run) latest: HashMap<u128, StepIndex>,
     /// How many requests have got the followed error of each call.
     pub(in crate::run) replayed_errors: HashMap<StepIndex, u32>,
-    /// The first recorded calls that new requests have passed by, each with the difference in words.
+    /// The first few recorded calls that a new request did not match, each with a description of the difference.
     pub(in crate::run) passed: Vec<(StepIndex, String)>,
 }
 
@@ -160,24 +167,25 @@ pub(in crate::run) struct Taken {
     pub(in crate::run) call: StepIndex,
     /// The hash of that request.
     pub(in crate::run) by: u128,
-    /// Until when a request with a third prompt waits for the SDK's report that the replay has passed a wait.
+    /// The end of a short wait for a request with yet another prompt. That request is a conflict unless the replay has
+    /// passed a wait since `call`, and the SDK's report of that may arrive after the request.
     pub(in crate::run) doubted_until: Option<Timestamp>,
 }
 
 impl RecordedRequest {
-    /// A hash that the same request has in every attempt, also if its prompt has the present time.
+    /// A hash that the same request has in every attempt, even if its prompt contains the current time.
     pub(in crate::run) fn identity(&self) -> u128 {
         self.terms.clocked.unwrap_or(self.terms.exact)
     }
 
-    /// How many messages it has.
+    /// The number of messages in the request, including those that earlier calls store.
     pub(in crate::run) fn messages(&self) -> usize {
         self.terms.shared as usize + self.terms.links.len()
     }
 }
 
 impl Requests {
-    /// Whether something would be lost with the actor.
+    /// Whether the run must keep its actor, because waiting requests or claims would be lost with it.
     pub(in crate::run) fn need_actor(&self) -> bool {
         !self.waiting.is_empty() || self.claims.values().any(|claims| claims.is_needed)
     }

@@ -1,8 +1,11 @@
-//! The messages between a parent run and its child. An *order* says which state the parent wants the child to be in,
-//! and the child responds with a *report* of its state.
+//! The messages between a parent run and its child.
 //!
-//! The run machine works with [`Order`] and [`Report`]. [`ParentOrder`] and [`ChildReport`] are the forms in which these
-//! are sent and stored; `codec/children.rs` packs and unpacks them.
+//! The two runs may be on different nodes, and messages can be lost or repeated. So a parent sends an *order* that
+//! names the state it wants, such as "running" or "cancelled", and resends it until the child has ended. The child's
+//! node responds to each with a *report* of the child's state, and the last report has the result.
+//!
+//! The run machine works with [`Order`] and [`Report`]. [`ParentOrder`] and [`ChildReport`] are the forms in which
+//! these are sent and stored; `codec/children.rs` packs and unpacks them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,16 +32,17 @@ pub(crate) struct Order {
     pub(crate) parent: RunId,
     /// The parent's step.
     pub(crate) step: Address,
-    /// The attempt of that step; a further one retries the child.
+    /// The attempt of the parent's step. A higher attempt than in the last order retries the child.
     pub(crate) attempt: Attempt,
     /// The event of the parent that has caused the order. An earlier order has no effect after a later one.
     pub(crate) seq: Seq,
     pub(crate) command: event::Command,
-    /// A higher count than the last restarts the child.
+    /// How often the parent has begun the step again after undos. A higher count than in the last order restarts the
+    /// child.
     pub(crate) restarts: Restarts,
-    /// What the child may spend in all of its rounds.
+    /// The child's budget, which covers its first execution and all retries together.
     pub(crate) budget: Budget,
-    /// Whether a planner has made the plan, so that it gets no secrets.
+    /// Whether a planner has made the child's plan. Such a plan gets no secrets.
     pub(crate) is_planned: bool,
     /// Whether a loop around the step is `at_most_once`.
     pub(crate) is_at_most_once: bool,
@@ -76,7 +80,7 @@ pub(crate) enum Report {
 pub(crate) struct CallerWait {
     /// The code version that has to make the call.
     pub(crate) version: Version,
-    /// The event with which the parent has last made the call again, as far as the child knows; or else 0.
+    /// The number of the parent's event that last made the call again, as far as the child knows; 0 if there is none.
     pub(crate) renewed: Seq,
 }
 
@@ -87,7 +91,8 @@ pub(crate) struct ReportedEnd {
     pub(crate) end: ChildEnd,
     pub(crate) result: Result<Json, ToolError>,
     pub(crate) detail: Option<EndDetail>,
-    /// Approvers whose decision the result may depend on, so that no fork keeps the child as a whole.
+    /// The approvers on whose decision the result may depend. A fork must ask them again, so it cannot reuse the
+    /// child's result as a whole.
     pub(crate) approvers: Option<Arc<Approvers>>,
     /// Where the child of a replay has diverged.
     pub(crate) miss: Option<Arc<Miss>>,
@@ -109,11 +114,12 @@ pub(crate) enum EndDetail {
 pub struct ChildOrder {
     /// The child.
     pub run: RunId,
-    /// What is wanted of it.
+    /// The state that the parent wants the child to be in.
     pub order: ParentOrder,
-    /// Whether it has existed, or may have, so that it must not be created.
+    /// Whether the child has existed, or may have. If it is missing now, it must not be created again, since that
+    /// would repeat its work.
     pub may_have_run: bool,
-    /// What it is created or restarted from. Most orders leave that out.
+    /// The data from which the child is created or restarted. Most orders leave it out.
     pub new: Option<NewChild>,
 }
 
@@ -134,14 +140,15 @@ pub struct NewChild {
     pub priority: Priority,
     /// The span of the parent's step.
     pub trace: Option<TraceContext>,
-    /// The only source, if all of it may be kept. Earlier versions send and read only this field.
+    /// The run that the child is a fork of, if there is only one and all of its results may be reused. Earlier
+    /// versions send and read only this field, and not `sources`.
     pub(in crate::run) source: Option<RunId>,
     #[serde(default)]
     pub(in crate::run) sources: Arc<[ChildSource]>,
     /// As in [`ChildRetry`].
     #[serde(default)]
     pub(in crate::run) may_repeat: bool,
-    /// Its rewind and the seed of its references. Earlier versions ignore it.
+    /// The rewind that the child inherits, and the seed of its calls' references. Earlier versions ignore this field.
     #[serde(default, skip_serializing_if = "Lineage::is_empty")]
     pub lineage: Lineage,
     /// Whether the parent has only just requested it, so that it is unlikely to exist.
@@ -159,7 +166,8 @@ pub struct ChildRetry {
 }
 
 impl NewChild {
-    /// If the parent is a fork: the child runs of its source that did the same work.
+    /// The runs whose results the child may reuse. If the parent is a fork, these are the children of the parent's
+    /// source run that did the same work.
     pub fn sources(&self) -> Arc<[ChildSource]> {
         match self.source.filter(|_| self.sources.is_empty()) {
             Some(run) => Arc::new([ChildSource {
@@ -172,12 +180,13 @@ impl NewChild {
     }
 }
 
-/// A child run of a source, and the part of it that a child run of the fork may keep.
+/// A child of the run that was forked, and the part of its work that a child of the fork may reuse.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChildSource {
-    /// That run.
+    /// The id of the earlier child.
     pub run: RunId,
-    /// Only these items of its slice, by their `index` there; `None` for all of it.
+    /// If the earlier child ran a *slice*, a batch of the items of its parent's loop: the items that may be reused, by
+    /// their `index` there. `None` allows all of its work.
     pub items: Option<BTreeSet<u32>>,
     /// The steps that must run again, along with all that follow from them.
     pub from: Vec<String>,
@@ -212,7 +221,8 @@ pub struct ChildOutcome {
     /// whether it asked a person.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<ErrorDetail>,
-    /// Approvers whose decision the result may depend on, so that no fork keeps the child as a whole.
+    /// The approvers on whose decision the result may depend. A fork must ask them again, so it cannot reuse the
+    /// child's result as a whole.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approvers: Option<Arc<Approvers>>,
     /// Where the child of a replay has diverged.
@@ -226,7 +236,7 @@ impl ChildOrder {
         self.new.as_ref().filter(|_| !self.may_have_run)
     }
 
-    /// The order as the child gets it.
+    /// Converts the order to the command that the child's run machine takes.
     #[doc(hidden)]
     pub fn to_command(&self) -> Command {
         Command::Order(Box::new(self.order.clone()), self.retry())

@@ -1,9 +1,13 @@
 //! The commands of the run machine: everything that can happen to a run from outside, such as a user's request, the
-//! result of an attempt, or a timer. `decide.rs` dispatches them.
+//! result of an attempt, or a timer.
 //!
-//! A *round* is the run's first execution or a later one, as after a retry. Where a thread or a chat page is meant, a
-//! *turn* is one run of the thread. Each message to a thread is a run, and it *joins* the current turn if that turn
-//! takes the message over.
+//! The runtime passes a batch of commands to the machine, and `decide.rs` sends each one to its handler. A command is
+//! not stored; only the events that it leads to are. It may be refused, for example if it reports on an attempt that
+//! is already over.
+//!
+//! Some commands name a *round*, which is 1 at first and grows each time the ended run is reopened, as by a retry.
+//! Others concern threads. Each message to a thread is a run, and the one that is executing is the thread's current
+//! *turn*. That run can take a later message over, whose run then *joins* it instead of executing by itself.
 
 use std::sync::Arc;
 
@@ -22,7 +26,7 @@ use crate::time::Timestamp;
 use crate::tool::ToolError;
 use crate::workflow::ReceivedEntry;
 
-/// What may arrive at a run.
+/// A request or notification that the run machine decides on.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 pub enum Command {
@@ -34,12 +38,12 @@ pub enum Command {
     Planning(PlannerCall),
     /// The node gave the run one of its slots for active runs.
     Start,
-    /// The concurrency key whose queue (*line*) has this id admitted the run, for this round.
+    /// The run got a permit of a concurrency key for this round. The id is that of the key's queue, not of a run.
     Admit(crate::RunId, Round),
     /// The settings of a new run that are not part of its request, such as its delay and its thread. This follows
     /// [`Command::Submit`] in the same turn, before [`Command::Start`].
     Open(Box<Opening>),
-    /// The run got its turn in its thread, for this round.
+    /// The run has become the current turn of its thread, for this round.
     AdmitTurn(Round, Box<Handover>),
     /// The run with this id, the current turn of the thread, wants to take the receiver's message into its inbox. The
     /// command is never refused: [`Run::joined`](crate::Run::joined) has the outcome.
@@ -52,7 +56,7 @@ pub enum Command {
         step: StepIndex,
         /// The attempt.
         attempt: Attempt,
-        /// How.
+        /// How the attempt ended.
         outcome: Outcome,
         /// How long it took, in microseconds.
         duration_us: u64,
@@ -63,7 +67,7 @@ pub enum Command {
         step: StepIndex,
         /// The attempt.
         attempt: Attempt,
-        /// The time.
+        /// The deadline for the report.
         until: Timestamp,
         /// The label of the worker that has taken it.
         worker: Option<Arc<str>>,
@@ -72,8 +76,8 @@ pub enum Command {
         /// The code version of that worker, if the attempt is one of a function.
         code_version: Option<Arc<str>>,
     },
-    /// Workers serve these code versions. A workflow's function that waits for a person because its replay did not
-    /// match (it is *held*) runs again if it has not yet been held on one of them.
+    /// Workers now serve these code versions. A workflow's function whose replay did not match its recorded calls
+    /// waits for a person. It runs again if one of these versions has not yet led to such a mismatch.
     VersionsServed(Arc<[crate::workflow::ServedVersion]>),
     /// The function in the parent run has made the call of this run again.
     CallRenewed(Box<crate::workflow::RenewedCall>),
@@ -83,7 +87,7 @@ pub enum Command {
         step: StepIndex,
         /// The attempt.
         attempt: Attempt,
-        /// Why.
+        /// The reason for the wait.
         kind: WaitKind,
     },
     /// A call has been waiting in the queue of a tool of this node for a while.
@@ -92,13 +96,14 @@ pub enum Command {
         step: StepIndex,
         /// The attempt.
         attempt: Attempt,
-        /// Why.
+        /// The reason for the wait.
         kind: WaitKind,
         /// When its rate allows the next call, if it waits for that.
         next_call_at: Option<Timestamp>,
     },
-    /// Such a call has got its permit. If it [needs that](crate::run::Run::needs_durable_permit), it begins only once this
-    /// is accepted and durable.
+    /// A call that waited in its tool's queue has got its permit. If the
+    /// [permit must be durable](crate::run::Run::needs_durable_permit), the call begins only once the run has accepted
+    /// and stored this.
     CallAdmitted {
         /// The step.
         step: StepIndex,
@@ -135,7 +140,7 @@ pub enum Command {
     /// The function of a workflow sent a request to a model. It is never refused, and
     /// [`Turn::proxied`](super::Turn::proxied) of this turn or a later one has its answer.
     Proxy(Box<ProxyInput>),
-    /// The node has noticed something about the function with this step. That is never refused.
+    /// The node has warnings about the workflow function that runs as this step. They are never refused.
     Warn(StepIndex, Box<[crate::warning::Warning]>),
     /// The earliest timer is due.
     TimerFired,
@@ -143,19 +148,19 @@ pub enum Command {
     Cancel,
     /// The run is about to be erased, and ends at once without undos.
     Abort,
-    /// Somebody wants it paused, resumed or undone.
+    /// An operator pauses or resumes the run, or repeats its failed undos.
     Control(Control),
     /// Somebody wants the next attempt of this step now.
     TryNow(Address),
     /// Somebody wants the next attempt of every step now.
     TryAllNow,
-    /// Somebody wants its next timer to end now.
+    /// Somebody wants the run's next timer to end now.
     SkipTimer,
-    /// Its parent has sent an order, with what the run needs to begin again.
+    /// The run's parent has sent an order. The second field has what the run needs if the order lets it begin again.
     Order(Box<ParentOrder>, Option<ChildRetry>),
     /// The response to an [`Effect::OrderChild`](super::Effect::OrderChild) of this step, with the `seq` of the order.
     ChildReported(StepIndex, Seq, ChildReport),
-    /// The child of this step seems to have ended. It is only a hint: the run asks for itself.
+    /// The child of this step seems to have ended. This is only a hint, on which the run asks the child for its state.
     ChildChanged(Address),
     /// The response to an [`Effect::Gather`](super::Effect::Gather) for this attempt of an inbox call. It is never refused.
     Gathered(StepIndex, Attempt, Gathered),
@@ -163,7 +168,8 @@ pub enum Command {
     Retry(Box<Retry>),
     /// The run was loaded from the store after its process or actor died.
     Recovered {
-        /// Whether nothing else was running there that could have caused it, or it was on [trial](crate::quarantine).
+        /// Whether the crash can be blamed on this run: nothing else was running that could have caused it, or the run
+        /// was on [trial](crate::quarantine).
         alone: bool,
     },
     /// The supervisor gives the run up: its actor failed too often.
@@ -176,8 +182,8 @@ pub enum Command {
 pub struct Retry {
     /// What the user knows about steps that may have had their effect.
     pub options: RetryOptions,
-    /// Whether the options must name every at-most-once call that may have had an effect. They must always name the
-    /// calls whose outcome is unknown.
+    /// Whether the retry is refused unless its options name every at-most-once call that failed and may still have had
+    /// an effect. Calls whose outcome is unknown must be named in any case.
     pub is_guarded: bool,
 }
 

@@ -1,6 +1,13 @@
-//! The request and the response with which the running run of a thread (its *turn*) fetches the thread's new messages.
-//! The step that asks for them is an *inbox call*. Each message is a run that waits in the thread's queue (its *line*).
-//! One poll of that queue is a *look*, and the run of a message that is taken *joins* the turn.
+//! The request and the response with which a run fetches the new messages of its thread.
+//!
+//! Suppose that a user sends a second chat message while the first is still being answered. Each message is a run, so
+//! the second one waits in the thread's queue behind the run that is executing, the thread's current *turn*. That run
+//! can ask for new messages with a step, an *inbox call*. The machine cannot read other runs, so it sends a
+//! `Gathering` to the runtime, which polls the queue once (a *look*) and responds with `Gathered`. A message that is
+//! taken *joins* the turn, and does not execute by itself.
+//!
+//! The methods of `Gathering` are the rules for that poll: which messages may be taken, how many, and when to poll
+//! again.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -33,11 +40,13 @@ pub struct Gathering {
     pub thread: Thread,
     /// The messages that the turn has already.
     pub delivered: BTreeSet<RunId>,
+    /// The number of messages at which the call ends before its deadline.
     pub(in crate::run) limit: Option<usize>,
+    /// The call ends before its deadline once no message has been sent for this long.
     pub(in crate::run) quiet: Option<Duration>,
     /// The call's deadline; `None` if it only takes the messages that are already there.
     pub(in crate::run) until: Option<Timestamp>,
-    /// When the latest message that the turn has was sent.
+    /// The time at which the turn's newest message was sent.
     pub(in crate::run) latest: Timestamp,
     /// The maximum size of the call's output, in bytes.
     pub(in crate::run) room: usize,
@@ -70,9 +79,10 @@ pub struct InboxMessage {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Gathered {
-    /// The call ends with these messages, whose runs have joined the turn. Their inputs are no references.
+    /// The call ends with these messages, whose runs have joined the turn. Their inputs are whole values, and not
+    /// references to payloads.
     Messages(Vec<InboxMessage>),
-    /// It goes on, and looks again at this time.
+    /// The call keeps waiting, and polls again at this time.
     Later(Timestamp),
 }
 
@@ -88,6 +98,7 @@ impl InboxMessage {
     }
 }
 
+/// The labels that two messages must share to count as coming from the same sender.
 fn of_sender(labels: &Labels) -> impl Iterator<Item = (&String, &String)> {
     labels.iter().filter(|(key, _)| *key != STARTED_BY)
 }
@@ -96,6 +107,8 @@ impl Gathering {
     /// The message of a waiting run, if the turn may take it. Taking stops at the first message that it may not take.
     pub fn message_of(&self, run: &Run) -> Option<InboxMessage> {
         let accepted = run.accepted.as_ref()?;
+        // A message that joins is handled by the turn's workflow, and in the name of the turn's sender. So it must
+        // have asked for the same workflow, and come from the same sender with the same fixed inputs.
         let is_alike = run.plan.as_ref()?.only_workflow() == self.workflow.as_ref()
             && of_sender(&accepted.labels).eq(of_sender(&self.accepted.labels))
             && is_same_caller(run.submitter().map(|by| &**by), self.submitter.as_deref())
@@ -109,7 +122,8 @@ impl Gathering {
         })
     }
 
-    /// Adds a message to those that were found, if the call has room for it. Returns whether it has.
+    /// Adds a message to `found`, unless that would exceed the call's size or number of messages. Returns whether it
+    /// was added.
     pub fn add(&self, found: &mut Vec<InboxMessage>, message: InboxMessage) -> bool {
         let all = found.iter().chain([&message]);
         let bytes: usize = all.map(|one| MESSAGE_BYTES + one.input.size()).sum();
@@ -128,13 +142,15 @@ impl Gathering {
         self.limit.is_some() && self.until.is_some()
     }
 
-    /// When to look again, if the call does not end with these messages.
+    /// The time of the next poll; `None` if the call ends now, with the messages in `found`.
     pub fn next_look(&self, found: &[InboxMessage], now: Timestamp) -> Option<Timestamp> {
         let until = self.until.filter(|_| !self.is_full(found.len()))?;
+        // Each new message starts the quiet period again, but never extends the deadline.
         let sent = found.iter().map(|message| message.created_at);
         let latest = sent.fold(self.latest, Timestamp::max);
         let end = self.quiet.map_or(until, |it| latest.after(it).min(until));
-        // The news of an arrival on another node may be lost.
+        // With a `limit`, a new message can end the call early. The notification of a message on another node may be
+        // lost, so such a call also polls at intervals.
         let recheck = self.limit.map_or(end, |_| now.after(GATHER_RECHECK));
         (end > now).then(|| end.min(recheck))
     }

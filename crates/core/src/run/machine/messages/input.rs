@@ -1,9 +1,9 @@
 //! The commands of the run machine in the form that was released as public API. This enum cannot get new variants, so
-//! the machine converts it to a `Command` and works with that.
+//! the machine converts each `Input` to a `Command` and works with that.
 //!
-//! A *round* is the run's first execution or a later one, as after a retry. Where a thread is meant, a *turn* is one
-//! run of the thread. Each message to a thread is a run, and it *joins* the current turn if that turn takes the message
-//! over.
+//! Some inputs name a *round*, which is 1 at first and grows each time the ended run is reopened, as by a retry.
+//! Others concern threads. Each message to a thread is a run, and the one that is executing is the thread's current
+//! *turn*. That run can take a later message over, whose run then *joins* it instead of executing by itself.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use crate::time::Timestamp;
 use crate::tool::ToolError;
 use crate::workflow::EntryInput;
 
-/// What may arrive at a run.
+/// A request or notification that the run machine decides on.
 #[derive(Clone, Debug)]
 pub enum Input {
     /// The run is submitted. Only for an empty run.
@@ -32,12 +32,12 @@ pub enum Input {
     Planning(PlannerCall),
     /// The node gave the run one of its slots for active runs.
     Start,
-    /// The concurrency key whose queue (*line*) has this id admitted the run, for this round.
+    /// The run got a permit of a concurrency key for this round. The id is that of the key's queue, not of a run.
     Admit(crate::RunId, Round),
     /// The settings of a new run that are not part of its request, such as its delay and its thread. This follows
     /// [`Input::Submit`] in the same turn, before [`Input::Start`].
     Open(Box<Opening>),
-    /// The run got its turn in its thread, for this round.
+    /// The run has become the current turn of its thread, for this round.
     AdmitTurn(Round, Box<Handover>),
     /// The run with this id, the current turn of the thread, wants to take the receiver's message into its inbox. The
     /// input is never refused: [`Run::joined`](crate::Run::joined) has the outcome.
@@ -50,7 +50,7 @@ pub enum Input {
         step: StepIndex,
         /// The attempt.
         attempt: Attempt,
-        /// How.
+        /// How the attempt ended.
         outcome: Outcome,
         /// How long it took, in microseconds.
         duration_us: u64,
@@ -61,7 +61,7 @@ pub enum Input {
         step: StepIndex,
         /// The attempt.
         attempt: Attempt,
-        /// The time.
+        /// The deadline for the report.
         until: Timestamp,
         /// The label of the worker that has taken it.
         worker: Option<Arc<str>>,
@@ -70,8 +70,8 @@ pub enum Input {
         /// The code version of that worker, if the attempt is one of a function.
         code_version: Option<Arc<str>>,
     },
-    /// Workers serve these code versions. A workflow's function that waits for a person because its replay did not
-    /// match (it is *held*) runs again if it has not yet been held on one of them.
+    /// Workers now serve these code versions. A workflow's function whose replay did not match its recorded calls
+    /// waits for a person. It runs again if one of these versions has not yet led to such a mismatch.
     VersionsServed(Arc<[crate::workflow::ServedVersion]>),
     /// An attempt has been waiting for a worker for a while.
     StepQueued {
@@ -79,7 +79,7 @@ pub enum Input {
         step: StepIndex,
         /// The attempt.
         attempt: Attempt,
-        /// Why.
+        /// The reason for the wait.
         kind: WaitKind,
     },
     /// A call has been waiting in the queue of a tool of this node for a while.
@@ -88,13 +88,14 @@ pub enum Input {
         step: StepIndex,
         /// The attempt.
         attempt: Attempt,
-        /// Why.
+        /// The reason for the wait.
         kind: WaitKind,
         /// When its rate allows the next call, if it waits for that.
         next_call_at: Option<Timestamp>,
     },
-    /// Such a call has got its permit. If it [needs that](crate::run::Run::needs_durable_permit), it begins only once this
-    /// is accepted and durable.
+    /// A call that waited in its tool's queue has got its permit. If the
+    /// [permit must be durable](crate::run::Run::needs_durable_permit), the call begins only once the run has accepted
+    /// and stored this.
     CallAdmitted {
         /// The step.
         step: StepIndex,
@@ -115,7 +116,7 @@ pub enum Input {
     /// The function of a workflow sent a request to a model. It is never refused, and
     /// [`Turn::proxied`](super::Turn::proxied) of this turn or a later one has its answer.
     Proxy(Box<ProxyInput>),
-    /// The node has noticed something about the function with this step. That is never refused.
+    /// The node has warnings about the workflow function that runs as this step. They are never refused.
     Warn(StepIndex, Box<[crate::warning::Warning]>),
     /// The earliest timer is due.
     TimerFired,
@@ -123,19 +124,19 @@ pub enum Input {
     Cancel,
     /// The run is about to be erased, and ends at once without undos.
     Abort,
-    /// Somebody wants it paused, resumed or undone.
+    /// An operator pauses or resumes the run, or repeats its failed undos.
     Control(Control),
     /// Somebody wants the next attempt of this step now.
     TryNow(Address),
     /// Somebody wants the next attempt of every step now.
     TryAllNow,
-    /// Somebody wants its next timer to end now.
+    /// Somebody wants the run's next timer to end now.
     SkipTimer,
-    /// Its parent has sent an order, with what the run needs to begin again.
+    /// The run's parent has sent an order. The second field has what the run needs if the order lets it begin again.
     Order(Box<ParentOrder>, Option<ChildRetry>),
     /// The response to an [`Effect::OrderChild`](super::Effect::OrderChild) of this step, with the `seq` of the order.
     ChildReported(StepIndex, Seq, ChildReport),
-    /// The child of this step seems to have ended. It is only a hint: the run asks for itself.
+    /// The child of this step seems to have ended. This is only a hint, on which the run asks the child for its state.
     ChildChanged(Address),
     /// The response to an [`Effect::Gather`](super::Effect::Gather) for this attempt of an inbox call. It is never refused.
     Gathered(StepIndex, Attempt, Gathered),
@@ -143,7 +144,8 @@ pub enum Input {
     Retry(Box<RetryOptions>),
     /// The run was loaded from the store after its process or actor died.
     Recovered {
-        /// Whether nothing else was running there that could have caused it, or it was on [trial](crate::quarantine).
+        /// Whether the crash can be blamed on this run: nothing else was running that could have caused it, or the run
+        /// was on [trial](crate::quarantine).
         alone: bool,
     },
     /// The supervisor gives the run up: its actor failed too often.

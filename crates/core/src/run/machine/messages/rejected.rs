@@ -1,4 +1,5 @@
-//! The errors with which a run refuses a command, which is called an *input* here.
+//! The errors with which a run refuses a command, such as a cancel of a run that has ended, or a second answer to a
+//! question. A refused command records no event. The released API calls a command an *input*, and so do these errors.
 
 use std::sync::Arc;
 
@@ -151,7 +152,8 @@ fn or_nothing(known: &[String]) -> String {
     }
 }
 
-/// The first finding in words; the rest is for programs.
+/// Formats the first problem that was found in a plan, for an error message. Programs can read the others from the
+/// list.
 pub(crate) fn first_finding(findings: &[Finding]) -> String {
     findings.first().map_or_else(
         || "no finding was given".to_owned(),
