@@ -291,7 +291,8 @@ impl Run {
     }
 
     /// The progress of the part that contains the step. A *part* is a list of steps that came into the run together:
-    /// the plan's top level (part 0), a group, or one item or iteration of a loop.
+    /// the plan's top level (part 0), a group, one item or iteration of a loop, or a single step that an agent or a
+    /// workflow has added.
     fn part_of(&self, step: StepIndex) -> Progress {
         self.part(self.facts.graph.part_of(step))
     }

@@ -57,7 +57,7 @@ struct Added {
     by: StepIndex,
     /// As [`NewStep::name`].
     name: Arc<str>,
-    /// What the step calls, if it is a tool call of an agent.
+    /// What the step calls, if it is a tool call or the inbox step of an agent.
     call: Option<AddedCall>,
     /// What the step calls, if it is a call of a workflow's function.
     recorded: Option<Arc<RecordedCall>>,
@@ -374,7 +374,7 @@ impl Graph {
             .copied()
     }
 
-    /// What the step calls, if it is a tool call of an agent.
+    /// What the step calls, if it is a tool call or the inbox step of an agent.
     pub fn call(&self, step: StepIndex) -> Option<&AddedCall> {
         self.added.get(&step)?.call.as_ref()
     }

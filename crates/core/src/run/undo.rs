@@ -118,7 +118,7 @@ impl Run {
     }
 
     /// Folds `run_undoing`: stops the run's steps, and stacks the effects to undo by the events that ended their steps.
-    /// `is_requested` is set if a person has reopened the run to repeat its undos.
+    /// `is_requested` is set if a person or the run's parent has reopened the ended run for its undos.
     pub(super) fn begin_undoing(&mut self, failure: Failure, is_requested: bool) {
         self.phase = Phase::Running;
         self.stop(PartIndex(0));

@@ -13,8 +13,8 @@
 //!
 //! The tool's body has not begun, so the ended attempt does not count as a failure, and cannot have had an effect. The
 //! next attempt has a new number, since a worker that missed the answer must not act on it. That attempt gets the
-//! original input, so the worker applies each transform only once, and the call keeps its reference (its idempotency
-//! key).
+//! original input, so the worker applies each transform only once, and the call keeps its reference, the id by which
+//! outside services know it.
 
 use serde_json::{Map, Value};
 

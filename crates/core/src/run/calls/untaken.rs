@@ -1,11 +1,11 @@
 //! Records that an at-most-once task had no effect, if it is cancelled before any worker has taken it.
 //!
-//! Cancelling a running call normally leaves its outcome unknown, and a person has to check it. But an at-most-once
+//! Cancelling a running at-most-once call normally leaves its outcome unknown, and a person has to check it. But such a
 //! task is handed to a worker only once `step_taken` is durable. Without that event it never ran, and there is nothing
 //! to check or to undo.
 //!
-//! The fold cannot draw this conclusion, because only the tool's declaration may say that the task is at most once,
-//! and declarations are not in the events. So the decision adds an event that puts the call into the [queue of its
+//! The fold cannot draw this conclusion, because only the tool's declaration may say that the task is at most once, and
+//! declarations are not in the events. So the decision adds an event that puts the call into the [queue of its
 //! tool](super::tool_queue). Every release already knows that a call which is cancelled there has not begun.
 
 use crate::event::{Event, Fact, WaitKind};

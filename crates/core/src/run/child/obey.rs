@@ -66,7 +66,7 @@ impl Run {
                 && (self.is_contradicted(step) || self.is_body_running(step))
         };
         // A retry repeats only what made the run fail. A restart can repeat any step, so below, every failed or
-        // cancelled at-most-once call counts, unless it is an undo.
+        // cancelled at-most-once call that got no answer or is disputed counts, unless it is an undo.
         if !self.must_restart(order) {
             let disputed = || self.starting_over().into_iter().find(|it| is_disputed(*it));
             return (self.unknown_outcomes().next()).or_else(|| self.address(disputed()?));

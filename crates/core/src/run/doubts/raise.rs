@@ -158,7 +158,8 @@ pub(in crate::run) fn fold_call_in_doubt(
 }
 
 /// The fold of a rewind, for the calls that are in doubt already. The store has lost its latest events, which may have
-/// included further attempts. So what is known about the recorded attempt no longer counts, and a new look-up is due.
+/// included further attempts. So what is known about the recorded attempt no longer counts, and a new look-up is due if
+/// the call has a function for that.
 pub(in crate::run) fn renew_after_rewind(run: &mut Run, at: Timestamp) {
     for step in Vec::from_iter(run.calls_in_doubt()) {
         let can_look_up = run.reconcile(step) == Some(Reconcile::LookUp);

@@ -81,8 +81,8 @@ pub(in crate::run) struct Doubts {
     pub(super) reconciling_children: BTreeSet<StepIndex>,
     /// The steps whose child runs have ended with a call in doubt, each with its attempt at that time.
     pub(super) children_in_doubt: BTreeMap<StepIndex, Attempt>,
-    /// How often each step has got a new reference (its idempotency key), because it was undone or a person had it
-    /// repeated.
+    /// How often each step has got a new reference (the id by which outside services know the call), because it was
+    /// undone or a person had it repeated.
     reference_changes: BTreeMap<Identity, u32>,
 }
 

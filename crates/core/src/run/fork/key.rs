@@ -44,7 +44,7 @@ impl Run {
 
     /// The key under which a step finds the source's child run to fork. It leaves out the plan and the input, since it
     /// is needed just when those have changed. If a loop is divided into slices (ranges of items that each run in a
-    /// child), they share one key, and are told apart by their items. A call of an agent has no such key.
+    /// child), they share one key, and are told apart by their items. A tool call that an agent makes has no such key.
     pub(super) fn child_key(&self, step: StepIndex) -> Option<u128> {
         let work = match self.slice_of(step) {
             _ if self.facts.graph.call(step).is_some() => return None,

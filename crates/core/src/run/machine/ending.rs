@@ -2,9 +2,10 @@
 //! anything left to do. If not, it records the one terminal event that closes this execution of the run (its *round*).
 //!
 //! A failure or a cancel does not usually end a run at once. The run first stays in `Failing` or `Cancelling` until its
-//! active steps have ended. Only `end_at_once`, as for a run that exceeds a limit or is poisoned, does not wait. If the
-//! run owes undos, the commit replaces a failing or cancelling end with `run_undoing`, and `ending` then starts them
-//! one by one.
+//! active steps have ended. Some ends do not wait, as when the run is out of time, is poisoned or is aborted. Its
+//! active steps are then cancelled in the same decision, as in `end_at_once`. If the run owes undos or has open
+//! children, and is not being aborted, the commit replaces a failing or cancelling end with `run_undoing`. `ending`
+//! then starts the undos one by one.
 
 use std::sync::Arc;
 

@@ -126,8 +126,8 @@ impl Run {
         let mut to_visit =
             Vec::from_iter(top_level.map_while(|step| restart.map(|_| (step, false))));
         let is_all_undone = restart.is_some_and(|restart| restart.is_undone);
-        // A step also counts as undone if its child run was told to undo, or if it was called from within a step of a
-        // workflow that was undone.
+        // A step also counts as undone if its child run was told to undo, or if it is a workflow's call that was made
+        // inside a local call which was undone.
         undone.extend(self.facts.children.asked_to_undo());
         undone.extend(self.calls_made_in(|step| undone.contains(&step)));
         // An undo affects all that encloses the undone step. An agent cannot repeat only some of its steps, so it

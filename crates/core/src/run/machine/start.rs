@@ -111,7 +111,8 @@ impl Run {
         if let Some(error) = over_payload("input", &input, cx.limits) {
             return Err(error);
         }
-        // A replay must have no effects, so it answers the call from the run that it repeats.
+        // A replay must have no effects, so it answers the call from the run that it repeats, or diverges. Only calls
+        // such as those to models, and workflow functions, may go on from here.
         if self.mode().serves_from_source() && self.intercept(cx, step, &input) {
             return Ok(());
         }

@@ -2,7 +2,8 @@
 //!
 //! A replay repeats another run, its *source*, and takes the results of its calls from there. Nobody answers its
 //! questions, and it should not take as long as the source did. So a sleep of a week ends at once, and when every step
-//! waits, the replay jumps to a deadline. If it needs something that the source cannot give, it *diverges*, and fails.
+//! waits, the replay jumps to a deadline. If it needs a result that it can neither take from the source nor get by a
+//! call that it may make, such as one to a model, it *diverges*, and fails.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -51,7 +52,8 @@ impl Run {
     }
 
     /// Changes an event that begins a wait for a time, so that in a replay the wait is due at once. A wait whose end
-    /// the source never saw keeps its time, since the replay should not get past it either.
+    /// the source never saw keeps its time, so that what cut it short there can come first again. `skip_idle_time`
+    /// still ends it if nothing else can happen.
     pub(in crate::run) fn without_time(
         &self,
         step: StepIndex,

@@ -1,8 +1,9 @@
 //! What the run machine does differently in a replay, which repeats another run (its *source*) with the recorded
 //! results. A replay *diverges* when it can no longer follow the source.
 //!
-//! Architecture Invariant: the kernel never asks whether a run is a replay. It asks the run's mode for the property
-//! that it needs, such as `has_effects`. So the table below lists every way in which it treats a replay differently.
+//! Architecture Invariant: where the kernel decides differently in a replay, it asks the run's mode for the property
+//! that it needs, such as `has_effects`. The table below lists those properties. What holds for a replay as a kind of
+//! run, such as that lists hide it, is in `state/kind.rs`.
 
 use crate::run::Run;
 

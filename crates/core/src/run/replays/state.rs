@@ -3,9 +3,11 @@
 //! A replay is a fork that repeats another run, its *source*, with the recorded results. To take the same path, it
 //! needs more than the results. It must know in which order a function saw its calls end, so that a race has the same
 //! winner. And it must know which steps were *cut short*, that is, left without an outcome, as when their group timed
-//! out. A missing result is expected there. Anywhere else it is a *miss*, and the replay fails.
+//! out. A missing result is expected there. Anywhere else it is a *miss*, at which the replay fails, unless it may
+//! really make the call or take another call's result (see `fork/replay/serve.rs`).
 //!
-//! All of that arrives as `ReplayTerms` in the event `run_replayed`, together with the replay's options.
+//! The orders and the steps that were cut short arrive as `ReplayTerms` in the event `run_replayed`, together with the
+//! replay's options.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,12 +1,13 @@
-//! Folds `run_rewound` and `rewind_cleared`, and with them stops and restarts the deadlines of a run.
+//! Folds `run_rewound` and `rewind_cleared`, and with them stops and restarts the deadlines of a run. Both events may
+//! occur in any stage.
 //!
 //! In a *rewind*, the store has or may have lost the events of some period, the *lost time*. Suppose that a person
 //! approved a step in that period. The restored run waits for the approval again, and its timeout may be long past. It
-//! would fail at once, and undo its steps. So if the store's *mark* says that the loss is `Certain`, the run is
-//! *held*: its deadlines and undos wait until an operator *clears* the rewind.
+//! would fail at once, and undo its steps. So if the store's *mark* says that the loss is `Certain`, the run is *held*:
+//! its deadlines and undos wait until an operator *clears* the rewind.
 //!
 //! The milder extents hold nothing. `Possible` means that events may have been lost, and `Resent` that the run is new
-//! but a lost run may have had its idempotency key. Both events may occur in any stage.
+//! but a lost run may have had its idempotency key.
 
 use super::eras::Era;
 use super::reach::is_sleeping;

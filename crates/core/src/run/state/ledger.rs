@@ -4,7 +4,8 @@
 //! it: a model call of an agent counts for the agent, for a loop with a budget around that, and for the run.
 //!
 //! Time is an amount too, but calls in parallel must not count twice. So each account has a clock, which runs while at
-//! least one step inside it is working. It stands still while they only wait for people, and while the run is paused.
+//! least one step inside it takes time. A running call does, and so does a sleep or a wait for a signal. The clock
+//! stands still while the steps only wait for people, and while the run is paused or held by a rewind.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

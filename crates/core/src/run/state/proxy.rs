@@ -1,14 +1,14 @@
 //! The state of the model calls that a workflow's function makes through the model proxy.
 //!
-//! A function may use any model client, whose HTTP requests go to Crane's proxy. Crane records each answer among the
-//! workflow's calls (its *record*). When the function is replayed, it sends the same requests again, and must get the
-//! recorded answers instead of paying twice. The requests have no call ids, so they are matched by hashes of their
+//! A function may use its own model client, whose HTTP requests go to Crane's proxy. Crane records each answer among
+//! the workflow's calls (its *record*). When the function is replayed, it sends the same requests again, and must get
+//! the recorded answers instead of paying twice. The requests have no call ids, so they are matched by hashes of their
 //! content, which `RequestTerms` has.
 //!
-//! A function may send the same request twice and get two answers. So on each *occasion*, that is, in each execution
-//! of the function or of a step in its process (a *local call*), a recorded call answers only one request, which
-//! *claims* it. `Proxy` has the recorded calls, and is folded from events. `Requests` has the claims, and exists only
-//! in the actor's memory. `docs/internals/proxied-calls.md` has the rules.
+//! A function may send the same request twice and get two answers. So on each *occasion*, that is, in each execution of
+//! the function or of a step in its process (a *local call*), a recorded call answers only one request, which *claims*
+//! it. `Proxy` has the recorded calls, and is folded from events. `Requests` has the claims, and exists only in the
+//! actor's memory. `docs/internals/proxied-calls.md` has the rules.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -120,7 +120,8 @@ pub(in crate::run) struct Claims {
     pub(in crate::run) opened: Seq,
     /// Whether this actor has decided that event, and so has seen all requests since.
     pub(in crate::run) is_complete: bool,
-    /// Whether these claims could not be rebuilt from the events. The run then keeps its actor while it waits.
+    /// Whether another actor would be unable to rebuild these claims from the events. The run then keeps its actor
+    /// while it waits.
     pub(in crate::run) is_needed: bool,
     pub(in crate::run) callers: HashMap<Caller, CallerClaims>,
     /// A description of how the first request without a recorded answer differs from an unused call.

@@ -72,7 +72,7 @@ impl Run {
             && !self.was_never_due()
     }
 
-    /// Whether the run must not start yet, even if its shard has a free slot for it.
+    /// Whether the run must not start yet, even if the node has a free slot for it.
     pub(in crate::run) fn is_kept_back(&self) -> bool {
         self.is_queued() || self.was_never_due()
     }

@@ -370,7 +370,8 @@ pub(super) fn open_question(run: &Run) -> Option<Waiting<'_>> {
 
 /// What the run as a whole waits for, if it has the status `status`.
 pub fn run_waits_for(run: &Run, status: RunStatus) -> Option<Waiting<'_>> {
-    // A run may be queued behind others with its concurrency key or in its thread. That is shown in any status.
+    // A run may be queued behind others with its concurrency key or in its thread. That is shown in any status, unless
+    // the run is paused.
     let key = run.queued_for().map(|claim| &claim.key);
     let key = key.or_else(|| Some(&run.queued_for_thread()?.key));
     if let Some(key) = key.filter(|_| !run.is_paused()) {

@@ -99,8 +99,9 @@ impl Deciding<'_, '_> {
         self.run.part_of(self.reply.code).is_stopped
     }
 
-    /// Holds the function for a person's decision. An SDK marks an entry as tentative while another thread of the
-    /// function may still make the missing calls. For such an entry, the answer only says that the guard would hold it.
+    /// Holds the function for a person's decision. An SDK first sends its calls or its end in a *tentative* entry,
+    /// since a parallel branch of the function may still make the missing calls. For such an entry, the answer only
+    /// says that the guard would hold it.
     pub(super) fn hold(
         &mut self,
         mut divergence: Divergence,

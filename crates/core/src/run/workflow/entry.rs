@@ -187,7 +187,8 @@ impl<'l> Deciding<'_, 'l> {
             self.return_cancelled(id)?;
         }
         // A replay run records which of the calls that it copied from its source the function has made. It learns that
-        // from `unreached`, the recorded calls not made so far, which only entries with calls or an end list.
+        // from `unreached`, the recorded calls not made so far. An entry with calls or an end always has that list,
+        // while in one with only results or values an empty list says nothing.
         if (entry.end.is_some() || !entry.calls.is_empty())
             && let Some(reused) = self.run.reused_calls(self.workflow, &entry.unreached)
         {

@@ -227,8 +227,9 @@ impl Run {
 }
 
 impl Deciding<'_, '_> {
-    /// Checks the questions that the function has reached for replaced results, and holds or restarts the function if
-    /// there are any. `acts` means that the function is about to cause an effect or to ask.
+    /// Checks the questions that the function has reached for replaced results. If new code has replaced one, this may
+    /// hold the function, or ask again and restart it. `acts` means that the function is about to cause an effect or to
+    /// ask.
     pub(super) fn review(&mut self, entry: &WorkflowEntry, acts: bool) -> Result<(), Dropped> {
         // Without a note about any call, no result can have been replaced, which is the common case. A stopped
         // workflow makes no new calls, and a rehearsal does this check when it computes its verdict.

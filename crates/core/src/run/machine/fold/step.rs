@@ -121,7 +121,8 @@ impl Run {
             }
             Event::StepReleased { input } => {
                 // The event ends the wait of a step that is held back. For any other step, it records that a person
-                // allows the call to be made again. That is a new call, so it gets a new reference (idempotency key).
+                // allows the call to be made again. That is a new call, so it gets a new reference, the id by which
+                // outside services know it.
                 self.note_consent(step);
                 let is_held = self.status_of(step) == Some(StepStatus::Waiting);
                 if !is_held && self.definition(step).is_some_and(Step::is_call) {
@@ -332,8 +333,8 @@ impl Run {
     /// Folds `step_attempt_lost`, which queues the call again. `suspected` means that the step may have caused the
     /// crash.
     fn lose_attempt(&mut self, step: StepIndex, suspected: bool) {
-        // After a suspected loss, or a second one in a row, every start in this run is made durable first, so that the
-        // next crash is blamed on the right step.
+        // After a suspected loss, or a second one in a row, the start of every call in this run is made durable first,
+        // so that the next crash is blamed on the right step.
         self.facts.calls.is_suspect |=
             suspected || self.step(step).is_some_and(|state| state.losses > 0);
         self.change(step, |state| state.lose(suspected));

@@ -237,8 +237,8 @@ fn without_fixed(
     })
 }
 
-/// The latest proxied model call that already had its answer when a function made this call. Only the `ANSWER_CALLS`
-/// preceding calls are searched, since one answer cannot ask for more.
+/// The latest proxied model call that already had its answer when a function made this call. The search is limited to
+/// the `ANSWER_CALLS` preceding calls.
 fn answer_before(run: &Run, step: StepIndex) -> Option<StepIndex> {
     let added = run.call_state(step)?.added;
     let earlier = run.record_around(step)?.calls.range(..step).rev();

@@ -114,8 +114,9 @@ impl Run {
     /// makes.
     fn replace_call(&mut self, workflow: StepIndex, replaced: StepIndex, by: &Arc<str>) {
         let (seq, is_question) = (self.seq, self.guarded_question(replaced).is_some());
-        // The guard can ignore (*lift*) an ordinary call at once. A question keeps blocking effects until its
-        // successor has ended, or code could get past a rejection merely by asking again.
+        // The guard can ignore (*lift*) an ordinary call at once, and also a question that a fork copied from its
+        // source. Either way, a question keeps blocking effects until its successor has ended, or code could get past a
+        // rejection merely by asking again.
         let is_lifted = !is_question || self.is_kept(replaced);
         let Some(record) = self.record_mut(workflow) else {
             return;
@@ -187,8 +188,8 @@ impl Run {
         }
         if self.status_of(step) == Some(StepStatus::Cancelled) {
             let part = self.facts.graph.part_of(step);
-            // The part (the list of steps) of a cancelled step normally stays open for a retry. But this workflow goes
-            // on, and could never end while one of its parts is open.
+            // The part (the list of steps) of a cancelled step normally stays open for a retry. But this workflow may
+            // go on, and could never end while one of its parts is open.
             self.stop(part);
             self.close_part(part);
         }

@@ -196,9 +196,9 @@ impl Serving<'_, '_> {
         is_only
     }
 
-    /// The recorded calls that may have the conversation of a request: they have as many messages, and the same ones
-    /// up to its first instruction message. Calls from before a fork or a retry are left out. Returns `None` if none
-    /// of them has or is getting an answer.
+    /// The recorded calls that may have the conversation of a request: they have as many messages, and the same ones up
+    /// to its first instruction message. Calls from before a fork or the retry of a failed run are left out, unless the
+    /// function has asked for them since. Returns `None` if none of the calls has or is getting an answer.
     fn similar_calls(&self, input: &ProxyInput, new: &Divided<'_>) -> Option<Vec<Similar<'_>>> {
         let run = &*self.run;
         let (proxy, links) = (run.proxy(self.workflow)?, &new.keys.links);
