@@ -254,6 +254,17 @@ fn waiting(program: &[Op]) -> (Flow, Vec<usize>) {
     (flow, effects)
 }
 
+#[test]
+fn a_workflow_that_has_not_begun_is_rehearsed_under_the_address_that_its_function_gets() {
+    let mut flow = Flow::on(Bench::limited(Limits::default()));
+    flow.turn([submit_plan(&load(&order(json!({}))))]);
+    let before = flow.bench.replayed().open_functions().unwrap();
+    flow.turn([Input::Start]);
+    let after = flow.bench.replayed().open_functions().unwrap();
+    assert_eq!(before[0].step.as_str(), "order:code");
+    assert_eq!(before[0].step, after[0].step);
+}
+
 /// The replay that rehearses the only open function of a run.
 fn replay_of(source: &Flow) -> Flow {
     let (mut copy, plan) = (source.bench.replayed(), load(&order(json!({}))));

@@ -90,13 +90,7 @@ impl Run {
         };
         // A workflow that has not begun has no step for its function yet, so use the address that this step will get.
         let code = self.code_of(workflow);
-        let unbegun = || {
-            Address::new(format!(
-                "{}:{}",
-                self.name_of(workflow),
-                crate::run::graph::CODE
-            ))
-        };
+        let unbegun = || Address::new(self.name_of(workflow) + crate::run::graph::CODE);
         let step = code
             .and_then(|code| self.address(code))
             .unwrap_or_else(unbegun);
