@@ -5,6 +5,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use crane_core::cause::ReportedCause;
 use crane_core::event::{ErrorDetail, ErrorTrace};
 use crane_core::run::Outcome;
 use crane_core::tool::{ErrorKind, ToolError};
@@ -169,10 +170,13 @@ impl Sweeper {
         } else {
             RaisedKind::Transient
         };
-        let error = secrets.mask_error(ToolError {
+        // Hide secrets before the cause is packed into the message, since a secret may be one of its words.
+        let cause = ReportedCause::of(failure.cause, &failure.message);
+        let message = secrets.mask_text(failure.message.to_string());
+        let error = ToolError {
             retry_after: failure.retry_after,
-            ..ToolError::reported(kind, failure.cause, &failure.message)
-        });
+            ..ToolError::reported(kind, Some(cause), &message)
+        };
         let class = hiding::error_text(secrets, failure.class);
         let data = hiding::error_data(secrets, failure.data);
         let outcome = match ErrorDetail::new(class, data) {

@@ -185,6 +185,7 @@ fn settle_as_answered(
         }
         (None, Choice::Assume | Choice::Fail) => {
             let reason = answer.comment.as_ref().unwrap_or(&doubt.error.message);
+            let reason = crate::cause::foreign_text(reason);
             let message = format!("the call was in doubt, and {who} has failed it: {reason}");
             Outcome::Failed(ToolError::permanent(message))
         }

@@ -1,5 +1,7 @@
 //! A worker states the cause of an error in a member of its own. Only without that member do the words count.
 
+use crane_actors::secrets::{Secret, Source};
+
 use super::*;
 
 /// An error of an at-most-once call, and the kind and message with which the call then fails.
@@ -81,4 +83,24 @@ async fn an_unknown_cause_is_refused_with_the_known_ones() {
     assert_eq!(refused.status, 422);
     assert!(refused.text.contains("no_effect"), "{refused:?}");
     assert!(shop.complete(&task).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_secret_that_is_a_word_of_a_cause_does_not_hide_that_cause() {
+    let mut config = Config::default();
+    let secret = Secret {
+        source: Source::Value(Ok("effect".to_owned())),
+        tools: Vec::new(),
+    };
+    config.secrets.insert("KEY".to_owned(), secret);
+    let shop = Shop::configured(config, json!({ "idempotent": false })).await;
+    let run = shop.start(json!({})).await;
+    let task = shop.take("s").await;
+    let error = json!({ "cause": "no_effect", "message": "the effect was refused" });
+    shop.work(json!({ "results": [{ "task": task["task"], "error": error }] }))
+        .await;
+    assert_eq!(
+        shop.run(&run).await["error"],
+        "a: no effect: the *** was refused"
+    );
 }
