@@ -1,6 +1,6 @@
 //! Packs a [`RequestIdentity`] into [`Accepted::request_hash`]. The identity has two parts. The *check* is a hash that
 //! detects the reuse of an idempotency key for a different request. A run that another run caused also has a *seed*,
-//! from which the references (idempotency keys) of its calls are derived in place of its id. `Accepted` cannot get a
+//! from which the references of its calls are derived in place of its id. `Accepted` cannot get a
 //! field, and nodes of earlier releases cannot load a run with a new event, so a run with a seed has both parts in that
 //! one number:
 //!

@@ -91,8 +91,8 @@ pub enum AddedEvent {
     },
     /// The answer of a model in a turn has this reasoning and these sources, which a chat may show.
     GroundsNoted(Arc<Grounds>),
-    /// The run keeps the hash of its request, to refuse another request with its idempotency key. Only a run with a key
-    /// and a `reference_seed` has this event.
+    /// The run keeps the hash of its request, to refuse another request with its idempotency key. A run has this event if
+    /// another run has started it with a key that the SDK made.
     RequestHashed {
         /// The hash. Users do not see it, since it covers secrets that the run hides.
         #[serde(default, rename = "_hash")]

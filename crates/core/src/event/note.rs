@@ -19,28 +19,30 @@ use crate::workflow::{Caller, Version};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Note {
-    /// A replay has made this call before it reached this recorded question.
+    /// New code made this call before it reached this recorded question, which was about an earlier call of the same
+    /// step. The person's answer may therefore not hold for the new result.
     Ahead { call: Arc<str>, question: Arc<str> },
-    /// The questions from now on are asked without the result of this call.
+    /// The function no longer makes this recorded call, so its next questions to a person are not about that result.
     Unused(Arc<str>),
-    /// They are asked with it again.
+    /// The function makes this recorded call again, so its next questions may be about that result.
     Used(Arc<str>),
-    /// The workflow in this call has asked a person.
+    /// The inner workflow in this call has asked a person.
     Asks(Arc<str>),
     /// This question was just asked again, for this reason.
     AskedAgain {
         question: Arc<str>,
         reason: Arc<str>,
     },
-    /// The function waits until this code version has made its call.
+    /// A worker of this code version took an inner workflow that another version had called. The workflow waits until
+    /// its caller has run on this version too, and has made the same call again.
     AwaitsCaller(Version),
-    /// The workflow in this call waits for that.
+    /// The caller's side of [`Note::AwaitsCaller`]: the inner workflow in this call waits for this code version.
     CallAwaited { call: Arc<str>, version: Version },
-    /// The function has made this open call again.
+    /// The function made this open call again, so the inner workflow may continue on the function's code version.
     CallRenewed(Arc<str>),
-    /// It has made another call, which takes the result of this open one.
+    /// The function made a different call, which takes over this open one and will get its result.
     CallKept(Arc<str>),
-    /// The function in the parent run has made the call of this run again.
+    /// In a child run: the function in the parent run made the call of this run again, as this caller.
     CalledBy(Caller),
     /// A caller went on after this error of a provider.
     ErrorFollowed(Arc<FollowedError>),

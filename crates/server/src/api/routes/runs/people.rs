@@ -24,8 +24,8 @@ use crate::api::state::Api;
 const ON_BEHALF_OF: &str = "on_behalf_of";
 /// The header with the run whose code makes a request.
 const STARTED_BY: &str = "crane-started-by";
-/// The header that distinguishes a request from the other requests of the starting run. The references (idempotency
-/// keys) of the new run's calls are made from it. Its value stays the same after a *rewind*, in which the store loses
+/// The header that distinguishes a request from the other requests of the starting run. The references
+/// of the new run's calls are made from it. Its value stays the same after a *rewind*, in which the store loses
 /// writes, as in the restore of a backup.
 const SEED: &str = "crane-reference-seed";
 /// Earlier SDKs name the starting run only in this label, and only in requests without an idempotency key.
