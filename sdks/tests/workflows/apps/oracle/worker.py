@@ -1,0 +1,191 @@
+"""Runs the interpreter in Crane. It reports to the oracle on a socket, and is told there when bodies and timers end."""
+
+import asyncio
+import json
+import socket
+import sys
+import threading
+from collections import defaultdict
+from pathlib import Path
+from typing import Any
+
+import crane
+from crane._engine import host, upkeep
+from crane._support.blocking import finish
+
+sys.path[0] = str(Path(__file__).parents[3])
+
+from workflows.apps.oracle import timers  # noqa: E402
+from workflows.apps.oracle.interpreter import Node, Scope, run_function  # noqa: E402
+from workflows.apps.world import settings, worker  # noqa: E402
+
+FLOW, LEASE = settings["flow"], settings["lease"]
+# Longer than any timer of a trace, so that it is never the one that is skipped.
+UNKNOWN_HOURS = 5000
+
+link = socket.create_connection(("127.0.0.1", settings["port"]))
+link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+sending = threading.Lock()
+gates: defaultdict[int, defaultdict[str, asyncio.Event]] = defaultdict(lambda: defaultdict(asyncio.Event))
+dismissed: set[int] = set()
+fired: set[str] = set(settings["fired"])
+
+
+def report(trial: int, kind: str, function: str, place: str, content: object = "") -> None:
+    line = json.dumps({"trial": trial, "kind": kind, "function": function, "place": place, "content": content})
+    with sending:
+        link.sendall(f"{line}\n".encode())
+
+
+def obey(trial: int, do: str, place: str) -> None:
+    if do == "finish":
+        gates[trial][place].set()
+    elif do == "fire":
+        fired.add(f"{trial}/{place}")
+        timers.fire(asyncio.get_running_loop(), f"{trial}/{place}")
+    else:
+        dismissed.add(trial)
+        for gate in gates.pop(trial, {}).values():
+            gate.set()
+
+
+def listen(loop: asyncio.AbstractEventLoop) -> None:
+    for line in link.makefile("rb"):
+        command = json.loads(line)
+        loop.call_soon_threadsafe(obey, command["trial"], command["do"], command["place"])
+
+
+async def work(trial: int, function: str, place: str, fails: bool, item: str) -> str:
+    """The body of each step. Like a request that is under way, it goes on when it is told to stop."""
+    report(trial, "begin", function, place)
+    while trial not in dismissed and not gates[trial][place].is_set():
+        try:
+            await gates[trial][place].wait()
+        except asyncio.CancelledError:
+            report(trial, "interrupt", function, place)
+    report(trial, "finish", function, place)
+    if fails:
+        raise crane.Permanent("[[declined]]")
+    return place
+
+
+@crane.step(name=f"{FLOW}_undo")
+async def undo(trial: int, function: str, place: str) -> None:
+    report(trial, "undo", function, place)
+
+
+mail: Any = crane.step(name="mail")(work)
+pay: Any = crane.step(name="pay", idempotent=False)(work)
+
+
+class CraneWorld:
+    """Makes the calls of one attempt of a function."""
+
+    def __init__(self, ctx: Any, trial: int, place: str, node: Node, hours: dict[str, int]) -> None:
+        self._ctx = ctx
+        self._trial = trial
+        self._function = place
+        self._blocks: bool = node["blocks"]
+        self._hours = hours
+        self._runs: dict[str, Any] = {}
+        if node["op"] != "workflow" or node["child"]:
+            self.note("enter", place, ctx.run_id)
+
+    def note(self, kind: str, place: str, content: object) -> None:
+        # An attempt that is over is unwound with errors that the program never gets.
+        if not self._ctx.cancelled:
+            report(self._trial, kind, self._function, place, content)
+
+    def timer(self, place: str, ticks: int) -> float:
+        timers.label.set(label := f"{self._trial}/{place}")
+        # In a replay, it is up to the SDK to hold back a timer that has fired until its turn comes.
+        return 0.001 if label in fired else timers.FAR_SECONDS
+
+    async def call(self, node: Node, scope: Scope) -> Any:
+        if node["op"] == "start":
+            start = flow.start if self._blocks else flow.start_async
+            self._runs[node["name"]] = await self._outcome(start(**self._input(node, scope)))
+            return None
+        if node["op"] == "result":
+            return await self._outcome(self._runs[node["name"]].result())
+        target, arguments, options = self._request(node, scope)
+        if node["op"] in ("sleep", "signal"):
+            return await self._outcome(target(*arguments, **options))
+        return await self._outcome(self._ctx.call(target, *arguments, **options))
+
+    def start(self, node: Node, scope: Scope) -> Any:
+        target, arguments, options = self._request(node, scope)
+        return self._ctx.start(target, *arguments, **options)
+
+    async def first(self, handles: list[Any]) -> Any:
+        return self._ctx.first(handles)
+
+    async def _outcome(self, returned: Any) -> Any:
+        return returned if self._blocks else await returned
+
+    def _input(self, node: Node, scope: Scope) -> dict[str, Any]:
+        return {"trial": self._trial, "place": scope.place(node), "node": node, "hours": self._hours}
+
+    def _request(self, node: Node, scope: Scope) -> tuple[Any, list[Any], dict[str, Any]]:
+        place = scope.place(node)
+        duration = f"{self._hours.get(place, UNKNOWN_HOURS)}h"
+        match node["op"]:
+            case "step":
+                step = (pay if node["pays"] else mail).options(**({"undo": undo} if node["undo"] else {}))
+                return step, [self._trial, self._function, place, node["fails"], scope.item], {}
+            case "sleep":
+                return self._ctx.sleep, [duration], {}
+            case "signal":
+                limit = {"timeout": duration, "default": "nothing"} if node["timeout"] else {}
+                return self._ctx.signal, [node["name"], str], limit
+            case _:
+                called = (blocking_flow if node["blocks"] else flow).options(child=node["child"])
+                return called, [], self._input(node, scope)
+
+
+async def function(ctx: crane.Flow, trial: int, place: str, node: Node, hours: dict[str, int]) -> Any:
+    outcome = await run_function(CraneWorld(ctx, trial, place, node, hours), place, node)
+    if "error" in outcome:
+        raise crane.Permanent(f"[[{outcome['error']}]]")
+    return outcome["value"]
+
+
+def blocking_function(ctx: crane.sync.Flow, trial: int, place: str, node: Node, hours: dict[str, int]) -> Any:
+    same: Any = ctx
+    return finish(function(same, trial, place, node, hours))
+
+
+flow: Any = worker.workflow(name=FLOW, lease=LEASE)(function)
+blocking_flow: Any = worker.workflow(name=f"{FLOW}_blocking", lease=LEASE)(blocking_function)
+
+
+@crane.step
+async def tick() -> None:
+    pass
+
+
+@worker.workflow(name=f"{FLOW}_beat", lease=LEASE)
+async def beat(depth: int) -> None:
+    await (beat.options(child=True)(depth - 1) if depth else tick())
+
+
+def replay_always() -> None:
+    """Starts a function over after each call, as the testing kit does, and suspends it whenever it only waits."""
+    build = host.Host.__init__
+
+    def replaying(self: host.Host, *args: Any) -> None:
+        build(self, *args)
+        self.replays = True
+
+    host.Host.__init__ = replaying  # pyright: ignore[reportAttributeAccessIssue]
+    upkeep.WAITS_SECONDS = 0.0
+
+
+async def serve() -> None:
+    threading.Thread(target=listen, args=[asyncio.get_running_loop()], daemon=True).start()
+    await worker.serve(on_ready=Path(settings["ready"]).touch)
+
+
+if settings["replays"]:
+    replay_always()
+asyncio.run(serve())

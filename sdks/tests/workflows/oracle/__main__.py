@@ -1,0 +1,99 @@
+"""Compares random programs in Crane with plain code, and exits with 1 if any differs. `.ci/oracle` starts it."""
+
+import argparse
+import sys
+import tempfile
+from collections import defaultdict
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+import crane
+from workflows.oracle.comparison import Comparison
+from workflows.oracle.generator import draw
+from workflows.oracle.plain import Plain
+from workflows.oracle.programs import Node, size
+from workflows.oracle.report import finding_text
+from workflows.oracle.shrinker import shrink
+from workflows.oracle.stage import MODES
+from workflows.oracle.trial import Finding
+from workflows.sites import Site
+
+LANGUAGES = ("python", "typescript")
+_BATCH = 250
+_SHOWN_SEEDS = 8
+
+
+def search(comparison: Comparison, programs: dict[int, Node], modes: list[str]) -> dict[int, Finding]:
+    """The differences by seed. A program that differs in one mode is left out of the later ones."""
+    found: dict[int, Finding] = {}
+    for mode in modes:
+        seeds = [seed for seed in programs if seed not in found]
+        findings = comparison.compare([programs[seed] for seed in seeds], mode)
+        first = {seed: finding for seed, finding in zip(seeds, findings, strict=True) if finding}
+        for seed, confirmed in zip(first, comparison.confirm(list(first.values()), mode), strict=True):
+            if confirmed:
+                found[seed] = confirmed
+            else:
+                print(f"not counted, since it did not recur: seed {seed}, {mode}: {first[seed].difference}")
+    return found
+
+
+def shrunk(comparison: Comparison, finding: Finding) -> Finding:
+    """The same kind of difference in a smaller program."""
+
+    def same(found: Finding | None) -> Finding | None:
+        return found if found and found.difference.kind == finding.difference.kind else None
+
+    small = shrink(finding.trace.program, lambda batch: list(map(same, comparison.compare(batch, finding.mode))))
+    return (small and same(comparison.confirm([small], finding.mode)[0])) or finding
+
+
+def report(comparison: Comparison, language: str, found: dict[int, Finding], shrinks: bool) -> None:
+    """Prints each kind of difference with its seeds, and with the smallest of its programs."""
+    kinds: defaultdict[str, list[int]] = defaultdict(list)
+    for seed in sorted(found, key=lambda seed: (size(found[seed].trace.program), seed)):
+        kinds[found[seed].difference.kind].append(seed)
+
+    def example(seeds: list[int]) -> Finding:
+        return shrunk(comparison, found[seeds[0]]) if shrinks else found[seeds[0]]
+
+    with ThreadPoolExecutor(len(kinds) or 1) as threads:
+        for (kind, seeds), finding in zip(kinds.items(), threads.map(example, kinds.values()), strict=True):
+            print(f"\n== {language}: {kind} ({len(seeds)}); seeds {', '.join(map(str, seeds[:_SHOWN_SEEDS]))}")
+            sizes = f"{size(finding.trace.program)} of {size(found[seeds[0]].trace.program)} parts"
+            print(f"With {sizes}, from --language {language} --mode {finding.mode} --seed {seeds[0]} --programs 1")
+            print(finding_text(finding))
+
+
+def check(language: str, seeds: range, modes: list[str], shrinks: bool) -> bool:
+    """Whether all programs of a language agree."""
+    with ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="crane-oracle-")))
+        site = stack.enter_context(closing(Site(language, folder, stack.enter_context(crane.testing.server()))))
+        plain = stack.enter_context(closing(Plain(language)))
+        comparison = stack.enter_context(closing(Comparison(site, plain)))
+        found: dict[int, Finding] = {}
+        for done in range(0, len(seeds), _BATCH):
+            batch = seeds[done : done + _BATCH]
+            found |= search(comparison, {seed: draw(seed, plain) for seed in batch}, modes)
+            print(f"{language}: {len(found)} of {done + len(batch)} programs differ")
+        report(comparison, language, found, shrinks)
+        return not found
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog=".ci/oracle PROGRAM", description=__doc__)
+    parser.add_argument("--programs", type=int, default=200, help="how many in each language")
+    parser.add_argument("--seed", type=int, default=1, help="that of the first program; the others count on from it")
+    parser.add_argument("--language", choices=LANGUAGES, action="append", help="only this one")
+    parser.add_argument("--mode", choices=MODES, action="append", help="only this one")
+    parser.add_argument("--no-shrink", action="store_true", help="print the programs as they were found")
+    given = parser.parse_args()
+    seeds, modes = range(given.seed, given.seed + given.programs), given.mode or list(MODES)
+    agrees = [check(language, seeds, modes, not given.no_shrink) for language in given.language or LANGUAGES]
+    return 0 if all(agrees) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,142 @@
+"""Random programs. Each uses only a few kinds of constructs and calls, so that those meet each other often."""
+
+from dataclasses import dataclass, replace
+from random import Random
+
+from workflows.oracle import programs
+from workflows.oracle.plain import Plain
+from workflows.oracle.programs import CONSTRUCTS, Body, Node
+from workflows.oracle.state import Undecided
+from workflows.programs import always, attempt, throw
+
+_USUAL_NAMES = ("add", "remove")
+_ODD_NAMES = ("order.paid", "3f2a1b9c-1111-4222-8333-444455556666")
+_DEPTH = 3
+
+
+def draw(seed: int, plain: Plain) -> Node:
+    """The program of a seed, with one kill. It is the first one that has a single right outcome."""
+    random = Random(f"{plain.language} {seed}")
+    while True:
+        program = _Generator(random, plain.language).program()
+        try:
+            moments = sorted({move.time for move in plain.trace(program).moves[:-1]})
+        except Undecided:
+            continue
+        for at in random.sample(moments, len(moments)):
+            killed = {**program, "events": [*program["events"], programs.kill(at)]}
+            try:
+                plain.trace(killed)
+            except Undecided:
+                continue
+            return killed
+
+
+@dataclass(frozen=True)
+class _Where:
+    style: str
+    depth: int = _DEPTH
+    runs: tuple[str, ...] = ()
+    """The runs that the function has started."""
+
+    @property
+    def deeper(self) -> "_Where":
+        return replace(self, depth=self.depth - 1)
+
+
+class _Generator:
+    def __init__(self, random: Random, language: str) -> None:
+        self._random = random
+        self._language = language
+        self._room = random.randint(3, 14)
+        self._calls = ["step", *random.choices(["step", "sleep", "signal", "signal", "workflow", "workflow"], k=3)]
+        self._constructs = {style: random.sample(sorted(own), random.randint(1, 4)) for style, own in CONSTRUCTS.items()}
+        self._names = _ODD_NAMES if self._chance(0.02) else _USUAL_NAMES
+
+    def program(self) -> Node:
+        random, blocks = self._random, self._blocks()
+        runs = ("first", "second")[: random.choices([0, 1, 2], [12, 1, 1])[0]]
+        body = [programs.start(name, *self._body(self._enter(False, 1)), ticks=self._ticks()) for name in runs]
+        # Signals that arrive during this step wait in the run.
+        body += [self._step()] if self._chance(0.4) else []
+        where = replace(self._enter(blocks, _DEPTH), runs=runs)
+        body += [self._construct(where), *(self._body(where) if self._chance(0.6) else [])]
+        count = random.randint(0, 6) if "signal" in self._calls else int(self._chance(0.1))
+        latest = random.choice([1, 5, 12])
+        events = [programs.send(random.randint(0, latest), random.choice(self._names)) for _ in range(count)]
+        events += [programs.cancel_run(random.randint(0, 8))] if self._chance(0.12) else []
+        return programs.program(*body, events=sorted(events, key=lambda event: event["at"]), blocks=blocks)
+
+    def _chance(self, share: float) -> bool:
+        return self._random.random() < share
+
+    def _ticks(self) -> int:
+        return self._random.choice([1, 1, 2, 2, 3, 4, 6, 9])
+
+    def _blocks(self) -> bool:
+        return self._language == "python" and self._chance(0.15)
+
+    def _enter(self, blocks: bool, depth: int) -> _Where:
+        return _Where(programs.style_of(self._language, {"blocks": blocks}), depth)
+
+    def _body(self, where: _Where) -> Body:
+        count = self._random.choice([1, 1, 2, 2, 3]) if self._room > 0 else 1
+        return [self._part(where) for _ in range(count)]
+
+    def _part(self, where: _Where) -> Node:
+        if where.depth > 0 and self._room > 0 and self._chance(0.4):
+            return self._construct(where)
+        if where.runs and self._chance(0.4):
+            return programs.result(self._random.choice(where.runs))
+        return self._call(where)
+
+    def _step(self) -> Node:
+        return programs.step(self._ticks(), pays=self._chance(0.3), undo=self._chance(0.4), fails=self._chance(0.1))
+
+    def _call(self, where: _Where) -> Node:
+        self._room -= 1
+        match self._random.choice(self._calls):
+            case "sleep":
+                return programs.sleep(self._ticks())
+            case "signal":
+                return programs.signal(self._random.choice(self._names), self._ticks() * self._chance(0.25))
+            case "workflow" if where.depth > 0:
+                blocks = self._blocks()
+                body = self._body(self._enter(blocks, where.depth - 1))
+                return programs.workflow(*body, ticks=self._random.randint(1, 2), child=self._chance(0.5), blocks=blocks)
+            case _:
+                return self._step()
+
+    def _branches(self, where: _Where) -> list[Node | Body]:
+        count = self._random.choice([2, 2, 3])
+        if where.style == "blocking":
+            return [self._call(where) for _ in range(count)]
+        return [self._part(where) if self._chance(0.6) else self._body(where) for _ in range(count)]
+
+    def _construct(self, where: _Where) -> Node:
+        self._room -= 1
+        random, inside = self._random, where.deeper
+        # Errors, clean-ups and loops combine with every other construct.
+        op = random.choice(["attempt", "always", "loop", "retry"] if self._chance(0.25) else self._constructs[where.style])
+        match CONSTRUCTS[where.style][op]:
+            case "branches":
+                return programs.together(op, *self._branches(inside))
+            case "select":
+                body = self._body(inside) if self._chance(0.6) else []
+                return programs.select(op, random.randint(2, 4), self._branches(inside), *body)
+            case "limit":
+                limited = programs.limit(op, self._ticks(), *self._body(inside))
+                return attempt(limited) if self._chance(0.6) else limited
+            case "cancel":
+                return programs.cancel(op, self._body(inside), self._body(inside) if self._chance(0.9) else [])
+            case "turns":
+                return {**programs.around(op, *self._body(inside)), "turns": random.randint(2, 3)}
+            case "attempt":
+                catches_cancel = where.style == "asyncio" and self._chance(0.3)
+                return attempt(self._body(inside), self._body(inside), everything=catches_cancel)
+            case "always":
+                return always(self._body(inside), self._body(inside))
+            case "throw":
+                return throw("declined")
+            case _:
+                return programs.around(op, *self._body(inside))

@@ -1,0 +1,301 @@
+"""All that Crane is meant to add to the language, one rule a method. Whatever else differs from plain code is a fault.
+
+`Rules` stands in for the node in a plain run. It hears which calls the interpreter makes and cancels, and ends them.
+Where Crane may do either of two things, a rule raises `Undecided`, and the program is not used.
+"""
+
+from collections.abc import Callable
+from typing import Any
+
+from workflows.oracle.programs import Node
+from workflows.oracle.state import Call, Clock, Function, Run, Signal, Undecided
+from workflows.oracle.traces import ROOT, Action, Note, Outcome
+
+Message = dict[str, Any]
+
+
+class Rules:
+    """The state of a plain run. `ask` gives the interpreter a command, and returns its report once it is idle."""
+
+    def __init__(self, ask: Callable[[Message], Message], language: str) -> None:
+        self.clock = Clock()
+        self.functions: dict[str, Function] = {}
+        self.calls: dict[str, Call] = {}
+        self.notes: list[Note] = []
+        self._ask = ask
+        self._language = language
+        self._local_timers: dict[str, Function] = {}
+        self._started: dict[str, Function] = {}
+        self._turn = self._signals = 0
+
+    # What the world does.
+
+    def start(self, program: Node) -> None:
+        self._enter(ROOT, program, Run(ROOT), None)
+
+    def act(self, action: Action) -> None:
+        """Carries out an action of the clock."""
+        if action.do == "fire":
+            self._tell(self._local_timers[action.place], do="fire", place=action.place)
+        elif action.do == "skip":
+            call = self.calls[action.place]
+            self._end(call, {"value": None if call.op == "sleep" else "nothing"})
+        else:
+            self._finish_body(self.calls[action.place])
+
+    def send(self, run: Run, name: str) -> Signal:
+        self._signals += 1
+        run.signals.append(signal := Signal(self._signals, name))
+        return signal
+
+    def cancel_run(self) -> None:
+        """A cancel stops the run and its children, but no started run. Their bodies are told, and may go on."""
+        root = self.functions[ROOT]
+        self._skipped_clean_up_warns(root)
+        self._stop(root, "a cancelled run")
+        for function in self.functions.values():
+            if not function.is_closed and any(one is root for one in callers(function)):
+                function.run.is_cancelled = True
+
+    def kill_worker(self) -> None:
+        """A lost worker drops nothing. An awaited body begins again, or has an unknown outcome if it is a payment."""
+        bodies = [call for function in self.functions.values() for call in function.open_calls("step")]
+        payments = [call for call in bodies if call.is_awaited and call.node["pays"]]
+        returned = {call.function for call in bodies if call.function.outcome and not call.function.stopped}
+        if len(payments) + len(returned) > 1:
+            raise Undecided("the kill ends several calls at once")
+        for call in bodies:
+            if call.is_awaited and not call.node["pays"]:
+                call.is_new = call.is_unsure = True
+                self._begin(call)
+            else:
+                call.fate = "unanswered"
+                call.function.run.has_unknown_outcome |= call.node["pays"]
+        for call in sorted(bodies, key=lambda call: call.is_awaited):
+            if call.fate:
+                self._end(call, {"error": "unknown outcome"})
+
+    def settle(self) -> None:
+        """Lets all happen that needs no further action."""
+        while any(self._hand_over(one) or self._close(one) for one in list(self.functions.values())):
+            pass
+
+    # Calls.
+
+    def _calls_begin_when_function_blocks(self, function: Function) -> None:
+        """So a call that is cancelled before that never begins."""
+        for call in [call for call in function.calls if call.stage == "made"]:
+            self._begin(call)
+
+    def _drop(self, call: Call) -> None:
+        """Under a dropped call, waits end and nothing begins."""
+        self._leave(call)
+        if call.callee:
+            self._stop(call.callee, "a dropped child" if call.node["child"] else "a dropped inner workflow")
+
+    def _abort(self, call: Call) -> None:
+        """TypeScript's option `signal` drops a wait, or a call that has not begun. Any other call goes on."""
+        self._let_go_on(call)
+
+    def _let_go_on(self, call: Call) -> None:
+        """Leaves a call without stopping what is under it."""
+        may_have_begun = call.is_unsure or (call.is_new and call.stage == "open")
+        if call.is_awaited and call.op == "workflow" and may_have_begun:
+            raise Undecided("a workflow is given up while it begins")
+        self._leave(call)
+
+    def _leave(self, call: Call) -> None:
+        """When nothing awaits a call any more, a wait ends. Steps and workflows that have begun run to their end."""
+        if call.is_awaited and call.op == "step" and call.is_unsure:
+            raise Undecided("a step is given up while it begins")
+        call.is_awaited = False
+        self._unread_signal_goes_back(call)
+        if call.stage == "made" or call.op not in ("step", "workflow"):
+            self._end(call, {})
+
+    def _unknown_outcome_holds_payments(self, call: Call) -> None:
+        """What a person then decides is not a part of these programs."""
+        if call.node["pays"] and call.function.run.has_unknown_outcome:
+            raise Undecided("a payment is held behind an unknown outcome")
+
+    # Signals.
+
+    def _oldest_signal_comes_first(self, function: Function) -> tuple[Signal, Call] | None:
+        """A blocked function gets one signal: the oldest that an open wait accepts. The oldest such wait takes it."""
+        waits = [call for call in self.calls.values() if call.stage == "open" and call.op == "signal"]
+        for signal in function.run.signals:
+            for call in waits:
+                if call.function.run is function.run and call.node["name"] == signal.name:
+                    return (signal, call) if call.function is function else None
+        return None
+
+    def _unread_signal_goes_back(self, call: Call) -> None:
+        """A signal that the function has not read is not consumed."""
+        if signal := call.unread:
+            run, call.unread = call.function.run, None
+            others = [one for one in self.functions.values() if one.run is run and one is not call.function]
+            rivals = [wait for one in others for wait in one.open_calls("signal") if wait.node["name"] == signal.name]
+            if rivals or call.function.stopped:
+                raise Undecided("a signal goes back while another function goes on")
+            run.signals = sorted([*run.signals, signal])
+
+    # Functions.
+
+    def _end_of_function_drops_nothing(self, function: Function) -> None:
+        """Its waits end and it begins no call, but the workflows that it has called go on."""
+        for call in function.calls:
+            self._let_go_on(call)
+
+    def _failure_stops_callees(self, function: Function) -> None:
+        """An error reaches the node when the function's own steps have ended. It then stops what is under it."""
+        if function.outcome and "error" in function.outcome and not function.open_calls("step"):
+            function.has_failed = True
+            for call in function.open_calls("workflow"):
+                assert call.callee
+                self._stop(call.callee, "a workflow under a failed one")
+
+    def _stop(self, function: Function, what: str) -> None:
+        """Ends the waits of a function and of all under it. None of their code gets an answer any more."""
+        if function.stopped or function.is_closed:
+            return
+        function.stopped = what
+        function.stopped_waits = [call.wait for call in function.open_calls("sleep", "signal")]
+        self._forget_timers(function, [])
+        for call in function.calls:
+            if call.callee:
+                self._stop(call.callee, what)
+            self._leave(call)
+
+    def _close(self, function: Function) -> bool:
+        """A workflow ends after all its calls, also those that nothing awaits. Only then does its caller go on."""
+        if function.is_closed or function.is_running:
+            return False
+        if not function.is_giving_up:
+            self._failure_stops_callees(function)
+            if function.has_failed:
+                return True
+        if function.open_calls():
+            return False
+        function.is_closed = True
+        if function.caller:
+            self._end(function.caller, function.outcome or {})
+        return True
+
+    def _skipped_clean_up_warns(self, function: Function) -> None:
+        """In Python, a step that a cancel skips in `finally` or `except CancelledError` gives a warning."""
+        if self._language == "python":
+            made = self._ask({"do": "cancel", "function": function.place})["messages"]
+            if any(one["kind"] == "call" and one["cleans_up"] and one["node"]["op"] == "step" for one in made):
+                function.run.warnings.add("skipped_clean_up")
+
+    # Undos.
+
+    def undos(self, run: Run) -> tuple[set[str], set[str]]:
+        """The steps that must be undone, and those that may be, each when its body has ended.
+
+        A run undoes its steps and those of its inner workflows if it fails, is cancelled, or is a dropped child. A step
+        that has failed is left out, unless a cancel came first, so that the node may not have got its error.
+        """
+        if not self.functions[run.place].is_giving_up:
+            return set(), set()
+        steps = [call for call in self.calls.values() if call.function.run is run and call.fate and call.node["undo"]]
+        due = {call.place for call in steps if call.fate != "failed"}
+        return due, due | {call.place for call in steps if run.is_cancelled and call.function.stopped}
+
+    # The exchange with the interpreter.
+
+    def _tell(self, function: Function, **command: object) -> None:
+        """Gives a function something to do, and takes what it does until it blocks or ends."""
+        self._turn += 1
+        report = self._ask(command)
+        for message in report["messages"]:
+            self._take(function, message)
+        self._forget_timers(function, report["timers"] if function.is_running else [])
+        if function.is_running:
+            self._calls_begin_when_function_blocks(function)
+        else:
+            self._end_of_function_drops_nothing(function)
+
+    def _take(self, function: Function, message: Message) -> None:
+        place = message["place"]
+        match message["kind"]:
+            case "call":
+                # `ctx.start` sends a call at once, so it may begin although its function never blocks.
+                call = Call(place, message["node"], function, self._turn, is_unsure=function.node["blocks"])
+                function.calls.append(self.calls.setdefault(place, call))
+            case "drop":
+                self._drop(self.calls[place])
+            case "abort":
+                self._abort(self.calls[place])
+            case "timer":
+                self._local_timers[place] = function
+                self.clock.set(message["ticks"], Action("fire", place))
+            case "end":
+                function.outcome = message["content"]
+            case "outcome":
+                self.notes.append(Note.of(message))
+                if place in self.calls and "value" in message["content"]:
+                    self.calls[place].unread = None
+            case kind:
+                assert kind == "order", message
+
+    def _forget_timers(self, function: Function, pending: list[str]) -> None:
+        for place, owner in self._local_timers.items():
+            if owner is function and place not in pending:
+                self.clock.clear(place)
+
+    def _enter(self, place: str, node: Node, run: Run, caller: Call | None) -> Function:
+        function = self.functions[place] = Function(place, node, run, caller)
+        self._tell(function, do="enter", place=place, node=node)
+        return function
+
+    def _begin(self, call: Call) -> None:
+        call.stage, node, run = "open", call.node, call.function.run
+        if call.op == "step":
+            self._unknown_outcome_holds_payments(call)
+            self.notes.append(Note("begin", call.function.place, call.place))
+            self.clock.set(node["ticks"], Action("finish", call.place))
+        elif call.op == "workflow":
+            call.callee = self._enter(call.place, node, Run(call.place) if node["child"] else run, call)
+        elif call.op == "start":
+            self._started[node["name"]] = self._enter(call.place, node, Run(call.place), None)
+        elif ticks := node.get("ticks") or node.get("timeout"):
+            self.clock.set(ticks, Action("skip", call.place, run.place))
+
+    def _finish_body(self, call: Call) -> None:
+        call.fate = "failed" if call.node["fails"] else "completed"
+        if call.fate == "completed" and not call.function.stopped:
+            call.function.run.completed.append(call)
+        self.notes.append(Note("finish", call.function.place, call.place))
+        self._end(call, {"error": "declined"} if call.node["fails"] else {"value": call.place})
+
+    def _end(self, call: Call, outcome: Outcome) -> None:
+        call.stage = "ended"
+        self.clock.clear(call.place)
+        if call.is_awaited:
+            self._tell(call.function, do="end", place=call.place, outcome=outcome)
+
+    def _hand_over(self, function: Function) -> bool:
+        """Ends a call that has nothing to wait for: with a signal, with the result of a run, or a start."""
+        ready: list[tuple[Call, Outcome]] = [(call, {"value": None}) for call in function.open_calls("start")]
+        for call in function.open_calls("result"):
+            if (started := self._started[call.node["name"]]).is_closed:
+                ready.append((call, started.outcome or {}))
+        if found := self._oldest_signal_comes_first(function):
+            signal, call = found
+            function.run.signals.remove(signal)
+            call.unread = signal
+            ready.append((call, {"value": signal.data}))
+        if len(ready) > 1:
+            raise Undecided("several calls can end at once")
+        for call, outcome in ready:
+            # The SDK may have had this end already, and then hands it over before it sends later calls.
+            for later in function.calls:
+                later.is_unsure |= later.is_new and later.turn > call.turn
+            self._end(call, outcome)
+        return bool(ready)
+
+
+def callers(function: Function) -> list[Function]:
+    """A function, and all that it is called under."""
+    return [function, *(callers(function.caller.function) if function.caller else [])]

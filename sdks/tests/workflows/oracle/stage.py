@@ -1,0 +1,132 @@
+"""A worker that runs the oracle's programs in one mode, and the connections to it and to its node."""
+
+import itertools
+import json
+import socket
+import threading
+from http.client import HTTPConnection
+from queue import Empty, SimpleQueue
+from typing import Any
+
+from workflows.oracle.traces import Note
+from workflows.sites import Site
+
+MODES = ("undisturbed", "replayed", "killed")
+"""In the second, a function starts over after each of its calls, and leaves memory whenever it only waits."""
+
+
+class Stage:
+    """Any thread may use it, but none may while `replace_worker` runs."""
+
+    def __init__(self, site: Site, mode: str) -> None:
+        self.mode = mode
+        self.flow = f"oracle_{mode}"
+        self.pulse = Pulse(self)
+        self._site = site
+        self._numbers = itertools.count()
+        self._notes: dict[int, SimpleQueue[Note]] = {}
+        self._fired: dict[int, list[str]] = {}
+        self._connections = SimpleQueue[HTTPConnection]()
+        self._sending = threading.Lock()
+        self._start_worker()
+
+    def admit(self) -> tuple[int, SimpleQueue[Note]]:
+        """Returns the number of a new trial, and the queue of what the worker reports of it."""
+        number = next(self._numbers)
+        self._notes[number], self._fired[number] = SimpleQueue(), []
+        return number, self._notes[number]
+
+    def dismiss(self, trial: int) -> None:
+        """Lets all bodies of a trial return."""
+        del self._notes[trial], self._fired[trial]
+        self.tell(trial, "dismiss")
+
+    def tell(self, trial: int, do: str, place: str = "") -> None:
+        """Has the worker finish a body, or fire a timer of the language."""
+        if do == "fire":
+            self._fired[trial].append(place)
+        with self._sending:
+            self._link.sendall(json.dumps({"trial": trial, "do": do, "place": place}).encode() + b"\n")
+
+    def request(self, method: str, path: str, body: object = None) -> tuple[int, Any]:
+        """Like `sites.ask`, but keeps its connections, which halves the cost."""
+        headers = {"accept": "application/json", "content-type": "application/json"}
+        while True:
+            try:
+                connection, is_new = self._connections.get_nowait(), False
+            except Empty:
+                connection, is_new = HTTPConnection(self._site.server.url.removeprefix("http://")), True
+            try:
+                connection.request(method, f"/api/v1{path}", None if body is None else json.dumps(body).encode(), headers)
+                response = connection.getresponse()
+            except ConnectionError:
+                # The node closes a connection that has been idle for long.
+                connection.close()
+                if is_new:
+                    raise
+                continue
+            answer = json.loads(response.read() or "null")
+            self._connections.put(connection)
+            return response.status, answer
+
+    def replace_worker(self) -> None:
+        """Kills the worker, and starts another."""
+        self._stop_worker()
+        self._start_worker()
+
+    def close(self) -> None:
+        self._stop_worker()
+        while not self._connections.empty():
+            self._connections.get().close()
+
+    def _start_worker(self) -> None:
+        fired = [f"{trial}/{place}" for trial, places in self._fired.items() for place in places]
+        with socket.create_server(("127.0.0.1", 0)) as listener:
+            port = listener.getsockname()[1]
+            self._site.spawn(self.flow, app="oracle/worker", port=port, fired=fired, replays=self.mode == "replayed")
+            self._link, _ = listener.accept()
+        self._link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self._reader = threading.Thread(target=self._read, daemon=True)
+        self._reader.start()
+
+    def _stop_worker(self) -> None:
+        self._link.shutdown(socket.SHUT_RD)
+        self._reader.join()
+        self._site.kill(self.flow)
+        self._link.close()
+
+    def _read(self) -> None:
+        with self._link.makefile("rb") as lines:
+            for line in lines:
+                if line.endswith(b"\n") and (notes := self._notes.get((message := json.loads(line))["trial"])):
+                    notes.put(Note.of(message))
+
+
+class Pulse:
+    """A clock that slows down with the machine. A *beat* is a run with a child and a step, on the trials' own worker.
+
+    A beat takes every way that the consequences of a move take, so it also shows that those have had their chance.
+    All trials share the beats, and there are none while no trial asks for one.
+    """
+
+    def __init__(self, stage: Stage) -> None:
+        self.begun = 0
+        self._ended = 0
+        self._stage = stage
+        self._changed = threading.Condition()
+
+    def await_beat(self, after: int) -> None:
+        """Waits for the end of a beat that had not begun when `begun` had this value."""
+        with self._changed:
+            self._changed.wait_for(lambda: self._ended > after or self._ended == self.begun)
+            if self._ended > after:
+                return
+            self.begun += 1
+        try:
+            submission = {"workflow": f"{self._stage.flow}_beat", "input": {"depth": 1}}
+            _, run = self._stage.request("POST", "/runs?wait=60s&view=summary", submission)
+            assert run.get("status") == "completed", f"the worker does not answer: {run}"
+        finally:
+            with self._changed:
+                self._ended += 1
+                self._changed.notify_all()

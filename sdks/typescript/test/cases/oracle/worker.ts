@@ -1,0 +1,152 @@
+// Runs the interpreter in Crane. It reports to the oracle on a socket, and is told there when bodies and timers end.
+
+import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
+import { connect } from 'node:net'
+import { createInterface } from 'node:readline'
+import { current, type Handle, Permanent, step, type Workflow } from 'crane-runtime'
+import { z } from 'zod'
+import { settings, worker } from '../world.js'
+import { type Node, runFunction, type World } from './interpreter.js'
+import { capture, FAR_MS, hurry, type Timer } from './timers.js'
+
+// Longer than any timer of a trace, so that it is never the one that is skipped.
+const UNKNOWN_HOURS = 5000
+
+/** Where a step or a note belongs. */
+interface Origin {
+  trial: number
+  function: string
+  place: string
+}
+
+/** What the worker keeps for a trial. */
+class Trial {
+  readonly gates = new Map<string, () => void>()
+  readonly timers = new Map<string, Timer>()
+  isDismissed = false
+}
+
+const input = z.object({ trial: z.int(), place: z.string(), node: z.any(), hours: z.record(z.string(), z.int()) })
+type Input = z.infer<typeof input>
+
+const lease = settings.lease * 1000
+const link = connect({ host: '127.0.0.1', port: settings.port, noDelay: true })
+const trials = new Map<number, Trial>()
+const fired = new Set<string>(settings.fired)
+
+function trialOf(number: number): Trial {
+  return trials.get(number) ?? trials.set(number, new Trial()).get(number)!
+}
+
+function report({ trial, function: own, place }: Origin, kind: string, content: unknown = ''): void {
+  link.write(`${JSON.stringify({ trial, kind, function: own, place, content })}\n`)
+}
+
+function obey(command: { trial: number; do: string; place: string }): void {
+  const trial = trialOf(command.trial)
+  if (command.do === 'finish') trial.gates.get(command.place)?.()
+  else if (command.do === 'fire') {
+    fired.add(`${command.trial}/${command.place}`)
+    const timer = trial.timers.get(command.place)
+    if (timer) hurry(timer)
+  } else {
+    trial.isDismissed = true
+    for (const open of trial.gates.values()) open()
+    for (const { handle } of trial.timers.values()) clearTimeout(handle)
+    trial.gates.clear()
+    trial.timers.clear()
+  }
+}
+
+/** The body of each step. Like a request that is under way, it goes on when it is told to stop. */
+async function work(origin: Origin & { fails: boolean }): Promise<string> {
+  const [trial, { abortSignal }] = [trialOf(origin.trial), current()]
+  const interrupt = () => report(origin, 'interrupt')
+  report(origin, 'begin')
+  abortSignal.addEventListener('abort', interrupt)
+  if (!trial.isDismissed) await new Promise<void>((open) => trial.gates.set(origin.place, open))
+  abortSignal.removeEventListener('abort', interrupt)
+  report(origin, 'finish')
+  if (origin.fails) throw new Permanent('[[declined]]')
+  return origin.place
+}
+
+const undo = step(`${settings.flow}_undo`, (origin: Origin) => report(origin, 'undo'))
+const mail = step('mail', work)
+const pay = step('pay', work, { idempotent: false })
+
+/** Makes the calls of one attempt of a function. */
+function worldOf({ trial, place: own, hours }: Input): World {
+  const ctx = current()
+  const runs = new Map<string, Handle<unknown>>()
+  return {
+    note: (kind, place, content) => report({ trial, function: own, place }, kind, content),
+    race: (calls) => ctx.race(calls),
+
+    timer(place, _ticks, set) {
+      // In a replay, it is up to the SDK to hold back a timer that has fired until its turn comes.
+      const timer = capture(() => set(fired.has(`${trial}/${place}`) ? 1 : FAR_MS))
+      trialOf(trial).timers.set(place, timer)
+      return timer.made
+    },
+
+    call(node, place, signal) {
+      const duration = (hours[place] ?? UNKNOWN_HOURS) * 3_600_000
+      switch (node.op) {
+        case 'step': {
+          const target = (node.pays ? pay : mail).options({ signal, ...(node.undo && { undo }) })
+          return target({ trial, function: own, place, fails: node.fails })
+        }
+        case 'sleep':
+          return ctx.sleep(duration, { signal })
+        case 'signal':
+          return ctx.signal(node.name, z.string(), {
+            signal,
+            ...(node.timeout > 0 && { timeout: duration, default: 'nothing' }),
+          })
+        case 'start':
+          return flow.start({ trial, place, node, hours }).then((run) => void runs.set(node.name, run))
+        case 'result':
+          return runs.get(node.name)!.result({ signal })
+        default:
+          return flow.options({ signal, child: node.child })({ trial, place, node, hours })
+      }
+    },
+  }
+}
+
+const flow: Workflow<Input, unknown> = worker.workflow(settings.flow, {
+  input,
+  lease,
+  async run(given) {
+    const [world, node] = [worldOf(given), given.node as Node]
+    if (node.op !== 'workflow' || node.child) world.note('enter', given.place, current().runId)
+    const outcome = await runFunction(world, given.place, node)
+    if ('error' in outcome) throw new Permanent(`[[${outcome.error}]]`)
+    return outcome.value
+  },
+})
+
+const tick = step('tick', () => {})
+const beat: Workflow<{ depth: number }, unknown> = worker.workflow(`${settings.flow}_beat`, {
+  input: z.object({ depth: z.int() }),
+  lease,
+  run: ({ depth }): Promise<unknown> => (depth ? beat.options({ child: true })({ depth: depth - 1 }) : tick()),
+})
+
+/** Starts a function over after each call, as the testing kit does, and suspends it whenever it only waits. */
+async function serveWithReplays(): Promise<void> {
+  const { Server } = await import('crane-runtime/testing')
+  const { Upkeep } = await import('../../../dist/engine/upkeep.js')
+  const { rest } = Upkeep.prototype
+  Upkeep.prototype.rest = function (since) {
+    rest.call(this, Math.min(since, performance.now() - 5_000))
+  }
+  await Object.assign(new Server(''), { url: process.env.CRANE_SERVER }).attach(worker, { replay: true })
+  writeFileSync(settings.ready, '')
+}
+
+await once(link, 'connect')
+createInterface(link).on('line', (line) => obey(JSON.parse(line)))
+await (settings.replays ? serveWithReplays() : worker.run())
