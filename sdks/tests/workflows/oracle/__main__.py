@@ -20,7 +20,7 @@ from workflows.oracle.trial import Finding
 from workflows.sites import Site
 
 LANGUAGES = ("python", "typescript")
-_BATCH = 250
+_BATCH = 500
 _SHOWN_SEEDS = 8
 
 

@@ -1,7 +1,7 @@
 """Runs programs plainly and in Crane, and returns their differences."""
 
 import threading
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 
 from workflows.oracle.plain import Plain
 from workflows.oracle.programs import Node, is_valid
@@ -28,7 +28,7 @@ class Comparison:
             if is_valid(self._plain.language, program):
                 with suppress(Undecided):
                     traces[index] = self._plain.trace({**program, "events": events})
-        with self._killing if mode == "killed" else suppress():
+        with self._killing if mode == "killed" else nullcontext():
             findings = dict(zip(traces, play(self._stages[mode], list(traces.values()), care), strict=True))
         return [findings.get(index) for index in range(len(programs))]
 

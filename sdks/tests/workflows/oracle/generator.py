@@ -7,11 +7,25 @@ from workflows.oracle import programs
 from workflows.oracle.plain import Plain
 from workflows.oracle.programs import CONSTRUCTS, Body, Node
 from workflows.oracle.state import Undecided
-from workflows.programs import always, attempt, throw
+from workflows.programs import always, attempt, loop, throw
 
 _USUAL_NAMES = ("add", "remove")
 _ODD_NAMES = ("order.paid", "3f2a1b9c-1111-4222-8333-444455556666")
 _DEPTH = 3
+_MIXES = [
+    ("step", "step", "sleep"),
+    ("signal", "signal", "signal", "step"),
+    ("signal", "signal", "signal", "signal", "sleep"),
+    ("workflow", "step"),
+    ("workflow", "step", "step", "sleep"),
+    ("workflow", "signal", "signal", "step"),
+    ("workflow", "signal", "step", "sleep"),
+]
+"""The calls of a program come from one of these."""
+_GLUE = ("attempt", "attempt", "always", "always", "loop", "loop", "retry", "throw")
+"""These combine with the constructs of every program."""
+_WEIGHTS = {"ctx.race": 6, "wait for the first, cancel the rest": 3, "wait_for": 2, "asyncio.timeout": 2}
+"""The usual ways to drop a call are chosen more often."""
 
 
 def draw(seed: int, plain: Plain) -> Node:
@@ -48,9 +62,9 @@ class _Generator:
     def __init__(self, random: Random, language: str) -> None:
         self._random = random
         self._language = language
-        self._room = random.randint(3, 14)
-        self._calls = ["step", *random.choices(["step", "sleep", "signal", "signal", "workflow", "workflow"], k=3)]
-        self._constructs = {style: random.sample(sorted(own), random.randint(1, 4)) for style, own in CONSTRUCTS.items()}
+        self._room = random.choice([3, 4, 4, 5, 6, 7, 9, 13])
+        self._calls = random.choice(_MIXES)
+        self._constructs = {style: self._some_constructs(style) for style in CONSTRUCTS}
         self._names = _ODD_NAMES if self._chance(0.02) else _USUAL_NAMES
 
     def program(self) -> Node:
@@ -58,14 +72,19 @@ class _Generator:
         runs = ("first", "second")[: random.choices([0, 1, 2], [12, 1, 1])[0]]
         body = [programs.start(name, *self._body(self._enter(False, 1)), ticks=self._ticks()) for name in runs]
         # Signals that arrive during this step wait in the run.
-        body += [self._step()] if self._chance(0.4) else []
+        body += [self._step()] if self._chance(0.7 if "signal" in self._calls else 0.15) else []
         where = replace(self._enter(blocks, _DEPTH), runs=runs)
-        body += [self._construct(where), *(self._body(where) if self._chance(0.6) else [])]
-        count = random.randint(0, 6) if "signal" in self._calls else int(self._chance(0.1))
-        latest = random.choice([1, 5, 12])
+        body += [self._construct(where), *(self._body(where) if self._room > 0 else [])]
+        count = random.randint(1, 4) if "signal" in self._calls else int(self._chance(0.05))
+        latest = random.choice([0, 0, 3, 8])
         events = [programs.send(random.randint(0, latest), random.choice(self._names)) for _ in range(count)]
-        events += [programs.cancel_run(random.randint(0, 8))] if self._chance(0.12) else []
+        events += [programs.cancel_run(random.randint(0, 4))] if self._chance(0.15) else []
         return programs.program(*body, events=sorted(events, key=lambda event: event["at"]), blocks=blocks)
+
+    def _some_constructs(self, style: str) -> list[str]:
+        ops = [op for op in CONSTRUCTS[style] if op not in _GLUE]
+        weights = [_WEIGHTS.get(op, 1) for op in ops]
+        return self._random.choices(ops, weights, k=self._random.randint(1, 3))
 
     def _chance(self, share: float) -> bool:
         return self._random.random() < share
@@ -80,15 +99,19 @@ class _Generator:
         return _Where(programs.style_of(self._language, {"blocks": blocks}), depth)
 
     def _body(self, where: _Where) -> Body:
-        count = self._random.choice([1, 1, 2, 2, 3]) if self._room > 0 else 1
+        count = self._random.choice([1, 1, 2]) if self._room > 0 else 1
         return [self._part(where) for _ in range(count)]
 
     def _part(self, where: _Where) -> Node:
-        if where.depth > 0 and self._room > 0 and self._chance(0.4):
+        if where.depth > 0 and self._room > 0 and self._chance(0.35):
             return self._construct(where)
-        if where.runs and self._chance(0.4):
+        if where.runs and self._chance(0.6):
             return programs.result(self._random.choice(where.runs))
         return self._call(where)
+
+    def _core(self, where: _Where) -> Node:
+        """What the glue is around. At the top of a program, that is never just a call."""
+        return self._construct(where) if where.depth == _DEPTH - 1 else self._part(where)
 
     def _step(self) -> Node:
         return programs.step(self._ticks(), pays=self._chance(0.3), undo=self._chance(0.4), fails=self._chance(0.1))
@@ -103,21 +126,22 @@ class _Generator:
             case "workflow" if where.depth > 0:
                 blocks = self._blocks()
                 body = self._body(self._enter(blocks, where.depth - 1))
-                return programs.workflow(*body, ticks=self._random.randint(1, 2), child=self._chance(0.5), blocks=blocks)
+                return programs.workflow(
+                    *body, ticks=self._random.randint(1, 2), child=self._chance(0.5), blocks=blocks
+                )
             case _:
                 return self._step()
 
     def _branches(self, where: _Where) -> list[Node | Body]:
-        count = self._random.choice([2, 2, 3])
+        count = self._random.choice([2, 2, 2, 3])
         if where.style == "blocking":
             return [self._call(where) for _ in range(count)]
-        return [self._part(where) if self._chance(0.6) else self._body(where) for _ in range(count)]
+        return [self._part(where) if self._chance(0.7) else self._body(where) for _ in range(count)]
 
     def _construct(self, where: _Where) -> Node:
         self._room -= 1
         random, inside = self._random, where.deeper
-        # Errors, clean-ups and loops combine with every other construct.
-        op = random.choice(["attempt", "always", "loop", "retry"] if self._chance(0.25) else self._constructs[where.style])
+        op = random.choice(_GLUE if self._chance(0.3) else self._constructs[where.style])
         match CONSTRUCTS[where.style][op]:
             case "branches":
                 return programs.together(op, *self._branches(inside))
@@ -130,12 +154,12 @@ class _Generator:
             case "cancel":
                 return programs.cancel(op, self._body(inside), self._body(inside) if self._chance(0.9) else [])
             case "turns":
-                return {**programs.around(op, *self._body(inside)), "turns": random.randint(2, 3)}
+                return (loop if op == "loop" else programs.retry)(random.randint(2, 3), self._core(inside))
             case "attempt":
                 catches_cancel = where.style == "asyncio" and self._chance(0.3)
-                return attempt(self._body(inside), self._body(inside), everything=catches_cancel)
+                return attempt(self._core(inside), self._body(inside), everything=catches_cancel)
             case "always":
-                return always(self._body(inside), self._body(inside))
+                return always(self._core(inside), self._body(inside))
             case "throw":
                 return throw("declined")
             case _:

@@ -1,5 +1,6 @@
 """Runs programs without Crane, in an interpreter of their language and under a virtual clock."""
 
+import functools
 import json
 import subprocess
 import threading
@@ -23,9 +24,18 @@ class Plain:
         pipe = subprocess.PIPE
         self._process = subprocess.Popen(command(language, "oracle/plain"), stdin=pipe, stdout=pipe, text=True)
         self._lock = threading.Lock()
+        # A program is traced when it is drawn, and again for each mode.
+        self._trace = functools.lru_cache(2000)(self._run)
 
     def trace(self, program: Node) -> Trace:
         """Runs a program until all its runs have ended. Raises `Undecided`."""
+        return self._trace(json.dumps(program))
+
+    def close(self) -> None:
+        self._process.communicate()
+
+    def _run(self, text: str) -> Trace:
+        program = json.loads(text)
         with self._lock:
             rules = Rules(self._ask, self.language)
             try:
@@ -35,9 +45,6 @@ class Plain:
         ended = [move.action.place for move in moves if move.action.do == "skip"]
         waits = [call.wait for call in rules.calls.values() if call.op in ("sleep", "signal")]
         return Trace(program, moves, (*ended, *(wait.place for wait in waits if wait.place not in ("", *ended))))
-
-    def close(self) -> None:
-        self._process.communicate()
 
     def _ask(self, command: Message) -> Message:
         assert self._process.stdin and self._process.stdout
@@ -93,7 +100,7 @@ def _happen(rules: Rules, event: Node) -> Iterator[Action]:
     if event["op"] == "send":
         for top in _tops(rules):
             listens = top.place == ROOT or any(node.get("name") == event["name"] for node in walk(top.node))
-            if listens and not (top.is_closed or top.is_giving_up):
+            if listens and not top.is_closing:
                 yield _send(rules, top, event["name"])
     elif event["op"] == "kill the worker":
         rules.kill_worker()
@@ -114,7 +121,7 @@ def _tops(rules: Rules) -> list[Function]:
 
 def _state(rules: Rules, top: Function) -> RunState:
     functions = [function for function in rules.functions.values() if function.run is top.run]
-    closing = [one for one in functions if any(up.is_giving_up and not up.is_closed for up in callers(one))]
+    closing = [one for one in functions if any(up.is_closing and not up.is_closed for up in callers(one))]
     return RunState(
         waits=tuple(call.wait for one in functions for call in one.open_calls("sleep", "signal")),
         closing_waits=tuple(wait for one in closing for wait in one.stopped_waits),

@@ -151,9 +151,11 @@ class Referee:
             return Difference(f"a wait stays open{where}", f"run {place} has {_named(wait)}")
         if absent := Counter(expected.waits) - waits:
             return Difference("a wait is not open", f"run {place} lacks {_named(next(iter(absent)))}")
-        return Difference(f"{what} does not end", f"run {place} should be {expected.end.status}") if expected.end else None
+        return (
+            Difference(f"{what} does not end", f"run {place} should be {expected.end.status}") if expected.end else None
+        )
 
-    def _check_end(self, place: str, end: End, run: dict[str, Any]) -> None:
+    def _check_end(self, place: str, end: End, run: dict[str, Any]) -> Difference | None:
         status, outcome = run["status"], end.outcome or {}
         # A child that is stopped while it fails may show either.
         is_same = status == end.status or (place != ROOT and "completed" not in (status, end.status))
@@ -169,11 +171,13 @@ class Referee:
             kind = "a signal is neither read nor unused" if is_lost else "a signal is both read and unused"
             raise Difference(kind, f"run {place} lists {unused} as unused; expected: {end.unused_signals}")
         if left := end.undos - set(self._undone):
-            raise Difference("a step is not undone", f"run {place} has ended without the undo of {min(left)}")
+            # The worker's report may still be on its way.
+            return Difference("a step is not undone", f"run {place} has ended without the undo of {min(left)}")
         if (order := tuple(one for one in self._undone if one in end.undo_order)) != end.undo_order:
             raise Difference("undos run in another order", f"run {place} undid {order}; expected: {end.undo_order}")
         if unwarned := end.warnings - {warning["kind"] for warning in run.get("warnings", ())}:
             raise Difference(f"the warning {min(unwarned)} is missing", f"run {place} has ended without it")
+        return None
 
     def _op_at(self, place: str) -> str:
         return self._ops[place.partition(".")[0]]
@@ -187,7 +191,11 @@ class Referee:
 
 
 def _told(note: Note) -> str:
-    return f"{note.place} gives {note.text}" if note.text else f"{note.place} {'begins' if note.kind == 'begin' else 'finishes'}"
+    return (
+        f"{note.place} gives {note.text}"
+        if note.text
+        else f"{note.place} {'begins' if note.kind == 'begin' else 'finishes'}"
+    )
 
 
 def _named(wait: Wait) -> str:

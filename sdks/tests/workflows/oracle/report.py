@@ -31,7 +31,9 @@ def finding_text(finding: Finding) -> str:
 
 
 def _lines(node: Node, depth: int) -> Iterator[str]:
-    shown = {key: value for key, value in node.items() if value and key not in ("op", "id", "events", "branches", *BODIES)}
+    shown = {
+        key: value for key, value in node.items() if value and key not in ("op", "id", "events", "branches", *BODIES)
+    }
     options = ", ".join(key if value is True else f"{key}={value}" for key, value in shown.items())
     yield f"{node['id']:3}  {'    ' * depth}{node['op']}{f' ({options})' if options else ''}"
     parts: list[tuple[str, Body]] = [("branch", branch) for branch in node.get("branches", ())]

@@ -7,7 +7,7 @@ Where Crane may do either of two things, a rule raises `Undecided`, and the prog
 from collections.abc import Callable
 from typing import Any
 
-from workflows.oracle.programs import Node
+from workflows.oracle.programs import Node, walk
 from workflows.oracle.state import Call, Clock, Function, Run, Signal, Undecided
 from workflows.oracle.traces import ROOT, Action, Note, Outcome
 
@@ -36,7 +36,8 @@ class Rules:
     def act(self, action: Action) -> None:
         """Carries out an action of the clock."""
         if action.do == "fire":
-            self._tell(self._local_timers[action.place], do="fire", place=action.place)
+            self._tell(function := self._local_timers[action.place], do="fire", place=action.place)
+            function.has_ended_by_timer = function.outcome is not None
         elif action.do == "skip":
             call = self.calls[action.place]
             self._end(call, {"value": None if call.op == "sleep" else "nothing"})
@@ -64,6 +65,7 @@ class Rules:
         returned = {call.function for call in bodies if call.function.outcome and not call.function.stopped}
         if len(payments) + len(returned) > 1:
             raise Undecided("the kill ends several calls at once")
+        self._local_timer_starts_anew(returned)
         for call in bodies:
             if call.is_awaited and not call.node["pays"]:
                 call.is_new = call.is_unsure = True
@@ -118,6 +120,20 @@ class Rules:
         if call.node["pays"] and call.function.run.has_unknown_outcome:
             raise Undecided("a payment is held behind an unknown outcome")
 
+    def _local_timer_starts_anew(self, lost: set[Function]) -> None:
+        """A lost worker takes a timer of the language with it, unless the function has gone on after the timer."""
+        if any(function.has_ended_by_timer for function in lost):
+            raise Undecided("a timer that has fired may start anew")
+
+    def _task_group_cancels_in_any_order(self, function: Function, messages: list[Message]) -> None:
+        """asyncio keeps a group's tasks in a set, so the language fixes no order for the calls of their clean-ups."""
+        if any(message.get("content") == {"error": "cancelled"} for message in messages):
+            made = {message["node"]["id"] for message in messages if message["kind"] == "call"}
+            for group in (node for node in walk(function.node) if node["op"] == "TaskGroup"):
+                branches = [{inner["id"] for node in branch for inner in walk(node)} for branch in group["branches"]]
+                if sum(bool(ids & made) for ids in branches) > 1:
+                    raise Undecided("several tasks of a group clean up at once")
+
     # Signals.
 
     def _oldest_signal_comes_first(self, function: Function) -> tuple[Signal, Call] | None:
@@ -141,18 +157,18 @@ class Rules:
 
     # Functions.
 
-    def _end_of_function_drops_nothing(self, function: Function) -> None:
-        """Its waits end and it begins no call, but the workflows that it has called go on."""
+    def _end_of_code_leaves_calls(self, function: Function) -> None:
+        """Its waits end and it begins no call. The workflows that it has called go on as long as its own steps do."""
+        leave = self._let_go_on if function.open_calls("step") else self._leave
         for call in function.calls:
-            self._let_go_on(call)
+            leave(call)
 
-    def _failure_stops_callees(self, function: Function) -> None:
-        """An error reaches the node when the function's own steps have ended. It then stops what is under it."""
-        if function.outcome and "error" in function.outcome and not function.open_calls("step"):
-            function.has_failed = True
-            for call in function.open_calls("workflow"):
-                assert call.callee
-                self._stop(call.callee, "a workflow under a failed one")
+    def _end_stops_callees(self, function: Function) -> None:
+        """A result or an error reaches the node when the function's own steps have ended. No call starts after that."""
+        function.has_reported = True
+        for call in function.open_calls("workflow"):
+            assert call.callee
+            self._stop(call.callee, "a workflow whose caller has ended")
 
     def _stop(self, function: Function, what: str) -> None:
         """Ends the waits of a function and of all under it. None of their code gets an answer any more."""
@@ -170,10 +186,9 @@ class Rules:
         """A workflow ends after all its calls, also those that nothing awaits. Only then does its caller go on."""
         if function.is_closed or function.is_running:
             return False
-        if not function.is_giving_up:
-            self._failure_stops_callees(function)
-            if function.has_failed:
-                return True
+        if not (function.is_closing or function.open_calls("step")):
+            self._end_stops_callees(function)
+            return True
         if function.open_calls():
             return False
         function.is_closed = True
@@ -196,7 +211,7 @@ class Rules:
         A run undoes its steps and those of its inner workflows if it fails, is cancelled, or is a dropped child. A step
         that has failed is left out, unless a cancel came first, so that the node may not have got its error.
         """
-        if not self.functions[run.place].is_giving_up:
+        if not ((top := self.functions[run.place]).stopped or top.has_failed):
             return set(), set()
         steps = [call for call in self.calls.values() if call.function.run is run and call.fate and call.node["undo"]]
         due = {call.place for call in steps if call.fate != "failed"}
@@ -210,11 +225,12 @@ class Rules:
         report = self._ask(command)
         for message in report["messages"]:
             self._take(function, message)
+        self._task_group_cancels_in_any_order(function, report["messages"])
         self._forget_timers(function, report["timers"] if function.is_running else [])
         if function.is_running:
             self._calls_begin_when_function_blocks(function)
         else:
-            self._end_of_function_drops_nothing(function)
+            self._end_of_code_leaves_calls(function)
 
     def _take(self, function: Function, message: Message) -> None:
         place = message["place"]

@@ -57,7 +57,9 @@ class Stage:
             except Empty:
                 connection, is_new = HTTPConnection(self._site.server.url.removeprefix("http://")), True
             try:
-                connection.request(method, f"/api/v1{path}", None if body is None else json.dumps(body).encode(), headers)
+                connection.request(
+                    method, f"/api/v1{path}", None if body is None else json.dumps(body).encode(), headers
+                )
                 response = connection.getresponse()
             except ConnectionError:
                 # The node closes a connection that has been idle for long.

@@ -50,8 +50,10 @@ class Function:
     stopped: str = ""
     """What it is, if it was stopped from outside."""
     stopped_waits: list[Wait] = field(default_factory=list[Wait])
-    has_failed: bool = False
-    """Whether its error has reached the node."""
+    has_ended_by_timer: bool = False
+    """Whether its code has ended at once when a timer of the language fired."""
+    has_reported: bool = False
+    """Whether its outcome has reached the node."""
     is_closed: bool = False
 
     @property
@@ -59,8 +61,13 @@ class Function:
         return self.outcome is None and not self.stopped
 
     @property
-    def is_giving_up(self) -> bool:
-        return self.has_failed or bool(self.stopped)
+    def is_closing(self) -> bool:
+        """Whether nothing begins under it any more."""
+        return self.has_reported or bool(self.stopped)
+
+    @property
+    def has_failed(self) -> bool:
+        return self.has_reported and "error" in (self.outcome or {})
 
     def open_calls(self, *ops: str) -> "list[Call]":
         return [call for call in self.calls if call.stage == "open" and (not ops or call.op in ops)]

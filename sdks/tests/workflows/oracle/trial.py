@@ -4,6 +4,7 @@ A move is over when the worker has reported all that the plain run did, a beat o
 node shows the same open waits and ended runs. What does not happen is given up only after many beats without news.
 """
 
+import json
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import datetime
@@ -15,8 +16,8 @@ from workflows.oracle.referee import Difference, Referee, Seen
 from workflows.oracle.stage import Stage
 from workflows.oracle.traces import ROOT, Action, Trace, Wait
 
-_SIDE_BY_SIDE = 64
-_PAUSE_SECONDS = 0.1
+_SIDE_BY_SIDE = 128
+_PAUSE_SECONDS = 0.3
 
 
 @dataclass(frozen=True)
@@ -29,8 +30,8 @@ class Care:
     """For a consequence. Each also takes a pause, since the SDKs wait for a second before they let a run be held."""
 
 
-QUICK = Care(calm=1, patience=20)
-CAREFUL = Care(calm=4, patience=40)
+QUICK = Care(calm=1, patience=8)
+CAREFUL = Care(calm=3, patience=20)
 
 
 @dataclass(frozen=True)
@@ -90,9 +91,11 @@ class _Trial:
                 program = self._trace.program
                 # The node can skip only the earliest timer of a run, so their lengths follow the order of the trace.
                 hours = {place: rank for rank, place in enumerate(self._trace.timers, 1)}
-                input = {"trial": self._number, "place": ROOT, "node": program, "hours": hours}
+                input = {"trial": self._number, "place": ROOT, "code": json.dumps([program, hours])}
                 flow = self._stage.flow + "_blocking" * program["blocks"]
-                self._ids[ROOT] = self._request("POST", "/runs?view=summary", {"workflow": flow, "input": input})["run_id"]
+                self._ids[ROOT] = self._request("POST", "/runs?view=summary", {"workflow": flow, "input": input})[
+                    "run_id"
+                ]
             case "skip":
                 self._request("POST", f"{path}/skip-timer")
             case "send":
@@ -144,8 +147,12 @@ class _Trial:
     def _read_runs(self) -> bool:
         """Reads the new events of the runs that the move is about. Returns whether there were any."""
         has_news = False
-        for place in self._referee.move.runs.keys() & self._ids.keys():
+        runs = self._referee.move.runs
+        for place in runs.keys() & self._ids.keys():
             seen, path = self._seen.setdefault(place, Seen()), f"/runs/{self._ids[place]}"
+            # The worker's notes tell all about a run that only has steps.
+            if seen.ended or not (seen.waits or runs[place].waits or runs[place].end or self._referee.missing):
+                continue
             for event in self._request("GET", f"{path}/events?after={self._read.get(place, 0)}") or ():
                 has_news, self._read[place] = True, event["seq"]
                 if event["type"] in ("run_completed", "run_failed", "run_cancelled"):

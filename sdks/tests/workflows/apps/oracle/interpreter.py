@@ -298,7 +298,10 @@ async def first_in_loop(node: Node, scope: Scope) -> Any:
     handles = [scope.world.start(call, scope.turn(0)) for call in calls]
     for turn in itertools.count(1):
         winner = handles.index(await scope.world.first(handles))
-        values += [await read(calls[winner], scopes[winner], handles[winner]), await run(node["body"], scope.turn(turn))]
+        values += [
+            await read(calls[winner], scopes[winner], handles[winner]),
+            await run(node["body"], scope.turn(turn)),
+        ]
         if turn == node["turns"]:
             return values
         scopes[winner] = scope.turn(turn)

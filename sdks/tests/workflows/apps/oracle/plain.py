@@ -1,4 +1,4 @@
-"""Runs the interpreter without Crane. It answers each line of its input with all that happens until the loop is idle."""
+"""Runs the interpreter without Crane. It answers each line of input with all that happens until the loop is idle."""
 
 import asyncio
 import itertools

@@ -124,7 +124,7 @@ class CraneWorld:
         return returned if self._blocks else await returned
 
     def _input(self, node: Node, scope: Scope) -> dict[str, Any]:
-        return {"trial": self._trial, "place": scope.place(node), "node": node, "hours": self._hours}
+        return {"trial": self._trial, "place": scope.place(node), "code": json.dumps([node, self._hours])}
 
     def _request(self, node: Node, scope: Scope) -> tuple[Any, list[Any], dict[str, Any]]:
         place = scope.place(node)
@@ -143,16 +143,18 @@ class CraneWorld:
                 return called, [], self._input(node, scope)
 
 
-async def function(ctx: crane.Flow, trial: int, place: str, node: Node, hours: dict[str, int]) -> Any:
+async def function(ctx: crane.Flow, trial: int, place: str, code: str) -> Any:
+    """`code` is the JSON of the function's node, and of the hours that each timer takes."""
+    node, hours = json.loads(code)
     outcome = await run_function(CraneWorld(ctx, trial, place, node, hours), place, node)
     if "error" in outcome:
         raise crane.Permanent(f"[[{outcome['error']}]]")
     return outcome["value"]
 
 
-def blocking_function(ctx: crane.sync.Flow, trial: int, place: str, node: Node, hours: dict[str, int]) -> Any:
+def blocking_function(ctx: crane.sync.Flow, trial: int, place: str, code: str) -> Any:
     same: Any = ctx
-    return finish(function(same, trial, place, node, hours))
+    return finish(function(same, trial, place, code))
 
 
 flow: Any = worker.workflow(name=FLOW, lease=LEASE)(function)

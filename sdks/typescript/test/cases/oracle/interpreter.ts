@@ -182,7 +182,9 @@ const constructs: Record<string, (node: Node, scope: Scope) => Promise<unknown>>
   async 'Promise.race with setTimeout'(node, scope) {
     let timer: NodeJS.Timeout | undefined
     const late = new Promise((resolve) => {
-      timer = scope.world.timer(placeOf(node, scope), node.ticks, (ms) => setTimeout(() => resolve('still running'), ms))
+      timer = scope.world.timer(placeOf(node, scope), node.ticks, (ms) =>
+        setTimeout(() => resolve('still running'), ms),
+      )
     })
     try {
       return await Promise.race([run(node.body, scope), late])

@@ -14,11 +14,8 @@ import { capture, FAR_MS, hurry, type Timer } from './timers.js'
 const UNKNOWN_HOURS = 5000
 
 /** Where a step or a note belongs. */
-interface Origin {
-  trial: number
-  function: string
-  place: string
-}
+const origin = z.object({ trial: z.int(), function: z.string(), place: z.string() })
+type Origin = z.infer<typeof origin>
 
 /** What the worker keeps for a trial. */
 class Trial {
@@ -27,7 +24,8 @@ class Trial {
   isDismissed = false
 }
 
-const input = z.object({ trial: z.int(), place: z.string(), node: z.any(), hours: z.record(z.string(), z.int()) })
+/** `code` is the JSON of the function's node, and of the hours that each timer takes. */
+const input = z.object({ trial: z.int(), place: z.string(), code: z.string() })
 type Input = z.infer<typeof input>
 
 const lease = settings.lease * 1000
@@ -72,14 +70,15 @@ async function work(origin: Origin & { fails: boolean }): Promise<string> {
   return origin.place
 }
 
-const undo = step(`${settings.flow}_undo`, (origin: Origin) => report(origin, 'undo'))
+const undo = step(`${settings.flow}_undo`, (origin: Origin) => report(origin, 'undo'), { input: origin })
 const mail = step('mail', work)
 const pay = step('pay', work, { idempotent: false })
 
 /** Makes the calls of one attempt of a function. */
-function worldOf({ trial, place: own, hours }: Input): World {
+function worldOf({ trial, place: own }: Input, hours: Record<string, number>): World {
   const ctx = current()
   const runs = new Map<string, Handle<unknown>>()
+  const inputOf = (node: Node, place: string) => ({ trial, place, code: JSON.stringify([node, hours]) })
   return {
     note: (kind, place, content) => report({ trial, function: own, place }, kind, content),
     race: (calls) => ctx.race(calls),
@@ -106,11 +105,11 @@ function worldOf({ trial, place: own, hours }: Input): World {
             ...(node.timeout > 0 && { timeout: duration, default: 'nothing' }),
           })
         case 'start':
-          return flow.start({ trial, place, node, hours }).then((run) => void runs.set(node.name, run))
+          return flow.start(inputOf(node, place)).then((run) => void runs.set(node.name, run))
         case 'result':
           return runs.get(node.name)!.result({ signal })
         default:
-          return flow.options({ signal, child: node.child })({ trial, place, node, hours })
+          return flow.options({ signal, child: node.child })(inputOf(node, place))
       }
     },
   }
@@ -120,7 +119,8 @@ const flow: Workflow<Input, unknown> = worker.workflow(settings.flow, {
   input,
   lease,
   async run(given) {
-    const [world, node] = [worldOf(given), given.node as Node]
+    const [node, hours]: [Node, Record<string, number>] = JSON.parse(given.code)
+    const world = worldOf(given, hours)
     if (node.op !== 'workflow' || node.child) world.note('enter', given.place, current().runId)
     const outcome = await runFunction(world, given.place, node)
     if ('error' in outcome) throw new Permanent(`[[${outcome.error}]]`)
