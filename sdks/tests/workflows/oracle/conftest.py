@@ -12,7 +12,12 @@ from workflows.oracle.plain import Plain
 @pytest.fixture(scope="session")
 def plains() -> Iterator[Callable[[str], Plain]]:
     with ExitStack() as stack:
-        yield cache(lambda language: stack.enter_context(closing(Plain(language))))
+
+        @cache
+        def plain(language: str) -> Plain:
+            return stack.enter_context(closing(Plain(language)))
+
+        yield plain
 
 
 @pytest.fixture

@@ -78,7 +78,8 @@ class _Generator:
         count = random.randint(1, 4) if "signal" in self._calls else int(self._chance(0.05))
         latest = random.choice([0, 0, 3, 8])
         events = [programs.send(random.randint(0, latest), random.choice(self._names)) for _ in range(count)]
-        events += [programs.cancel_run(random.randint(0, 4))] if self._chance(0.15) else []
+        if self._chance(0.4 if any(node["op"] == "always" for node in body) else 0.12):
+            events.append(programs.cancel_run(random.randint(0, 4)))
         return programs.program(*body, events=sorted(events, key=lambda event: event["at"]), blocks=blocks)
 
     def _some_constructs(self, style: str) -> list[str]:

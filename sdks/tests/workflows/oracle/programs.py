@@ -7,7 +7,7 @@ such as `4.0.2`. `attempt`, `always`, `loop`, `spawn` and `throw` are those of t
 import json
 import sys
 from collections.abc import Iterator
-from typing import Any, cast
+from typing import Any
 
 Node = dict[str, Any]
 Body = list[Node]
@@ -152,7 +152,7 @@ def numbered(program: Node) -> Node:
 
 
 def _as_body(part: Node | Body) -> Body:
-    return cast(Body, part) if isinstance(part, list) else [part]
+    return part if isinstance(part, list) else [part]
 
 
 def bodies(node: Node) -> list[Body]:

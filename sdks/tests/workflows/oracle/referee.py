@@ -165,9 +165,11 @@ class Referee:
             is_same = f"[[{outcome['error']}]]" in run["error"]
         if not is_same:
             shown = run["error"] or run["result"]
-            raise Difference("a run ends differently", f"run {place} is {status}: {shown}; expected: {end.status}")
-        if (unused := run.get("unused_signals") or {}) != end.unused_signals:
-            is_lost = Counter(end.unused_signals) - Counter[str](unused)
+            kind = f"{self.move.stopped.get(place, 'a run')} ends differently"
+            raise Difference(kind, f"run {place} is {status}: {shown}; expected: {end.status}")
+        unused: dict[str, int] = run.get("unused_signals") or {}
+        if unused != end.unused_signals:
+            is_lost = Counter(end.unused_signals) - Counter(unused)
             kind = "a signal is neither read nor unused" if is_lost else "a signal is both read and unused"
             raise Difference(kind, f"run {place} lists {unused} as unused; expected: {end.unused_signals}")
         if left := end.undos - set(self._undone):

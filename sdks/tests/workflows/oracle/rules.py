@@ -66,6 +66,7 @@ class Rules:
         if len(payments) + len(returned) > 1:
             raise Undecided("the kill ends several calls at once")
         self._local_timer_starts_anew(returned)
+        self._replay_may_repeat_started_step(bodies)
         for call in bodies:
             if call.is_awaited and not call.node["pays"]:
                 call.is_new = call.is_unsure = True
@@ -91,6 +92,7 @@ class Rules:
 
     def _drop(self, call: Call) -> None:
         """Under a dropped call, waits end and nothing begins."""
+        call.is_dropped = True
         self._leave(call)
         if call.callee:
             self._stop(call.callee, "a dropped child" if call.node["child"] else "a dropped inner workflow")
@@ -119,6 +121,11 @@ class Rules:
         """What a person then decides is not a part of these programs."""
         if call.node["pays"] and call.function.run.has_unknown_outcome:
             raise Undecided("a payment is held behind an unknown outcome")
+
+    def _replay_may_repeat_started_step(self, lost: list[Call]) -> None:
+        """A replay of `ctx.start` may send a step again before its function gets to its end without it."""
+        if any(call.function.node["blocks"] and call.function.outcome and not call.is_dropped for call in lost):
+            raise Undecided("a step that its function has left may begin again")
 
     def _local_timer_starts_anew(self, lost: set[Function]) -> None:
         """A lost worker takes a timer of the language with it, unless the function has gone on after the timer."""

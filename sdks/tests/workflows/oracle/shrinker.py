@@ -30,7 +30,11 @@ def shrink(program: Node, test: Callable[[list[Node]], list[T | None]]) -> T | N
 
 def _smaller(program: Node) -> list[Node]:
     """All programs that are one edit simpler, the simplest first."""
-    edited = [*_edits(program), *({**program, "events": events} for events in _edits_of_body(program["events"]))]
+    edited = list(_edits(program))
+    # A shorter program may be over before its events come.
+    early = [{**event, "at": 0} for event in program["events"]]
+    edited += [{**one, "events": early} for one in edited]
+    edited += [{**program, "events": events} for events in _edits_of_body(program["events"])]
     return sorted({str(one): one for one in map(numbered, edited)}.values(), key=_weight)
 
 

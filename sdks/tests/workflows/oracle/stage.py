@@ -11,7 +11,7 @@ from typing import Any
 from workflows.oracle.traces import Note
 from workflows.sites import Site
 
-MODES = ("undisturbed", "replayed", "killed")
+MODES: tuple[str, ...] = ("undisturbed", "replayed", "killed")
 """In the second, a function starts over after each of its calls, and leaves memory whenever it only waits."""
 
 

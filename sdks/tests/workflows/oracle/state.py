@@ -84,6 +84,7 @@ class Call:
     """Calls with the same turn were made before their function blocked again."""
     stage: Literal["made", "open", "ended"] = "made"
     is_awaited: bool = True
+    is_dropped: bool = False
     is_new: bool = True
     """Whether it was made, or made again, in this move."""
     is_unsure: bool = False

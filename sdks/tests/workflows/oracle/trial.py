@@ -151,7 +151,8 @@ class _Trial:
         for place in runs.keys() & self._ids.keys():
             seen, path = self._seen.setdefault(place, Seen()), f"/runs/{self._ids[place]}"
             # The worker's notes tell all about a run that only has steps.
-            if seen.ended or not (seen.waits or runs[place].waits or runs[place].end or self._referee.missing):
+            has_waits = seen.waits or runs[place].waits or runs[place].stopped_waits
+            if seen.ended or not (has_waits or runs[place].end or self._referee.missing):
                 continue
             for event in self._request("GET", f"{path}/events?after={self._read.get(place, 0)}") or ():
                 has_news, self._read[place] = True, event["seq"]

@@ -14,7 +14,7 @@ from workflows.apps.oracle.interpreter import Failure, Node, Scope, run_function
 
 loop = asyncio.new_event_loop()
 # Programs leave failed tasks behind.
-loop.set_exception_handler(lambda *_: None)
+loop.set_exception_handler(lambda _loop, _context: None)
 messages: list[dict[str, Any]] = []
 handles: "dict[str, Handle]" = {}
 functions: "dict[str, asyncio.Task[None]]" = {}

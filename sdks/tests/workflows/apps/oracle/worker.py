@@ -45,8 +45,9 @@ def obey(trial: int, do: str, place: str) -> None:
         timers.fire(asyncio.get_running_loop(), f"{trial}/{place}")
     else:
         dismissed.add(trial)
-        for gate in gates.pop(trial, {}).values():
+        for gate in gates[trial].values():
             gate.set()
+        del gates[trial]
 
 
 def listen(loop: asyncio.AbstractEventLoop) -> None:
