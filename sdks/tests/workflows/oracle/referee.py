@@ -89,6 +89,13 @@ class Referee:
             raise Difference(self._kind_of(note), f"{_told(note)}; expected: {', '.join(instead) or 'nothing more'}")
         self.missing.remove(note)
 
+    def _expect_in_order(self, note: Note) -> None:
+        """Signals are read in the order of the plain run. Other outcomes of one move may come in any."""
+        before = self.missing[: self.missing.index(note)] if note in self.missing and self._signal_in(note) else []
+        if overtaken := next(filter(self._signal_in, before), None):
+            raise Difference("a later signal wins", f"{_told(note)}; expected first: {_told(overtaken)}")
+        self._expect(note)
+
     def _kind_of(self, note: Note) -> str:
         if note.kind != "outcome":
             if stopped := self.move.stopped.get(note.function):
@@ -131,7 +138,7 @@ class Referee:
         if key not in self._first:
             self._first[key] = note.text
             if note.kind == "outcome":
-                self._expect(note)
+                self._expect_in_order(note)
         elif self._first[key] != note.text:
             kind = "a set has another order in a replay" if note.kind == "order" else "a replay goes another way"
             raise Difference(kind, f"{_told(note)}; before: {self._first[key]}", is_certain=True)
