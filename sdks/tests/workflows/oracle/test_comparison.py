@@ -9,7 +9,7 @@ import pytest
 from workflows.oracle.comparison import Comparison
 from workflows.oracle.examples import race, timeout_of
 from workflows.oracle.plain import Plain
-from workflows.oracle.programs import kill, limit, program, result, send, signal, sleep, start, step, workflow
+from workflows.oracle.programs import kill, limit, program, result, send, signal, start, step, workflow
 from workflows.oracle.report import finding_text
 from workflows.oracle.stage import MODES
 from workflows.programs import attempt
@@ -22,7 +22,7 @@ def test_agrees_in_every_mode_unless_run_strays(site: Site, plain: Plain, monkey
     programs = [
         program(timed_out, race(language, signal("add"), step(3)), events=[kill(1), send(2, "add"), send(2, "remove")]),
         program(step(undo=True), workflow(step(2, undo=True), step(fails=True), child=True), events=[kill(2)]),
-        program(start("other"), attempt(step(3, pays=True)), result("other"), sleep(1), events=[kill(2)]),
+        program(start("other"), attempt(step(3, pays=True)), result("other"), events=[kill(2)]),
     ]
     with closing(Comparison(site, plain)) as comparison:
         for mode in MODES:

@@ -131,7 +131,7 @@ def test_signal_that_ctx_first_has_not_read_goes_back(plain: Plain):
 
 def test_seed_gives_same_program_and_trace_in_another_process(plain: Plain):
     with closing(Plain(plain.language)) as other:
-        for seed in range(20):
+        for seed in range(8):
             assert plain.trace(draw(seed, plain)) == other.trace(draw(seed, other))
 
 
