@@ -310,20 +310,7 @@ impl Run {
                 .copied()
                 .filter(still_counts),
         );
-        let (first, why) = match (alike.first(), unknown.first(), others.first()) {
-            (Some(step), _, _) => (
-                *step,
-                "was made with another input or label, and has not been reached",
-            ),
-            (None, Some(step), _) => (*step, "may have had its effect"),
-            (None, None, Some(step)) if is_strict => {
-                (*step, "has not been reached, and the workflow is strict")
-            }
-            (None, None, Some(step)) => {
-                (*step, "has not been reached, and neither may be repeated")
-            }
-            (None, None, None) => return None,
-        };
+        let (first, why) = first_conflict(&alike, &unknown, &others, is_strict)?;
         // A call with an unknown outcome has no result that `keep` could hand to the new call.
         let may_keep = !alike.is_empty() || unknown.is_empty();
         // The person's answer is about the calls in `replaced`. If only rule 3 applies, those are the calls with the
@@ -512,4 +499,25 @@ impl Request {
             input: hide::excerpt(&self.input),
         }
     }
+}
+
+/// The recorded call that a person is told about, and why it conflicts. The three rules of the guard count in their order.
+fn first_conflict(
+    alike: &BTreeSet<StepIndex>,
+    unknown: &[StepIndex],
+    others: &BTreeSet<StepIndex>,
+    is_strict: bool,
+) -> Option<(StepIndex, &'static str)> {
+    Some(match (alike.first(), unknown.first(), others.first()) {
+        (Some(step), _, _) => (
+            *step,
+            "was made with another input or label, and has not been reached",
+        ),
+        (None, Some(step), _) => (*step, "may have had its effect"),
+        (None, None, Some(step)) if is_strict => {
+            (*step, "has not been reached, and the workflow is strict")
+        }
+        (None, None, Some(step)) => (*step, "has not been reached, and neither may be repeated"),
+        (None, None, None) => return None,
+    })
 }
