@@ -1,9 +1,9 @@
 //! Lets an operator end the pause before the next attempt of a call, for example because a broken service is fixed and
 //! the backoff has an hour left. The attempt then starts like any other that is due.
 //!
-//! The same request ends two other waits. A workflow's function runs again if it is *held* for a person because its
-//! replay did not match, or *suspended* while it waits for its calls. And a call in doubt is looked up now, by its
-//! `reconcile` function.
+//! The operator's command `try-now` also ends two other waits. A workflow's function runs again if it is *held* for a
+//! person because its replay did not match, or *suspended* while it waits for its calls. A call in doubt is looked up at
+//! once, by its `reconcile` function.
 
 use crate::event::Event;
 use crate::ids::{Address, StepIndex};
