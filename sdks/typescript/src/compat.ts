@@ -140,6 +140,13 @@ export function startFacts(item: { id: string; value?: unknown }): { call: strin
   return item.id.startsWith(START) ? { call: item.id.slice(START.length), facts: item.value } : undefined
 }
 
+const RETURNED = ':returned.'
+
+/** If an item of the record says that a signal has gone back: the id of its wait. The value is the `seq` of that end. */
+export function returnedSignal({ id }: { id: string }): string | undefined {
+  return id.startsWith(RETURNED) ? id.slice(RETURNED.length) : undefined
+}
+
 /** Encodes the value that tells the node which waits a replay has passed. */
 export function passedWaits(ids: string[]): string {
   return JSON.stringify({ id: ':passed', value: ids })

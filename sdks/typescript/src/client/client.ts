@@ -392,7 +392,9 @@ export class Client extends Administration {
 
   /** Sends a signal. Signals with the same `key` count once. */
   signal(run: RunRef, name: string, data: unknown = {}, options: { key?: string } = {}): Promise<RunSummary> {
-    return this.#json('POST', runPath(run, 'signals', name), { data, key: options.key ?? randomUUID() })
+    // Parsers of URLs drop these names from a path.
+    const target = /^\.{0,2}$/.test(name) ? `${runPath(run, 'signals')}?name=${name}` : runPath(run, 'signals', name)
+    return this.#json('POST', target, { data, key: options.key ?? randomUUID() })
   }
 
   /** Approves the step with this address. `input` replaces the arguments of an agent's call. */

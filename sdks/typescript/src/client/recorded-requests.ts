@@ -44,6 +44,8 @@ export function recordRequest<T>(
 ): Promise<T> {
   const pure = READS.some((one) => one === target)
   const isIdempotent = mayRepeat(target, input)
+  // The wait for a run ends with a workflow that is stopped, and does not hold that up.
+  const interruptible = target === 'result_run' && scope.attempt.hasDrops
   let json: string
   const run = () => {
     const own = currentScope()!
@@ -64,11 +66,13 @@ export function recordRequest<T>(
       retry: 1,
       pure: pure || undefined,
       idempotent: isIdempotent,
+      interruptible,
     }),
     identity: canonical(['run', input]),
     keeps: false,
     isGuarded: !pure,
     signal,
+    isInterruptible: interruptible,
     read,
     body: { run, write, isIdempotent, timeoutMs: undefined, fn: undefined, self: undefined, onlyWaits: pure },
   }))

@@ -18,6 +18,7 @@ import { Outbox } from './outbox.js'
 import { Overdue } from './overdue.js'
 import { Recording } from './record.js'
 import { Scope } from './scope.js'
+import { Signals } from './signals.js'
 import type { Traffic } from './traffic.js'
 import type { Turn } from './turn.js'
 import { type Shown, Unsent } from './warnings.js'
@@ -73,8 +74,11 @@ export class Attempt {
   readonly bodies = new Bodies(this)
   readonly calls = new Calls(this)
   readonly outbox = new Outbox()
+  readonly signals = new Signals()
   readonly cost = new Cost()
   readonly startedAt = Date.now()
+  /** Whether the node takes drops, hands signals over one at a time, and takes unread ones back. */
+  readonly hasDrops: boolean
   settings = UNKNOWN_SETTINGS
   /** The arrivals of each open scope that has any. */
   readonly arrivals = new Set<Order>()
@@ -99,7 +103,9 @@ export class Attempt {
     readonly wake: () => void,
     readonly warnings: Unsent,
     readonly overdue: Overdue,
-  ) {}
+  ) {
+    this.hasDrops = !!task.accepts?.includes('drop')
+  }
 
   /** Whether the node takes warnings and changes. */
   get hasRules(): boolean {

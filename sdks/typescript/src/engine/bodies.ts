@@ -14,6 +14,7 @@ import type { Attempt } from './attempt.js'
 import { type Call, type Code, nameOf } from './call.js'
 import { forgotten } from './calls.js'
 import { Order } from './order.js'
+import type { Result } from './outbox.js'
 import { details, isCutSignal, passedOn } from './recorded-errors.js'
 import { releaseStep, Scope } from './scope.js'
 import { checkLateFailure, warnOfDropped } from './unawaited.js'
@@ -33,6 +34,8 @@ interface Running {
   /** The JSON of what it has changed in its arguments. */
   changes?: string
   returned?: Promise<void>
+  /** Whether the node has ended the call, and so takes no result. */
+  isInterrupted?: boolean
 }
 
 /** The code that an attempt runs. */
@@ -119,6 +122,32 @@ export class Bodies {
     void returned?.then(() => this.#isRunning(call) || watch?.outlive(call))
   }
 
+  /**
+   * The record has an error for this call. Ends its attempt as at a timeout, and returns whether it had one running.
+   * `sent` has the results of the answered entry.
+   */
+  interrupt(id: string, sent: Map<string, Result>): boolean {
+    const step = this.#steps.get(id)
+    if (!step) {
+      const { late, isUnique } = sent.get(id) ?? {}
+      // The output has crossed the interruption, and the undo still needs it.
+      if (late && !isUnique) this.attempt.surroundings.send({ type: 'late', ...late })
+      return false
+    }
+    if (step.isInterrupted) return false
+    step.isInterrupted = true
+    const { scope, call, outcome, returned } = step
+    this.attempt.overdue.add(scope)
+    if (outcome) this.#keepLate(scope, outcome, true)
+    else {
+      scope.thrown = true
+      this.#finish(scope, { failure: { kind: 'timeout', message: 'interrupted' } })
+      scope.abort('interrupted')
+      void returned?.then(() => call.request.body?.watch?.leave(call))
+    }
+    return true
+  }
+
   /** Notes that the caller no longer waits for a step, whose body may go on. */
   leave(call: Call): void {
     if (this.#isRunning(call)) call.request.body?.watch?.leave(call)
@@ -147,7 +176,7 @@ export class Bodies {
     for (const step of this.#finished) {
       const parent = step.call.scope
       if (step.scope.bodies || !this.#steps.delete(step.start.id)) continue
-      taken.push(step)
+      if (!step.isInterrupted) taken.push(step)
       if (!--parent.bodies && parent.isOver && parent.id) this.#finished.push(this.#steps.get(parent.id)!)
     }
     this.#finished = []
@@ -156,9 +185,9 @@ export class Bodies {
 
   /** Tells all code that nothing it does will be recorded. */
   abandon(reason: string): void {
-    for (const { scope, timer, call, outcome } of this.#steps.values()) {
+    for (const { scope, timer, call, outcome, isInterrupted } of this.#steps.values()) {
       clearTimeout(timer)
-      if (outcome) this.#keepLate(scope, outcome)
+      if (outcome && !isInterrupted) this.#keepLate(scope, outcome)
       this.attempt.overdue.add(scope)
       // Aborting a step that only waits would run its `catch` and `finally` at a suspension.
       if (reason !== 'suspended' || call.request.body?.onlyWaits) scope.abort(reason)
@@ -167,18 +196,25 @@ export class Bodies {
     if (reason !== 'suspended') this.attempt.root.abort(reason)
   }
 
-  /** What a step that is not idempotent has returned or thrown, as the node keeps it if it comes too late. */
+  /** What the node keeps if it comes too late: any end of a step that is not idempotent, and the output for an undo. */
   asLate({ call, start }: Scope, outcome: Outcome): LateResult | undefined {
-    if (!start || call?.request.body?.isIdempotent !== false) return undefined
+    const body = call?.request.body
+    if (!start || !body) return undefined
+    if (body.isIdempotent && !(body.hasUndo && this.attempt.hasDrops && 'output' in outcome)) return undefined
     if ('failure' in outcome && outcome.failure.kind === 'timeout') return undefined
     const { task, run_id } = this.attempt.task
     const end = 'output' in outcome ? outcome : { error: outcome.failure.message }
-    return { task, call: start.id, attempt: start.attempt, once: `step ${start.step} of run ${run_id}`, ...end }
+    const once = body.isIdempotent ? undefined : `step ${start.step} of run ${run_id}`
+    return { task, call: start.id, attempt: start.attempt, once, ...end }
   }
 
-  #keepLate(scope: Scope, outcome: Outcome): void {
+  /** Sends a late result. If the node counts the body as running, its undo goes on waiting until that has arrived. */
+  #keepLate(scope: Scope, outcome: Outcome, isRunning = this.attempt.overdue.has(scope)): void {
     const late = this.asLate(scope, outcome)
-    if (late) this.attempt.surroundings.send({ type: 'late', ...late })
+    if (!late) return
+    const needsReceipt = isRunning && 'output' in outcome && scope.call!.request.body!.hasUndo && this.attempt.hasDrops
+    if (needsReceipt) this.attempt.overdue.report(scope)
+    this.attempt.surroundings.send({ type: 'late', ...late, needsReceipt })
   }
 
   /** Streamed text has to reach the node before the result that ends its attempt. That wait has no timeout. */
@@ -202,8 +238,9 @@ export class Bodies {
       const output = typeof written === 'string' ? written : await written
       if (scope.text?.sent) await this.#awaitText(scope)
       if (!scope.isOver && !this.attempt.isClosed) this.#finish(scope, { output })
-      else if (scope.call?.request.body?.isIdempotent === false) {
-        this.#log(scope, 'has succeeded, but its result no longer counts', 'warning: ')
+      else {
+        if (scope.call?.request.body?.isIdempotent === false)
+          this.#log(scope, 'has succeeded, but its result no longer counts', 'warning: ')
         this.#keepLate(scope, { output })
       }
     } catch (error) {
@@ -224,7 +261,7 @@ export class Bodies {
     if (step) {
       clearTimeout(step.timer)
       step.outcome = outcome
-      step.changes = step.call.request.body?.watch?.end(step.call, this.#steps.values())
+      if (!step.isInterrupted) step.changes = step.call.request.body?.watch?.end(step.call, this.#steps.values())
       if ('failure' in outcome) step.call.request.body?.watch?.given.noteFailure()
       step.call.request.body?.unrecorded?.end(step.call)
       step.call.request.body?.interrupts?.end(step.call)

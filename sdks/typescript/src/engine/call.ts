@@ -38,6 +38,8 @@ export interface Body extends Code {
   interrupts?: Interrupts
   /** Whether it does nothing but wait, and so is stopped when nothing waits for it. */
   onlyWaits?: boolean
+  /** Whether it has an undo or a clean-up, which needs its output even if that comes too late. */
+  hasUndo?: boolean
 }
 
 /** What the function asks for. */
@@ -64,6 +66,12 @@ export interface Request {
   mustBeAwaited?: boolean
   /** Whether the node must learn that the function has not got its output, even if it has ended. */
   takesMessages?: boolean
+  /** Whether it waits for a signal, which goes back unless the function reads it. */
+  takesSignal?: boolean
+  /** Whether the option `signal` drops it even after it has begun. */
+  isInterruptible?: boolean
+  /** An option that only a node with drops knows. */
+  newOption?: 'interruptible' | 'cleanUp'
   /** What to do if it cannot be told from an equal call, unless a label would help. */
   remedy?: string
   signal: AbortSignal | undefined
@@ -110,6 +118,8 @@ export class Call {
   /** Whether the node may be working on it. */
   isSent = false
   isCancelled = false
+  /** Whether the node is told that its caller has cancelled it. */
+  isDropped = false
   /** Whether the guard has refused it since the last recorded call was claimed. */
   isRefused = false
   /** Its item, once it has ended. */
@@ -124,6 +134,8 @@ export class Call {
   hasFailed = false
   /** The wait that goes on in its place, after a signal that it could not take. */
   successor: Call | undefined
+  /** Set if its signal has gone back while a schema was checking it: what its promise is rejected with. */
+  unread: { reason: unknown } | undefined
   #resolve!: (value: unknown) => void
   #reject!: (error: unknown) => void
 

@@ -9,11 +9,13 @@ import type { Attempt } from './attempt.js'
 import type { Equals } from './call-ids.js'
 import { Call, type Request } from './call.js'
 import { sizeOf } from './cost.js'
+import { isUnderDrop, needsUpgrade, onAbort, type Withdrawal } from './drops.js'
 import { EndedCalls } from './ended-calls.js'
 import { checkNamesake, freeId, noteOrigin } from './origins.js'
 import type { Result } from './outbox.js'
 import { markExpired, rebuildError } from './recorded-errors.js'
 import type { Scope } from './scope.js'
+import { SIGNAL } from './signals.js'
 import { Times } from './times.js'
 import { checkLateFailure, noteFailure, review, warnOfAbandoned } from './unawaited.js'
 import { misused } from './warnings.js'
@@ -56,9 +58,14 @@ export class Calls {
     return this.#elsewhere ? 'calls' : this.#awaited.size ? 'waits' : 'none'
   }
 
+  /** Whether an end has not been handed over, as behind a note of the order. */
+  get holdsEnds(): boolean {
+    return this.#ended.size > 0
+  }
+
   /** Reads the rules of the record, before the function starts. */
   begin(): void {
-    this.#rules = this.attempt.record.readRules()
+    this.#rules = this.attempt.record.readRules(this.attempt.hasDrops)
   }
 
   /** Makes a call. The promise of an abandoned function is never settled, so no `catch` or `finally` of it runs. */
@@ -70,6 +77,7 @@ export class Calls {
     if (scope.isOver && scope.start) throw lateError(scope, request.target)
     scope.checkUse()
     if (scope.call?.request.body?.isTransaction) throw inTransaction(request, scope.call.request)
+    if (request.newOption && !this.attempt.hasDrops) throw needsUpgrade(request, scope)
     request.signal?.throwIfAborted()
     const equals = scope.ids.equals(request.target, request.name, request.identity)
     const { body, origin, judge } = request
@@ -93,17 +101,20 @@ export class Calls {
     equals.open++
     scope.open.add(call)
     if (isElsewhere(call)) this.#elsewhere++
+    if (request.takesSignal) this.attempt.signals.open++
     this.#match(call, item)
     if (request.signal) this.#cancelOn(request.signal, call)
     return call.promise
   }
 
-  /** Ends a wait, or a call that has not started. The function stops waiting for any other call. */
-  cancel(call: Call, reason: unknown): void {
+  /** The function stops waiting for a call. That ends a wait or a call that has not started; a drop does more. */
+  cancel(call: Call, reason: unknown, how: Withdrawal): void {
     call.isCancelled = true
-    if (this.attempt.isClosed || !call.scope.open.has(call)) return
+    if (this.attempt.isClosed) return
+    if (!call.scope.open.has(call)) return this.#returnUnchecked(call, how, reason)
     this.attempt.bodies.leave(call)
-    this.#withdraw(call)
+    // Only a transaction's own attempt can find out whether it has committed, so the node must not end it.
+    this.#withdraw(call, this.attempt.hasDrops && !call.request.body?.isTransaction ? how : 'cancel')
     call.fail(reason)
     this.attempt.wake()
   }
@@ -111,7 +122,13 @@ export class Calls {
   /** Ends a scope, whose code has returned or thrown. Its open calls are never settled. */
   leave(scope: Scope): void {
     scope.isOver = true
-    for (const call of scope.open) this.#withdraw(call)
+    for (const call of scope.open) this.#withdraw(call, 'cancel')
+    const { signals, outbox } = this.attempt
+    for (const call of signals.checking) if (call.scope === scope) this.#returnUnchecked(call, 'cancel')
+    // After an error the notes are not stored, since a retry should get another chance.
+    if (scope.arrivals && !scope.thrown && outbox.pieces.some(({ list }) => list === 'drop')) {
+      outbox.beforeDrops(() => scope.arrivals!.flush())
+    }
     if (scope.id) this.attempt.record.leave(scope.id)
     if (!scope.id || scope.failed.length || scope.unhandled) this.#left.push(scope)
     scope.arrivals?.close()
@@ -134,6 +151,12 @@ export class Calls {
       // A call that nothing awaits any more still has its changes made.
       if (!scope.isOver) request.body?.watch?.settle(call)
       if (!isOpen) continue
+      if (request.takesSignal && this.attempt.signals.hasReturned(call)) {
+        // The signal is no longer this wait's, so the node has to make the wait anew.
+        call.end = undefined
+        this.unsent.add(call)
+        continue
+      }
       this.#settle(call)
       return true
     }
@@ -166,7 +189,7 @@ export class Calls {
     const sendable = [...this.unsent].filter(({ scope }) => !scope.arrivals?.holdsCalls)
     for (const call of sendable) if (call.isNew) call.scope.arrivals?.sends(call)
     const isNeeded = sendable.length > 0 || this.attempt.outbox.pieces.length > 0
-    for (const arrivals of this.attempt.arrivals) arrivals.flush(isNeeded)
+    this.attempt.outbox.beforeDrops(() => this.attempt.arrivals.forEach((arrivals) => arrivals.flush(isNeeded)))
   }
 
   /** Moves the results of steps to the outbox. Returns whether the function has got one ahead of the record. */
@@ -258,8 +281,8 @@ export class Calls {
     const item = this.attempt.record.update(change)
     if (!call || call.end) return false
     if (item.seq !== undefined) this.#end(call, item)
-    // A step is sent when it is ready.
-    else if (item.again && !call.request.body) this.unsent.add(call)
+    // A step is sent when it is ready, which it never is under a drop. Asking for it has the node end its caller.
+    else if (item.again && (!call.request.body || isUnderDrop(call.scope))) this.unsent.add(call)
     this.#hasNews ||= item.seq !== undefined
     return item.seq !== undefined
   }
@@ -334,7 +357,7 @@ export class Calls {
     return !call.end && this.attempt.root.open.has(call)
   }
 
-  #withdraw(call: Call): void {
+  #withdraw(call: Call, how: Withdrawal): void {
     // A lost transaction starts once more, to find out whether it has committed.
     if (this.#isDueTransaction(call) && !call.scope.id && this.unsent.has(call)) {
       this.#close(call)
@@ -342,10 +365,29 @@ export class Calls {
     }
     const hasReturned = call.hasRun && !call.hasFailed && !this.attempt.bodies.has(call.id)
     if (call.end ? !call.end.error : hasReturned) warnOfAbandoned(call)
-    if (call.isSent && (!call.end || call.request.takesMessages) && !this.attempt.bodies.has(call.id))
+    if (how === 'drop') this.#sendDrop(call)
+    else if (call.isSent && (!call.end || this.#holdsUnread(call)) && !this.attempt.bodies.has(call.id))
       this.#sendCancel(call)
     this.#close(call)
     if (call.request.body?.onlyWaits) this.attempt.bodies.stop(call)
+  }
+
+  /** Whether a wait that has ended has taken something that must go back. */
+  #holdsUnread({ request, end }: Call): boolean {
+    return !!(request.takesMessages || (request.takesSignal && this.attempt.hasDrops && !end?.error))
+  }
+
+  /** Gives a signal back if its schema is still checking it. The wait is rejected only if there is a reason. */
+  #returnUnchecked(call: Call, how: Withdrawal, reason?: unknown): void {
+    if (!this.attempt.signals.checking.delete(call)) return
+    call.unread = { reason }
+    this.attempt.outbox.push({ list: how, json: `"${call.id}"` })
+    this.attempt.wake()
+  }
+
+  #sendDrop(call: Call): void {
+    call.isDropped = call.isSent || !call.isNew
+    if (call.isDropped) this.attempt.outbox.push({ list: 'drop', json: `"${call.id}"` })
   }
 
   #sendCancel({ id }: Call): void {
@@ -358,11 +400,12 @@ export class Calls {
     this.#awaited.delete(call.id)
     this.unsent.delete(call)
     if (isElsewhere(call)) this.#elsewhere--
+    if (call.request.takesSignal) this.attempt.signals.open--
     if (call.scope === this.attempt.root && !this.attempt.bodies.has(call.id)) this.attempt.record.forget(call.id)
   }
 
   #cancelOn(signal: AbortSignal, call: Call): void {
-    const release = this.attempt.onAbort(signal, () => this.cancel(call, signal.reason))
+    const release = this.attempt.onAbort(signal, () => this.cancel(call, signal.reason, onAbort(call.request)))
     void Promise.prototype.then.call(call.promise, release, release)
   }
 }
@@ -429,9 +472,10 @@ function checkTwins(scope: Scope, equals: Equals, request: Request): void {
 
 /** The error of code that has gone on without its wait. */
 export function forgotten({ request }: Call): Error {
-  const [method, signal] = request.target.replace('approval', 'approve').split(':')
+  const { target, takesSignal } = request
+  const wait = takesSignal ? `signal('${target.slice(SIGNAL.length)}')` : `${target.replace('approval', 'approve')}()`
   const error = new Permanent(
-    `the workflow has gone on without waiting for ctx.${method}(${signal ? `'${signal}'` : ''}); ` +
+    `the workflow has gone on without waiting for ctx.${wait}; ` +
       `put \`await\` before it${request.takesMessages ? '' : ', or pass { background: true } if you await it later'}`,
   )
   misuses.add(error)

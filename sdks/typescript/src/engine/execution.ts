@@ -120,7 +120,10 @@ export class Execution implements EntrySource, Evictable {
     if (answer.rehearsal) this.#rehearse()
     if (this.#hasBegun) this.#apply(entry, answer)
     else {
-      for (const item of answer.record ?? []) this.attempt.record.load(item)
+      for (const item of answer.record ?? []) {
+        this.attempt.record.load(item)
+        this.attempt.signals.see(item)
+      }
       for (const id of answer.ready ?? []) (this.attempt.record.due ??= new Set()).add(id)
     }
     // After an output that was never stored, no request may leave.
@@ -135,6 +138,7 @@ export class Execution implements EntrySource, Evictable {
     const { pieces } = this.#entry!
     this.#entry = undefined
     if (this.isOver) return
+    this.attempt.signals.untold()
     const [piece] = pieces
     const replay = () => (this.#wantsReplay = true)
     const isContent = error instanceof ApiError && [400, 413, 422].includes(error.status)
@@ -201,8 +205,17 @@ export class Execution implements EntrySource, Evictable {
     if (this.#entry) return
     if (attempt.calls.collect() || attempt.calls.substitute()) return this.wake()
     const entry = this.#fill()
-    if (entry.pieces.length || this.#hasNews) this.#send(entry)
+    if (entry.pieces.length || this.#hasNews || (attempt.signals.oweBlocked && this.#isBlocked())) this.#send(entry)
     else this.#upkeep.rest(idleSince ?? performance.now())
+  }
+
+  /** Whether the function has got every end and sent all that it can, for a node that wants to know that. */
+  #isBlocked(): boolean {
+    const { hasDrops, calls, outbox, bodies } = this.attempt
+    if (!hasDrops || !this.#hasBegun || this.#isReading || (this.#wantsReplay && !this.host.replays)) return false
+    if (calls.holdsEnds || outbox.pieces.length) return false
+    // These calls wait for the end of a step that is not idempotent, which may itself wait for a signal.
+    return !calls.unsent.size || ((this.host.isDraining || this.refusedAt !== undefined) && bodies.isAtMostOnceWorking)
   }
 
   #canReplay(): boolean {
@@ -293,7 +306,10 @@ export class Execution implements EntrySource, Evictable {
     this.#hasNews = false
     if (this.overdue.isUsed && this.#takesOverdue) entry.overdue = this.overdue.ids
     if (this.rehearsal && !this.#after) entry.rehearsal = declared(this.task.tool)
-    this.host.entrySender.send(entry.encode(JSON.stringify(this.task.task), ++this.#n, this.#after), this)
+    const { signals, hasDrops } = this.attempt
+    entry.isBlocked = signals.needBlocked && this.#isBlocked()
+    signals.told(entry.isBlocked)
+    this.host.entrySender.send(entry.encode(JSON.stringify(this.task.task), ++this.#n, this.#after, hasDrops), this)
   }
 
   #apply(entry: Entry, { status, record = [], start = [], ready = [] }: Answer): void {
@@ -312,6 +328,7 @@ export class Execution implements EntrySource, Evictable {
       }
       attempt.outbox.pieces.unshift(...entry.pieces.filter(({ list }) => list === 'proxy' || list === 'unrecorded'))
       this.refusedAt = entry.claims
+      attempt.signals.untold()
     } else {
       for (const call of calls.values()) attempt.calls.added(call)
       if (calls.size && !entry.isTentative) this.refusedAt = undefined
@@ -319,6 +336,10 @@ export class Execution implements EntrySource, Evictable {
     for (const item of record) {
       const started = startFacts(item)
       if (started) Object.assign(start.find(({ id }) => id === started.call) ?? {}, started.facts)
+      attempt.signals.see(item)
+      const hasFailed = item.seq !== undefined && item.error
+      // The next entry says whether the body goes on.
+      if (hasFailed && attempt.hasDrops && attempt.bodies.interrupt(item.id, results)) this.#hasNews = true
       if (!attempt.calls.update(item, results)) continue
       this.#wantsReplay ||= this.host.replays
       this.#isOutdated = this.#definition !== this.host.definition(this.task.tool)

@@ -116,6 +116,11 @@ export class Host implements Surroundings, Holder {
     for (const task of tasks) this.#all.get(task)?.news()
   }
 
+  /** The node has answered a late output of this task. */
+  reported(task: string, call: string): void {
+    this.#all.get(task)?.overdue.reported(call)
+  }
+
   /** Abandons a function that the server has stopped. */
   stop(task: string, reason: string): void {
     this.#all.get(task)?.stop(reason)
@@ -149,6 +154,6 @@ export class Host implements Surroundings, Holder {
 
   /** Has the session stop naming a task that has ended, unless one of its steps still runs. */
   letGo({ task, overdue }: Execution): void {
-    if (!overdue.ids.length) this.send({ type: 'returned', task: task.task })
+    if (!overdue.isWorking) this.send({ type: 'returned', task: task.task })
   }
 }

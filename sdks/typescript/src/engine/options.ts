@@ -82,7 +82,17 @@ export interface CommonOptions<A extends unknown[]> {
   retry?: Retry | number
   /** Takes the call back if the run fails or is cancelled. */
   undo?: Undo<A>
-  /** Cancels the call unless it has started. In any case the function stops waiting, and gets the signal's reason. */
+  /** An undo that also runs when the run completes. A call has at most one of the two. */
+  cleanUp?: Undo<A>
+  /**
+   * Whether the body is told to stop, as at a timeout, when the call is dropped. It also lets `signal` drop a call that
+   * has started. A step or a tool that runs at most once cannot have it. Default: false.
+   */
+  interruptible?: boolean
+  /**
+   * Cancels the call unless it has started, and drops an `interruptible` one even then. In any case the function stops
+   * waiting, and gets the signal's reason.
+   */
   signal?: AbortSignal
 }
 
@@ -97,7 +107,18 @@ export interface CallOptions<I = never> extends CommonOptions<[input: I]> {
 }
 
 /** The names in `CommonOptions` and in `CallOptions`. */
-export const COMMON_OPTIONS = ['name', 'ifChanged', 'approve', 'approvers', 'timeout', 'retry', 'undo', 'signal']
+export const COMMON_OPTIONS = [
+  'name',
+  'ifChanged',
+  'approve',
+  'approvers',
+  'timeout',
+  'retry',
+  'undo',
+  'cleanUp',
+  'interruptible',
+  'signal',
+]
 export const CALL_OPTIONS = [...COMMON_OPTIONS, 'startWithin', 'delivery', 'budget', 'child']
 
 /** Adds options to earlier ones. An `Approve` keeps the terms that they do not name, and only `false` removes it. */
@@ -120,6 +141,10 @@ export interface Target {
   /** Whether the caller has given `output` to check the result, so that one which does not fit is an error. */
   isChecked?: boolean
   isPure?: boolean
+  /** Whether its definition has the option `interruptible`. */
+  isInterruptible?: boolean
+  /** Whether its definition says that it is not idempotent. */
+  isAtMostOnce?: boolean
   /** Whether its declaration has an approval. */
   needsApproval?: boolean
   hasThread?: boolean
@@ -183,7 +208,9 @@ export function namesOf(callees: readonly Callee[] | undefined, place: string): 
 }
 
 /** The options of any kind of call, with its approval as the API takes it. */
-interface SentOptions extends Omit<CallOptions, 'undo' | 'approve'> {
+interface SentOptions extends Omit<CallOptions, 'undo' | 'cleanUp' | 'approve'> {
+  /** If it is set, the undo is sent as a clean-up. */
+  cleanUp?: unknown
   approve?: boolean | object
   pure?: boolean
   idempotent?: boolean
@@ -219,7 +246,9 @@ export function members(
     delivery,
     budget: budgetOf(budget),
     child_runs: child || undefined,
-    undo,
+    undo: options.cleanUp === undefined ? undo : undefined,
+    clean_up: options.cleanUp === undefined ? undefined : undo,
+    interruptible: options.interruptible || undefined,
     replay: options.replay,
     call_id_in: options.callIdIn,
   }

@@ -2,10 +2,11 @@
 
 import type { LateResult } from '../protocol/messages.js'
 import type { Call } from './call.js'
+import { DROP_RULES } from './record.js'
 
 const ENTRY_BYTES = 900_000
 const MOST_UNRECORDED = 1_000
-const LISTS = ['warnings', 'results', 'values', 'cancel', 'calls', 'unrecorded'] as const
+const LISTS = ['warnings', 'results', 'values', 'drop', 'cancel', 'calls', 'unrecorded'] as const
 
 /** A result of a step. */
 export interface Result {
@@ -27,7 +28,7 @@ export interface Result {
 /** A part of an entry. */
 export type Piece =
   | Result
-  | { list: 'values' | 'cancel' | 'proxy' | 'unrecorded' | 'warnings'; json: string }
+  | { list: 'values' | 'drop' | 'cancel' | 'proxy' | 'unrecorded' | 'warnings'; json: string }
   | { list: 'calls'; json: string; call: Call }
   | { list: 'end'; json: string }
 
@@ -41,6 +42,14 @@ export class Outbox {
 
   push(piece: Piece): void {
     this.pieces.push(piece)
+  }
+
+  /** Adds the values that `write` pushes in front of the waiting drops, which a full entry may leave behind. */
+  beforeDrops(write: () => void): void {
+    const at = this.pieces.findIndex(({ list }) => list === 'drop')
+    const length = this.pieces.length
+    write()
+    if (at >= 0) this.pieces.splice(at, 0, ...this.pieces.splice(length))
   }
 
   /** Reports the address of a model that was called past the node. Returns whether the address is new. */
@@ -64,6 +73,8 @@ export class Entry {
   /** The JSON of the member `rehearsal`. */
   rehearsal: string | undefined
   isTentative = false
+  /** Whether the function can do nothing until another call ends. */
+  isBlocked = false
   suspends = false
   #bytes = 0
 
@@ -86,10 +97,11 @@ export class Entry {
   }
 
   /** Returns its JSON, given that of the task. */
-  encode(task: string, n: number, after: number): string {
+  encode(task: string, n: number, after: number, hasDrops = false): string {
     const lists: Partial<Record<Piece['list'], string>> = {}
     for (const { list, json } of this.pieces) lists[list] = list in lists ? `${lists[list]},${json}` : json
     let json = `{"task":${task},"n":${n},"after":${after}`
+    if (hasDrops) json += `,"rules":${DROP_RULES}`
     for (const list of LISTS) if (lists[list]) json += `,"${list}":[${lists[list]}]`
     if (lists.proxy) json += `,"proxy":{${lists.proxy},"now_ms":${Date.now() + 1}}`
     const unreached = this.unreached && [...this.unreached]
@@ -98,6 +110,7 @@ export class Entry {
     if (this.missed) json += `,"missed":${this.missed}`
     if (this.rehearsal) json += `,"rehearsal":${this.rehearsal}`
     if (this.isTentative) json += ',"tentative":true'
+    if (this.isBlocked) json += ',"blocked":true'
     if (this.suspends) json += ',"suspend":true'
     if (lists.end) json += `,"end":${lists.end}`
     return `${json}}`

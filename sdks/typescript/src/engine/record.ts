@@ -4,6 +4,8 @@ import type { Item } from './wire.js'
 
 /** The version of the rules for what is recorded. Releases that knew none have recorded under the first. */
 const RULES = 2
+/** The version for a node that knows drops. */
+export const DROP_RULES = 3
 
 /** With the id of a wait, it is the id of the value that `Times` keeps for that wait. */
 export const MARK = ':reads.'
@@ -47,6 +49,8 @@ export class Recording {
   older = 0
   /** How many calls the function itself has made in this attempt. */
   made = 0
+  /** Whether the function has made its first call under the rules with drops, and the node still knows them. */
+  beganWithDrops = false
   readonly #items = new Map<string, Item>()
   readonly #children = new Map<string, string[]>()
   #candidates: Map<string, Candidates> | undefined
@@ -57,10 +61,12 @@ export class Recording {
   }
 
   /** Reads the value `rules` of a complete record. If there is none, returns the one that it should get. */
-  readRules(): object | undefined {
-    const noted = this.get('rules')?.value as { older: number } | undefined
+  readRules(hasDrops: boolean): object | undefined {
+    const noted = this.get('rules')?.value as { version: number; older: number } | undefined
     this.older = noted?.older ?? [...this.unreached].filter((id) => !this.get(id)!.parent).length
-    return noted ? undefined : { version: RULES, older: this.older }
+    const version = noted?.version ?? (hasDrops ? DROP_RULES : RULES)
+    this.beganWithDrops = hasDrops && version >= DROP_RULES && !this.older
+    return noted ? undefined : { version, older: this.older }
   }
 
   get(id: string): Item | undefined {

@@ -1,4 +1,4 @@
-// The option `undo` of a call, and the input that the undo gets.
+// The options `undo` and `cleanUp` of a call, and the input that the undo gets.
 
 import { decode } from '../serialization/decode.js'
 import { withFiles } from '../serialization/file-values.js'
@@ -14,6 +14,12 @@ type Fields = Record<string, unknown>
 
 /** What the node can add to the input of an undo. */
 const ADDED = ['output', 'key']
+
+/** The option `undo` or `cleanUp`, whichever a call has. */
+export function undoIn<U>({ undo, cleanUp }: { undo?: U; cleanUp?: U }, place: string): U | undefined {
+  if (undo === undefined || cleanUp === undefined) return undo === undefined ? cleanUp : undo
+  throw new TypeError(`${place} has both undo and cleanUp; keep cleanUp, which also runs when the run fails`)
+}
 
 /** The undo of a call as the API takes it. `recorded` are the arguments without those that the record leaves out. */
 export function undoOf(

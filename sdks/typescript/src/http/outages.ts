@@ -16,7 +16,7 @@ const MEMBERS = Object.entries({
   name: /^(GET|PUT) \/tools\/[^/]+$/,
   providers: /^GET \/proxy$/,
   $file: /^POST \/files$/,
-  run_id: /^(POST \/runs(\/.+\/signals\/.+)?|(GET|DELETE) \/runs\/[^/]+)$/,
+  run_id: /^(POST \/runs(\/.+\/signals(\/.+)?)?|(GET|DELETE) \/runs\/[^/]+)$/,
 })
 const LISTS = /^GET \/(caps|runs|schedules|subscriptions|tenants|waits|workers)$/
 

@@ -69,7 +69,7 @@ function handle(main: Session, command: Command, { lookUps, send }: SessionState
       return session.late.timeOut(command.task)
     case 'late':
       // What a look-up returns is not the result of its call.
-      return session === main ? session.late.keep(command) : undefined
+      return session === main ? session.keepLate(command) : undefined
     case 'settle':
       return void session.settle().then(() => send({ type: 'settled' }))
     case 'drain':

@@ -15,6 +15,7 @@ interface Report {
   task: string
   body: string
   result?: LateResult
+  onEnd?: () => void
   failedAt?: Endpoint
 }
 
@@ -45,12 +46,13 @@ export class LateResults {
     this.#add({ task, body: '' })
   }
 
-  /** Has the node keep a result. */
-  keep(result: LateResult): void {
+  /** Has the node keep a result. `onEnd` is called when the node has answered, or the result is given up. */
+  keep(result: LateResult, onEnd?: () => void): void {
     const { task, call, attempt, output, error } = result
     const members = JSON.stringify({ call, attempt, error })
     const body = output === undefined ? members : `{"output":${output}${call ? ',' : ''}${members.slice(1)}`
-    if (this.#add({ task, body, result })) return
+    if (this.#add({ task, body, result, onEnd })) return
+    onEnd?.()
     logUnkept(this.nodes.log, result.once, this.#isClosed ? 'the worker has stopped' : 'too many results wait')
   }
 
@@ -75,7 +77,10 @@ export class LateResults {
       if (failures) await sleep(backoff(failures))
       this.#waiting.splice(this.#waiting.indexOf(report), 1)
       if (failures) this.#waiting.push(report)
-      else this.#characters -= report.body.length + REPORT_CHARACTERS
+      else {
+        this.#characters -= report.body.length + REPORT_CHARACTERS
+        report.onEnd?.()
+      }
       this.#sent.notify()
     }
   }

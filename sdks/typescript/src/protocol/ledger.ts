@@ -36,6 +36,8 @@ export class Ledger {
   readonly #overdue = new Set<string>()
   /** Tasks of workflows whose steps may still run. They keep their permits on the server while requests name them. */
   readonly working = new Set<string>()
+  /** The late outputs that are on their way. Undos wait for them while requests name their tasks. */
+  readonly reporting = new Set<{ task: string }>()
   /** The HTTP headers of each request. Older nodes ignore a new header, but refuse a new member of the body. */
   readonly headers: Record<string, string>
 
@@ -70,6 +72,8 @@ export class Ledger {
     for (const task of this.#overdue) if (!this.running.has(task) || 'closing' in members) this.#overdue.delete(task)
     if ('closing' in members) this.working.clear()
     const named = [...this.held, ...this.#overdue, ...[...this.working].filter((task) => !this.held.has(task))]
+    if ('closing' in members) this.reporting.clear()
+    for (const { task } of this.reporting) if (!named.includes(task)) named.push(task)
     for (const task of named) room -= task.length + 3
     const take = (waiting: Map<string, string>, most = Infinity) => {
       const taken = new Map<string, string>()

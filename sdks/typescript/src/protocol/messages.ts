@@ -119,6 +119,8 @@ export interface LateResult extends Pick<Outcome, 'output' | 'once'> {
   attempt?: number
   /** Whether it was on its way when the task ended. */
   mayBeRecorded?: boolean
+  /** Whether its function is to learn when the node has answered. */
+  needsReceipt?: boolean
 }
 
 /** A message to the session's thread. */
@@ -140,6 +142,7 @@ export type Notice =
   | { type: 'tasks'; tasks: Task[]; receivedAt: number }
   | { type: 'stop'; task: string; reason: string }
   | { type: 'news'; tasks: string[] }
+  | { type: 'receipt'; task: string; call: string }
   | { type: 'nodes'; urls: string[] }
   | { type: 'log'; message: string }
   | { type: 'refused'; status: number; body: string; declaring?: string }

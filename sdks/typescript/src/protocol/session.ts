@@ -14,7 +14,8 @@ import { decode } from '../serialization/decode.js'
 import { Wakeup } from '../support/wakeup.js'
 import { LateResults, logUnkept } from './late-results.js'
 import type { Batch, Ledger } from './ledger.js'
-import { explain, invalid, type Notice, type Outcome, shortened, type Task, type WorkResponse } from './messages.js'
+import { explain, invalid, type LateResult, type Notice, type Outcome, shortened } from './messages.js'
+import type { Task, WorkResponse } from './messages.js'
 
 // A response that vanishes is noticed after the sum of both, well within a step's default timeout.
 const WAIT_MS = 10_000
@@ -100,6 +101,19 @@ export class Session {
     if (!this.ledger.working.delete(task)) return
     this.#reportAt = 0
     this.#wakeReporter.notify()
+  }
+
+  /** Has the node keep a late result. Requests name its task until an output has arrived, so that the undo gets it. */
+  keepLate(result: LateResult): void {
+    const { task, call, output, needsReceipt } = result
+    if (output === undefined) return this.late.keep(result)
+    this.ledger.reporting.add(result)
+    this.late.keep(result, () => {
+      if (needsReceipt) this.send({ type: 'receipt', task, call: call! })
+      if (!this.ledger.reporting.delete(result) || this.ledger.held.has(task)) return
+      this.#reportAt = 0
+      this.#wakeReporter.notify()
+    })
   }
 
   /** Replaces the progress that waits to be sent for a task. */

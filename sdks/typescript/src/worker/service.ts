@@ -132,6 +132,8 @@ export class Service {
         return this.#start(notice.tasks, notice.receivedAt)
       case 'news':
         return this.#host?.news(notice.tasks)
+      case 'receipt':
+        return this.#host?.reported(notice.task, notice.call)
       case 'nodes':
         return this.#nodes.learn(notice.urls)
       case 'stop':

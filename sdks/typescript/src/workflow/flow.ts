@@ -3,8 +3,9 @@
 import { randomUUID } from 'node:crypto'
 import { z } from 'zod'
 import type { Attempt } from '../engine/attempt.js'
-import { Call, type Request } from '../engine/call.js'
+import type { Request } from '../engine/call.js'
 import { make } from '../engine/calls.js'
+import { race } from '../engine/drops.js'
 import { type CallOptions, type Target, targetOf } from '../engine/options.js'
 import type { Recorded } from '../engine/recorded-outputs.js'
 import { referenceOf } from '../engine/references.js'
@@ -225,16 +226,14 @@ export class Flow<M = unknown> {
     return this.#question('signal', name, second, third)
   }
 
-  /** Like `Promise.race`, but it cancels the calls that lose, so that a losing wait takes no later signal. */
-  async race<T extends readonly unknown[] | []>(calls: T): Promise<Awaited<T[number]>> {
-    try {
-      return await Promise.race(calls)
-    } finally {
-      const reason = Object.assign(new Error('the call has lost a race'), { name: 'AbortError' })
-      for (const promise of calls) {
-        for (let call = Call.of(promise); call; call = call.successor) call.scope.attempt.calls.cancel(call, reason)
-      }
-    }
+  /** Like `Promise.race`, but it drops the calls that lose: under them, waits end and nothing begins. */
+  race<T extends readonly unknown[] | []>(calls: T): Promise<Awaited<T[number]>> {
+    return race(calls) as Promise<Awaited<T[number]>>
+  }
+
+  /** Returns a promise that ends as this one does. If it loses `ctx.race`, the call is not dropped. */
+  async shield<T>(call: T): Promise<Awaited<T>> {
+    return await call
   }
 
   /** A library that queues callbacks can lose the caller's context, or bring that of another workflow. */

@@ -45,7 +45,8 @@ export function addStep(step: object, name: string, fn: AnyFunction, settings: S
   sources.set(step, source)
   stepTargets.set(step, (entry) => targetFor(source, entry))
   if (settings.input !== undefined) serve(source)
-  const undo = sources.get(Object(typeof settings.undo === 'object' ? settings.undo?.tool : settings.undo) as object)
+  const given = settings.undo ?? settings.cleanUp
+  const undo = sources.get(Object(typeof given === 'object' ? given?.tool : given) as object)
   if (!undo || !source.definer) return
   checkApproval(undo)
   serve(undo)
@@ -123,7 +124,7 @@ function checkServable({ name, fn, settings, definer }: Source): void {
   const { input } = settings
   if (!definer)
     throw refusal(name, 'it is defined inside a run, where no other worker finds it; define it at the top of a module')
-  const option = (['undo', 'ignore', 'replay'] as const).find((one) => settings[one] !== undefined)
+  const option = (['undo', 'cleanUp', 'ignore', 'replay'] as const).find((one) => settings[one] !== undefined)
   if (option) throw refusal(name, `its option ${option} works only when a workflow calls it; use a step without it`)
   if (fn.length > 1)
     throw refusal(name, 'it has several parameters; let it take one object, as in ({ order, cents }) => ...')

@@ -6,6 +6,7 @@ import { wrapped } from '../engine/around.js'
 import type { Request } from '../engine/call.js'
 import { make } from '../engine/calls.js'
 import { Watch } from '../engine/changes.js'
+import { newOption, notInterruptible } from '../engine/drops.js'
 import {
   canonical,
   type Ignored,
@@ -22,7 +23,7 @@ import { type AnyTool, members, stepNames, type Unchecked, type UndoInput, withO
 import { Origin } from '../engine/origins.js'
 import { builtTwice, reader, type Recorded, writeOutput } from '../engine/recorded-outputs.js'
 import { currentScope, type Scope, serving } from '../engine/scope.js'
-import { undoOf } from '../engine/undos.js'
+import { undoIn, undoOf } from '../engine/undos.js'
 import { Unrecorded } from '../engine/unrecorded-changes.js'
 import { checkParameters } from '../engine/unseen-defaults.js'
 import { CraneError } from '../errors.js'
@@ -66,6 +67,7 @@ interface StepTaking<I> {
 interface Fitting<A extends unknown[], R> {
   input?: z.ZodType<A extends [] ? object : A[0]>
   undo?: StepTaking<UndoInput<A, R>> | AnyTool | { tool: unknown }
+  cleanUp?: Fitting<A, R>['undo']
 }
 
 /** A function whose calls in a workflow are recorded. Anywhere else it just runs. */
@@ -93,6 +95,8 @@ export const SETTINGS = [
   'retry',
   'timeout',
   'undo',
+  'cleanUp',
+  'interruptible',
   'ifChanged',
   'ignore',
   'output',
@@ -133,7 +137,8 @@ export function step(name: string, fn: AnyFunction, settings: Settings = {}): St
     throw new TypeError(`invalid replay "${settings.replay}" of step "${name}"; use 'enter', or leave it out`)
   }
   const defined = define(name, fn, settings, currentScope() ? undefined : new Origin(name, fn))
-  const { reconcile, ignore, output, undo } = settings
+  const { reconcile, ignore, output } = settings
+  const undo = settings.undo ?? settings.cleanUp
   if (typeof reconcile === 'function') addLookUp(name, { fn: reconcile, ignore, output, mayPack: !undo })
   addStep(defined, name, fn, settings)
   return copyMarks(defined, fn)
@@ -146,13 +151,16 @@ export function define(
   settings: Settings,
   origin?: Origin,
 ): StepFunction<unknown[], unknown> {
-  const { output, ignore, undo, approve, isTransaction } = settings
+  const { output, ignore, approve, isTransaction, interruptible } = settings
   const place = `step "${name}"`
+  const undo = undoIn(settings, place)
   checkApprovers(settings, place)
   const needsApproval = !!(approve || settings.approvers)
   const timeoutMs = milliseconds(settings.timeout, `timeout of ${place}`)
   const reconcile = reconcileOf(settings, place)
   const isIdempotent = settings.idempotent !== false && !reconcile
+  if (interruptible && isTransaction) throw notInterruptible(place, 'is a transaction')
+  if (interruptible && !isIdempotent) throw notInterruptible(place, 'runs at most once')
   const source = { what: origin ? `${place} at ${origin.place}` : place, schema: output, mayPack: true }
   const read = lenientReader(source)
   // An undo gets plain JSON.
@@ -203,6 +211,8 @@ export function define(
       keeps: settings.ifChanged === 'keep',
       isGuarded: !settings.pure,
       signal: settings.signal,
+      isInterruptible: interruptible,
+      newOption: newOption(settings),
       read,
       origin,
       body: {
@@ -217,6 +227,7 @@ export function define(
         isIdempotent,
         reconciles: !!reconcile,
         isTransaction,
+        hasUndo: !!undo,
         timeoutMs,
         fn,
         self: usesThis ? self : undefined,

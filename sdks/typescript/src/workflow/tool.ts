@@ -5,6 +5,7 @@ import { z } from 'zod'
 import { lookUpTool } from '../compat.js'
 import { type ApproveRule, isApprove, ruleOf } from '../engine/approvals.js'
 import { make } from '../engine/calls.js'
+import { notInterruptible } from '../engine/drops.js'
 import { type CallOptions, register, type Target } from '../engine/options.js'
 import { currentScope, currentTool, serving } from '../engine/scope.js'
 import { allowingNoOutput } from '../engine/undos.js'
@@ -54,6 +55,8 @@ export interface ToolDefinition<S extends z.ZodType, O> extends Omit<ToolOptions
   reconcile?: 'ask' | false | NoInfer<(input: z.output<S>, context: ToolContext) => Finding<O> | Promise<Finding<O>>>
   /** Which calls first wait for a person. The node enforces that for every caller. */
   approve?: boolean | ApproveRule
+  /** The default of the option `interruptible`, for the calls that workflows make through this definition. */
+  interruptible?: boolean
 }
 
 /** A tool's input in which any value may be an expression such as '${input.email}'. */
@@ -115,12 +118,15 @@ export function defineTool<S extends z.ZodType, O>(
   name: string,
   options: ToolDefinition<S, O>,
 ): WorkerTool<z.input<S>, O> {
-  const { input, output, run, description = name, timeout, lease, maxParallel, rateLimit, ...rest } = options
+  const { input, output, run, interruptible, ...declared } = options
+  const { description = name, timeout, lease, maxParallel, rateLimit, ...rest } = declared
   if (!(input instanceof z.core.$ZodType)) {
     throw new CraneError(`invalid input schema of tool "${name}"; use z.object({ ... }) of zod 4, which may be empty`)
   }
   const place = `tool "${name}"`
   const reconcile = reconcileOf(options, place)
+  const isAtMostOnce = options.idempotent === false || !!reconcile
+  if (interruptible && isAtMostOnce) throw notInterruptible(place, 'runs at most once')
   const approve = options.approve && ruleOf(options.approve === true ? {} : options.approve, place)
   const [schema, leaveOut] = allowingNoOutput(z.toJSONSchema(input, { io: 'input', unrepresentable: 'any' }))
   const parse = (value: unknown) => checkInput(input, leaveOut(value))
@@ -150,6 +156,8 @@ export function defineTool<S extends z.ZodType, O>(
     name,
     output,
     isPure: options.pure,
+    isInterruptible: interruptible,
+    isAtMostOnce,
     needsApproval: !!approve,
     schema: schema as Target['schema'],
   })

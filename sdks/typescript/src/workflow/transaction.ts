@@ -17,7 +17,7 @@ import { addStep } from './step-tools.js'
 import { define, SETTINGS, type StepFunction, type StepSettings } from './step.js'
 import { servedSteps } from './tool-flow.js'
 
-const ONLY_FOR_STEPS = ['idempotent', 'pure', 'reconcile', 'replay', 'description'] as const
+const ONLY_FOR_STEPS = ['idempotent', 'pure', 'reconcile', 'replay', 'description', 'interruptible'] as const
 const TIMEOUT = '1m'
 
 /** The settings of a transaction. `A` are its arguments, without the database. */

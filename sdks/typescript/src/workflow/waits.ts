@@ -8,6 +8,7 @@ import { canonical } from '../engine/identity.js'
 import { checkOptions, members } from '../engine/options.js'
 import { reader } from '../engine/recorded-outputs.js'
 import type { Scope } from '../engine/scope.js'
+import { SIGNAL } from '../engine/signals.js'
 import { warn } from '../engine/warnings.js'
 import { encode } from '../serialization/encode.js'
 import type { FileValue } from '../serialization/file-values.js'
@@ -96,7 +97,8 @@ export function question(
   }
   const read = reader(schema, method)
   return {
-    ...request(kind === 'signal' ? `signal:${text}` : kind, wait, text, options),
+    ...request(kind === 'signal' ? SIGNAL + text : kind, wait, text, options),
+    takesSignal: kind === 'signal',
     // The default need not fit the schema.
     read: (output) => (fallback && canonical(output) === fallback ? options.default : read(output)),
   }
@@ -129,18 +131,38 @@ export function untilFit(scope: Scope, build: () => Request): Promise<unknown> {
       const call = Call.of(promise)!
       if (call.isCancelled || scope.attempt.record.usesLegacyRules) throw error
       const problem = `has dropped a signal that fails a check of its schema, and waits anew (${error?.message})`
-      warn(scope, 'unfit_signal', `the wait for ${request.target.slice('signal:'.length)} ${problem}`, call.step)
+      warn(scope, 'unfit_signal', `the wait for ${request.target.slice(SIGNAL.length)} ${problem}`, call.step)
       const next = untilFit(scope, build)
       call.successor = Call.of(next)
       return next
     }
     const read = (output: unknown) => {
       const value = request.read(output)
-      return value instanceof Promise ? value.catch(passOver) : value
+      return value instanceof Promise ? whenChecked(Call.of(promise)!, value, passOver) : value
     }
     return { ...request, read }
   })
   return promise
+}
+
+/** Ends as the check of a signal does, unless the wait is withdrawn meanwhile, which gives the signal back. */
+function whenChecked(call: Call, check: Promise<unknown>, onUnfit: (error: Error) => unknown): Promise<unknown> {
+  const { record, signals } = call.scope.attempt
+  if (record.beganWithDrops) signals.checking.add(call)
+  const unlessUnread =
+    <T>(next: (end: T) => unknown) =>
+    (end: T) => {
+      signals.checking.delete(call)
+      if (!call.unread) return next(end)
+      // The open calls of a scope that has ended are never settled.
+      if (!call.isCancelled) return new Promise(() => {})
+      void Promise.prototype.then.call(call.promise, undefined, () => {})
+      throw call.unread.reason
+    }
+  return check.then(
+    unlessUnread((value) => value),
+    unlessUnread(onUnfit),
+  )
 }
 
 /** What a person, a service or a model must send for a schema. */

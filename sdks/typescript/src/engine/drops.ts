@@ -1,0 +1,67 @@
+// Which calls are dropped when their caller stops waiting, and the options that need a node which knows drops.
+//
+// A *drop* is recorded, and stops what is under the call. A mere `cancel` only ends a wait or a call that has not begun.
+
+import { Permanent } from '../errors.js'
+import { Call, type Request } from './call.js'
+import type { Scope } from './scope.js'
+import { misused } from './warnings.js'
+
+/** What the node is told about a call that nothing waits for any more. */
+export type Withdrawal = 'cancel' | 'drop'
+
+/** The promises that each `ctx.race` is made of. */
+const races = new WeakMap<object, readonly unknown[]>()
+
+/** Like `Promise.race`, but it drops the calls that lose. */
+export function race(promises: readonly unknown[]): Promise<unknown> {
+  const promise = decide(promises)
+  races.set(promise, promises)
+  return promise
+}
+
+/** What the option `signal` does to a call. Only the node knows whether a call elsewhere has begun. */
+export function onAbort({ kind, isInterruptible }: Request): Withdrawal {
+  return kind === 'wait' || isInterruptible ? 'drop' : 'cancel'
+}
+
+/** Whether a scope is a dropped step, or runs inside one. */
+export function isUnderDrop({ call }: Scope): boolean {
+  return !!call && (call.isDropped || isUnderDrop(call.scope))
+}
+
+/** The first option of a call that a node without drops does not know. */
+export function newOption(options: { interruptible?: boolean; cleanUp?: unknown }): Request['newOption'] {
+  return options.interruptible ? 'interruptible' : options.cleanUp === undefined ? undefined : 'cleanUp'
+}
+
+/** The error of a call with such an option. */
+export function needsUpgrade({ kind, target, newOption }: Request, scope: Scope): Error {
+  const problem = `${kind} "${target}" has the option ${newOption}, but a node is of an earlier release`
+  return misused(new Permanent(`${problem}; upgrade the node, and all others of its cluster`), scope)
+}
+
+/** The error of an interruptible call that must not be left halfway. */
+export function notInterruptible(place: string, why: string): Error {
+  return new TypeError(`${place} cannot be interruptible, since it ${why}; leave out the option interruptible`)
+}
+
+async function decide(promises: readonly unknown[]): Promise<unknown> {
+  try {
+    return await Promise.race(promises)
+  } finally {
+    dropAll(promises, Object.assign(new Error('the call has lost a race'), { name: 'AbortError' }))
+  }
+}
+
+function dropAll(promises: readonly unknown[], reason: Error, isNested = false): void {
+  for (const promise of promises) {
+    const inner = races.get(promise as object)
+    if (inner) dropAll(inner, reason, true)
+    for (let call = Call.of(promise); call; call = call.successor) {
+      const { calls, record } = call.scope.attempt
+      // A run of an earlier release may have read such a call later.
+      if (!isNested || record.beganWithDrops) calls.cancel(call, reason, 'drop')
+    }
+  }
+}
