@@ -56,6 +56,11 @@ def accepts_cause(task: Mapping[str, Any]) -> bool:
     return "cause" in task.get("accepts", ())
 
 
+def accepts_drop(task: Mapping[str, Any]) -> bool:
+    """Whether all nodes know drops, `blocked`, `interruptible` and `clean_up`. An older node refuses them."""
+    return "drop" in task.get("accepts", ())
+
+
 def cause_in_message(message: str) -> ReportedCause | None:
     """The cause that a node reads in an error which a worker sends without the member `cause`."""
     for cause, phrase in _PHRASES.items():
@@ -172,6 +177,7 @@ def workflow_of_step(declaration: Mapping[str, Any]) -> str | None:
 
 _START = ":start."
 _INPUT = ":input."
+_RETURNED = ":returned."
 
 
 def start_facts(item: Mapping[str, Any]) -> tuple[str, dict[str, Any]] | None:
@@ -184,6 +190,12 @@ def recorded_input(item: Mapping[str, Any]) -> tuple[str, Any] | None:
     """If a value of the record is the input for the next start of a call: the call's id, and that input."""
     id: str = item["id"]
     return (id.removeprefix(_INPUT), item["value"]) if id.startswith(_INPUT) else None
+
+
+def returned_signal(item: Mapping[str, Any]) -> tuple[str, float] | None:
+    """If a value of the record says that a wait's signal has gone back: the wait's id, and the `seq` of that end."""
+    id: str = item["id"]
+    return (id.removeprefix(_RETURNED), item["value"]) if id.startswith(_RETURNED) else None
 
 
 def passed_waits(ids: bytes) -> bytes:

@@ -21,7 +21,7 @@ from .._engine.options import Names
 from .._errors import ApiError
 from .._http import transfers
 from .._http.channel import AsyncChannel, Channel
-from .._http.endpoint import Embedded, Endpoint, endpoints, path
+from .._http.endpoint import Embedded, Endpoint, endpoints, path, signal_path
 from .._http.transport import Transport
 from .._model_proxy.unrecorded_io import report_io
 from .._serialization.values import Duration, Priority, duration, encode, present, start_time
@@ -366,7 +366,7 @@ class Client(Administration):
         """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
         body = encode({} if data is None else data)
         return RunSummary.model_validate(
-            await self._json("POST", _path(run, "signals", name), body, key or uuid.uuid4().hex)
+            await self._json("POST", signal_path(_id(run), name), body, key or uuid.uuid4().hex)
         )
 
     async def approve(

@@ -20,6 +20,9 @@ FORMS: dict[Name, Form] = {
     name: Form("step", name, {"retry": 1, "pure": name in get_args(_Read) or None})
     for name in (*get_args(_Read), *get_args(_Write))
 }
+# A node with drops also ends this wait when it stops the workflow.
+_INTERRUPTIBLE_RESULT = Form("step", "result_run", {"retry": 1, "pure": True, "interruptible": True})
+FORMS["result_run"].only_waits = _INTERRUPTIBLE_RESULT.only_waits = True
 _AT_MOST_ONCE = {name: Form("step", name, {"retry": 1, "idempotent": False}) for name in get_args(_Write)}
 _ANY = Returns("a request about a run", None)
 
@@ -34,7 +37,8 @@ def recording() -> Scope | None:
 
 def block(scope: Scope, name: Name, input: dict[str, Any], request: Callable[[], Any], returns: Returns = _ANY) -> Any:
     """Makes a blocking request once for the run."""
-    return calls.block(_call(scope, name, input, request, returns))
+    call = _call(scope, name, input, request, returns)
+    return None if call.form.only_waits and calls.is_captured(call) else calls.block(call)
 
 
 async def wait(
@@ -53,6 +57,8 @@ def _may_repeat(name: Name, input: dict[str, Any]) -> bool:
 
 def _call(scope: Scope, name: Name, input: dict[str, Any], request: Callable[[], Any], returns: Returns) -> Call:
     form = FORMS[name] if _may_repeat(name, input) else _AT_MOST_ONCE[name]
+    if form.only_waits and scope.attempt.has_drops:
+        form = _INTERRUPTIBLE_RESULT
     members = form.members(b"input", encode(input), {})
     call = Call(scope, form, digest(scope.id, b"run/" + form.stem, canonical(input)), members, returns)
     call.body.function = request

@@ -10,6 +10,12 @@ How a call travels:
     recorded_outputs     write its end into the record and read it back, with `lenient_outputs` and `recorded_errors`
     traffic              knows the requests to the model proxy, which travel beside the entries
 
+What cancels and races need:
+
+    drops                the calls that their callers cancel, under which the node stops all
+    signal_gate          says when the function is blocked, and so ready for its next signal
+    skipped              the calls in clean-up code that a cancel of the run skips
+
 What makes a replay the first attempt again, or gives `warnings`:
 
     changes, given       what a step changes in its arguments, and what others change in them before it starts

@@ -79,6 +79,9 @@ def _read(execution: "Execution", answer: dict[str, Any]) -> None:
         execution.restart()
         return
     else:
+        if gate := attempt.outbox.gate:
+            gate.observe(items, attempt.record)
+            attempt.exchange.is_urgent |= gate.is_owed
         for item in items:
             attempt.observe(item)
     for start in answer.get("start", ()):
@@ -92,7 +95,8 @@ def _read(execution: "Execution", answer: dict[str, Any]) -> None:
     if attempt.calls.ended:
         attempt.host.watch(attempt)
     outbox = attempt.outbox
-    if attempt.exchange.is_urgent or outbox.calls or outbox.end or outbox.results or outbox.wants_news or outbox.notes:
+    has_more = outbox.calls or outbox.end or outbox.results or outbox.wants_news or outbox.notes or outbox.drops
+    if attempt.exchange.is_urgent or has_more:
         attempt.exchange.is_urgent = False
         attempt.push()
     if attempt.traffic:
@@ -121,6 +125,7 @@ def refused(attempt: Attempt, entry: Entry, reason: str) -> bool:
     """Finds and replaces the part of an entry that the node cannot take. Returns false if it has no such part."""
     outbox = attempt.outbox
     attempt.exchange.entry = None
+    outbox.restore_drops(entry)
     if len(entry.results) + len(entry.values) + len(entry.calls) + entry.ends + bool(entry.notes) > 1:
         outbox.is_careful = True
         outbox.restore(entry)

@@ -17,17 +17,18 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic_core import from_json, to_json
 
-from .._compat import accepts_cause
+from .._compat import accepts_cause, accepts_drop
 from .._errors import Permanent
 from .._protocol.late_results import Completed
 from .._serialization.values import encode
-from . import arrivals, origins
+from . import arrivals, drops, origins
 from .attempt_parts import Calls, Exchange, Progress, Timers
 from .call import Call
 from .order import Arrival, Order, value_id
 from .outbox import Outbox, Result
-from .record import RULES, Item, Record
+from .record import RULES, RULES_WITHOUT_DROPS, Item, Record
 from .scope import Abandoned, Scope
+from .signal_gate import SignalGate
 from .times import Times
 from .traffic import Traffic
 from .turn import Turn
@@ -49,9 +50,11 @@ class Attempt:
         self.definition: Definition = host.hosting.workflows[task["tool"]]
         self.has_rules: bool = "rules" in task["workflow"]
         """Whether the node takes warnings and changes."""
+        self.has_drops = accepts_drop(task)
+        """Whether the node takes drops, and gives the function its signals one at a time."""
         self.state = Turn(thread) if (thread := task["workflow"].get("thread")) else None
         self.record = Record()
-        self.outbox = Outbox(task["task"], self.record, n)
+        self.outbox = Outbox(task["task"], self.record, n, self.has_drops)
         self.exchange = Exchange()
         self.root = Scope(self, None, task)
         self.calls = Calls()
@@ -81,8 +84,9 @@ class Attempt:
     def open_record(self) -> None:
         """Takes note of a record that is complete, before the function runs."""
         if not self.record.read_rules():
+            version = RULES if self.has_drops else RULES_WITHOUT_DROPS
             self.outbox.remembered.append(
-                b'{"id":"rules","value":{"version":%d,"older":%d}}' % (RULES, self.record.older)
+                b'{"id":"rules","value":{"version":%d,"older":%d}}' % (version, self.record.older)
             )
         if self.record.unreached:
             self.record.passed = []
@@ -103,7 +107,13 @@ class Attempt:
         """
         scope = call.scope
         if self.is_over or (scope.is_closed and scope.call):
+            if self.is_over:
+                self.host.sender.skipped.note(self, call)
             raise Abandoned
+        if call.form.needs_drops and not self.has_drops:
+            raise Permanent(
+                f"{call.form.what} has {call.form.needs_drops}, which this node is too old for; upgrade the node"
+            )
         if scope.call and scope.call.form.transaction:
             raise Permanent(
                 f'{call.form.what} is called inside the transaction "{scope.call.form.target}", which could not roll '
@@ -126,6 +136,8 @@ class Attempt:
             record.made += 1
         if call.form.may_wait:
             Times.of(scope).wait(call, id)
+            if call.form.is_signal and self.has_drops:
+                self._gate().add(call)
         self.calls.open[call] = scope.open[call] = None
         if record.unreached:
             if not self._claim(call, id):
@@ -144,8 +156,19 @@ class Attempt:
             self._send_later(call)
             return False
         self._send(call)
+        if self.outbox.gate:
+            self.outbox.gate.is_idle = True
         self.push()
         return True
+
+    def wait_again(self, call: Call) -> None:
+        """Makes a new wait under the id of one whose signal has gone back, since the function reads it after all."""
+        call.seq = call.output = None
+        call.is_settled, call.is_sent = False, True
+        self.calls.by_id[call.id] = call
+        self.calls.open[call] = call.scope.open[call] = None
+        self._gate().add(call)
+        self._send_later(call)
 
     def remember(self, scope: Scope, id: str, value: object) -> Any:
         """Returns the value with this id, and records this one if there is none."""
@@ -169,13 +192,20 @@ class Attempt:
 
     def advance(self) -> None:
         """Moves an idle function on, on the loop's thread, and has it watched if it has work again. Takes the lock."""
+        if self.calls.ending:
+            return self._let_scopes_end()
         with self.host.lock:
+            gate = self.outbox.gate
             due = self._next_due() if self.calls.ended or self.orders else None
             if not due:
+                if gate:
+                    gate.is_idle = True
                 self.release()
                 due = self._next_due() if self.calls.ended else None
             if not due:
                 return
+            if gate:
+                gate.is_idle = False
             self.host.idle.watched[self] = 0
             is_awaited = isinstance(due, Call) and not due.is_settled
             if is_awaited and isinstance(due, Call):
@@ -190,6 +220,8 @@ class Attempt:
 
     def release(self) -> None:
         """Sends the fresh calls, unless one of them can keep a recorded result that the function has to see first."""
+        if self.calls.dropped:
+            drops.flush(self)
         fresh, self.calls.fresh = self.calls.fresh, []
         if self.record.unreached:
             fresh = [call for call in fresh if not call.is_settled and not self._keep(call)]
@@ -220,7 +252,7 @@ class Attempt:
         self._woken.wait()
 
     def withdraw(self, call: Call) -> None:
-        """Ends a call that nothing awaits any more, unless it has started. The inbox gets its messages back."""
+        """Ends a call that nothing awaits any more, unless it has started. Unread messages and signals go back."""
         if call in self.calls.unread:
             del self.calls.unread[call]
             if call.seq is not None:
@@ -270,9 +302,9 @@ class Attempt:
             )
         if not call:
             return
-        if "seq" in item:
+        if "seq" in item and not (self.record.returned and self._is_taken_back(call, item)):
             self._ended(call, item)
-        elif item.get("again") and not call.form.is_local:
+        elif "seq" in item or (item.get("again") and not call.form.is_local):
             self.resend(call)
 
     def resend(self, call: Call) -> None:
@@ -300,7 +332,9 @@ class Attempt:
             self.order_of(scope)
         if call.form.timeout is not None and not call.form.transaction:
             scope.deadline = time.monotonic() + call.form.timeout
-        if call.waiter.is_inline and not call.is_settled:
+        if call.is_settled and call.form.only_waits:
+            drops.stop_waiting(self, call)
+        elif call.waiter.is_inline and not call.is_settled:
             call.waiter.due_body = scope
             self._wake_threads()
         else:
@@ -331,6 +365,12 @@ class Attempt:
         self.push()
         return False
 
+    def stop_body(self, scope: Scope) -> None:
+        """Tells a body that its result no longer counts, and goes on without it. Its `outcome` is sent in its place."""
+        scope.is_closed = True
+        self.host.interrupt(scope)
+        self._close(scope)
+
     def conclude(self, end: bytes) -> None:
         """Ends the workflow with an encoded output or error, once its running bodies have ended."""
         if not self.root.is_closed:
@@ -350,11 +390,13 @@ class Attempt:
             self._settle(call)
 
     def keep_late(self, result: Result, may_be_recorded: bool = False) -> None:
-        """Has the node keep what a step that is not idempotent has returned or raised, if no entry can bring it."""
+        """Has the node keep what no entry can bring: the end of an at-most-once step, or an output for an undo."""
         call, outcome, task = result.call, result.outcome, self.task
-        if call.form.is_once and outcome and (isinstance(outcome, bytes) or outcome["kind"] != "timeout"):
-            step = call.step or call.form.target
-            completed = Completed(task["task"], task["run_id"], step, True, call.id, result.attempt, may_be_recorded)
+        is_once, step = call.form.is_once, call.step or call.form.target
+        completed = Completed(task["task"], task["run_id"], step, is_once, call.id, result.attempt, may_be_recorded)
+        if isinstance(outcome, bytes) and call.form.undo and self.has_drops:
+            self.host.keep_for_undo(completed, outcome)
+        elif is_once and outcome and (isinstance(outcome, bytes) or outcome["kind"] != "timeout"):
             self.host.late.keep(completed, outcome if isinstance(outcome, bytes) else outcome["message"])
 
     def abandon(self) -> None:
@@ -380,6 +422,7 @@ class Attempt:
             arrivals.close(self, order)
         # These would keep the attempt alive until the collector looks for cycles.
         self.calls.clear()
+        self.outbox.gate = None
         self.timers.of_user.clear()
         self.timers.of_packages.clear()
         self.root.twins.clear()
@@ -395,7 +438,7 @@ class Attempt:
         if not item:
             return False
         call.step, call.changes = item.get("step"), item.get("changes")
-        if "seq" in item:
+        if "seq" in item and not (self.record.returned and self._is_taken_back(call, item)):
             self._ended(call, item)
         else:
             call.is_sent = True
@@ -403,11 +446,28 @@ class Attempt:
                 del self.outbox.cancels[id]
             if call.scope.is_closed:
                 self.withdraw(call)
-            elif item.get("again"):
+            elif item.get("again") or "seq" in item:
                 return False
         if self.outbox.doubted is not None and not call.waiter.is_ordered:
             self.push()
         return True
+
+    def _is_taken_back(self, call: Call, item: Item) -> bool:
+        """Whether a caller would read a signal that has gone back. `ctx.first` may still see its wait end."""
+        return call.waiter.is_watched and not call.waiter.race and self.record.returned.get(call.id) == item["seq"]
+
+    def _gate(self) -> SignalGate:
+        self.outbox.gate = self.outbox.gate or SignalGate(self.calls, self.exchange)
+        return self.outbox.gate
+
+    def _let_scopes_end(self) -> None:
+        """Takes the lock."""
+        with self.host.lock:
+            ending, self.calls.ending = self.calls.ending, []
+            self.host.idle.watched[self] = 0
+        for future in ending:
+            if not future.done():
+                future.set_result(None)
 
     def _keep(self, call: Call) -> bool:
         id = None if call.is_sent else self.record.substitute(call)
@@ -419,7 +479,7 @@ class Attempt:
         return self._claim(call, id)
 
     def _send_later(self, call: Call) -> None:
-        if call.scope.is_closed:
+        if call.scope.is_closed or (call.scope.is_ending and not call.waiter.is_ordered):
             self.withdraw(call)
         elif call.waiter.is_ordered or (not call.waiter.is_watched and self.record.unreached):
             self.calls.fresh.append(call)
@@ -436,6 +496,8 @@ class Attempt:
         else:
             self.progress.is_live = self.progress.is_live or not call.is_sent
             self.outbox.calls[call] = None
+            if self.calls.dropped:
+                drops.flush(self)
             if self.outbox.remembered:
                 self.outbox.values += self.outbox.remembered
                 self.outbox.remembered.clear()
@@ -449,10 +511,13 @@ class Attempt:
         call.seq = seq = item["seq"]
         call.step = item.get("step") or call.step
         if scope := self.calls.bodies.get(call):
-            # The node has ended it, as when the budget of a step around it is used up.
-            self.host.interrupt(scope)
+            # The node has ended it, because it is interruptible, or the budget of a step around it is used up.
+            if scope.outcome:
+                self.keep_late(Result(call, scope.number, scope.outcome))
             scope.outcome = None
-            self._close(scope)
+            self.stop_body(scope)
+            # An undo must not overtake a body that goes on.
+            self.outbox.wants_news |= scope.is_working and self.takes_overdue
         self.record.finish(call)
         if times := call.scope.times:
             times.follow_end(call.scope, seq)
@@ -497,6 +562,9 @@ class Attempt:
             return False
         # In a replay, it would get this output only when it is idle.
         calls = self.calls
+        # Closing the scope of the body may have to send something for these.
+        if calls.unread or calls.dropped:
+            return False
         return len(calls.open) == len(calls.bodies) == 1 and not (call.waiter.is_ordered and self in host.idle.watched)
 
     def _run_ahead(self, call: Call, scope: Scope, output: bytes) -> None:
@@ -514,6 +582,8 @@ class Attempt:
 
     def _close(self, scope: Scope) -> None:
         """Ends what is open in a scope whose code has returned, and reports each body that has nothing left inside."""
+        if scope.open or scope.running or self.calls.dropped:
+            drops.close(self, scope)
         scope.is_closed = True
         if scope.order:
             arrivals.close(self, scope.order)
@@ -543,6 +613,9 @@ class Attempt:
         if call.waiter.future:
             self.host.resolve(call.waiter.future)
         else:
+            # The thread no longer counts as blocked, although it has yet to wake up.
+            for rival in call.waiter.race:
+                rival.waiter.is_watched, rival.waiter.race = False, ()
             self._wake_threads()
 
     def _wake_threads(self) -> None:

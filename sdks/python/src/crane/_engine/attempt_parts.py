@@ -9,7 +9,7 @@ from .outbox import Entry
 from .scope import Scope
 
 if TYPE_CHECKING:
-    from asyncio import TimerHandle
+    from asyncio import Future, TimerHandle
 
     from .interrupts import Node
     from .timers import Timer
@@ -33,7 +33,11 @@ class Calls:
         self.ended: list[tuple[float, str, int, Call]] = []
         """A heap of the calls that have ended, and wait to be handed over in the recorded order."""
         self.unread: dict[Call, None] = {}
-        """The calls of the inbox whose messages the function has not got."""
+        """The calls of the inbox and the waits for signals whose outcomes the function has not read."""
+        self.dropped: list[Call] = []
+        """The calls that their callers have cancelled, until the function is idle."""
+        self.ending: list[Future[None]] = []
+        """What the scopes await whose code has ended, and that are closed when the function is idle."""
         self.unknown_outcomes: list[UnknownOutcome] = []
         """The unknown outcomes that were raised in the function or its steps. Any thread appends without the lock."""
 
@@ -41,6 +45,7 @@ class Calls:
         """Drops the calls that would keep an abandoned attempt alive until the collector looks for cycles."""
         self.by_id.clear()
         self.unread.clear()
+        self.dropped.clear()
         self.fresh.clear()
         self.ended.clear()
 

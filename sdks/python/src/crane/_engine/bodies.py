@@ -21,7 +21,7 @@ from .._serialization.outputs import Unwritable
 from .._serialization.shapes import dotted
 from .._serialization.values import encode, encode_plain
 from .._support.detached import detached
-from . import around, recorded_errors, recorded_inputs
+from . import around, drops, recorded_errors, recorded_inputs
 from .attempt import Attempt
 from .call import Call
 from .changes import check_variables
@@ -92,6 +92,8 @@ async def _await_function(attempt: Attempt) -> None:
         finally:
             if sent := _unsent_text(attempt.root):
                 await asyncio.wrap_future(sent)
+            if attempt.root.open or attempt.calls.dropped:
+                await drops.await_cancels(attempt.root)
     except (KeyboardInterrupt, GeneratorExit):
         raise
     except BaseException as error:
@@ -139,6 +141,9 @@ def _conclude(attempt: Attempt, value: object, error: BaseException | None) -> N
         end = b'{"error":%b}' % encode(function_failure(attempt, error))
     if attempt.definition.is_async:
         with attempt.host.lock:
+            # A function that is cancelled from outside is tried again, and then awaits its calls anew.
+            if isinstance(error, asyncio.CancelledError):
+                attempt.calls.dropped.clear()
             attempt.conclude(end)
     else:
         attempt.host.sender.carry(attempt, attempt.conclude, end)
@@ -207,8 +212,9 @@ def start_task(call: Call, scope: Scope) -> None:
 
 
 async def _await_body(call: Call, scope: Scope) -> None:
+    if not _begin_work(scope):
+        return
     current.set(scope)
-    scope.is_working = True
     attempt, variables = scope.attempt, contextvars.copy_context()
     if call.watch:
         call.watch.begin(call)
@@ -224,14 +230,17 @@ async def _await_body(call: Call, scope: Scope) -> None:
         finally:
             if scope.text and (sent := _unsent_text(scope)):
                 await asyncio.wrap_future(sent)
+            if scope.open or attempt.calls.dropped:
+                await drops.await_cancels(scope)
         outcome = scope.committed or _written(call, value)
     except (KeyboardInterrupt, GeneratorExit):
         raise
     except BaseException as error:
         outcome = _failure(call, scope, error)
-    has_awaited, scope.task, scope.is_working = scope.task is not None, None, False
+    has_awaited, scope.task = scope.task is not None, None
     _look_back(call, scope, variables)
     with attempt.host.lock:
+        scope.is_working = False
         is_ahead = attempt.finish(scope, outcome, call.waiter.is_ordered)
     # Otherwise `start_task` wakes the caller, which cannot run inside this task.
     if is_ahead and has_awaited and call.waiter.future and not call.waiter.future.done():
@@ -246,9 +255,9 @@ def run_in_thread(call: Call, scope: Scope) -> None:
 
 def run(call: Call, scope: Scope, is_with_caller: bool) -> None:
     """Runs a body without `async` in this thread."""
-    if scope.is_closed:
+    if not _begin_work(scope):
         return
-    scope.outer_loop, scope.is_working = running_loop(), True
+    scope.outer_loop = running_loop()
     token, variables = current.set(scope), contextvars.copy_context()
     if call.watch:
         call.watch.begin(call)
@@ -266,15 +275,27 @@ def run(call: Call, scope: Scope, is_with_caller: bool) -> None:
                 sent.result()
         outcome = scope.committed or _written(call, value)
     except KeyboardInterrupt:
+        scope.is_working = False
         raise
     except BaseException as error:
         outcome = _failure(call, scope, error)
     finally:
-        scope.is_working = False
         _look_back(call, scope, variables)
         current.reset(token)
     with scope.attempt.host.lock:
+        scope.is_working = False
         scope.attempt.finish(scope, outcome, is_with_caller)
+
+
+def _begin_work(scope: Scope) -> bool:
+    """Whether a body may still begin. Whoever closes its scope either keeps it from that, or sees that it works."""
+    scope.is_working = True
+    if not scope.is_closed:
+        return True
+    scope.is_working = False
+    with scope.attempt.host.lock:
+        scope.attempt.host.returned(scope)
+    return False
 
 
 def _look_back(call: Call, scope: Scope, variables: contextvars.Context) -> None:

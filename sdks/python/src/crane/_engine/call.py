@@ -2,7 +2,7 @@
 
 import asyncio
 import contextvars
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -19,6 +19,11 @@ if TYPE_CHECKING:
 
 class Waiter:
     """How the caller waits for a call."""
+
+    race: "Sequence[Call]" = ()
+    """The calls, with this one, of which a blocked thread waits for the first."""
+    is_read = False
+    """Whether the handle of a started call has given out its outcome."""
 
     def __init__(self) -> None:
         self.future: asyncio.Future[None] | None = None

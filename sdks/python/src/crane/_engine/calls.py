@@ -17,7 +17,7 @@ from .._serialization.frameworks import context_member, renew_interrupt
 from .._serialization.shapes import dotted
 from .._serialization.values import encode_plain
 from .._support import frames
-from . import around, bodies, interrupts, recorded_errors, unawaited
+from . import around, bodies, drops, interrupts, recorded_errors, unawaited
 from .call import Call, Hidden
 from .identity import Parameters, digest
 from .non_finite import with_words
@@ -86,8 +86,15 @@ def perform(call: Call, ways: tuple[Callable[[Call], Any], Callable[[Call], Any]
     return unawaited.Wait(call, coroutine) if call.form.is_wait else coroutine
 
 
+def is_captured(call: Call) -> bool:
+    """Whether `ctx.start` takes the call, so that its method must not make it."""
+    if (taken := _capture.get()) is not None:
+        taken.append(call)
+    return taken is not None
+
+
 def captured(method: Callable[[], object]) -> Call:
-    """The call that a method of `ctx` would make."""
+    """The call that a method of `ctx` or of a run's handle would make."""
     taken: list[Call] = []
     token = _capture.set(taken)
     try:
@@ -128,8 +135,9 @@ async def wait(call: Call) -> Any:
         if call.watch and call in attempt.calls.bodies and not call.scope.is_closed:
             call.watch.leave(call)
         with host.lock:
-            attempt.withdraw(call)
+            drops.note(attempt, call)
             if not is_ordered:
+                drops.flush(attempt)
                 attempt.push()
         if is_ordered:
             host.idle.watch(attempt)
@@ -183,13 +191,11 @@ def first(calls: Sequence[Call]) -> Call:
     with attempt.host.lock:
         if not any(call.is_settled for call in calls):
             attempt.release_started()
-        for call in calls:
-            call.waiter.is_watched = True
         while not (settled := [call for call in calls if call.is_settled]):
+            for call in calls:
+                call.waiter.is_watched, call.waiter.race = True, calls
             attempt.push()
             attempt.block()
-        for call in calls:
-            call.waiter.is_watched = False
     if attempt.is_over:
         raise Abandoned
     call = min(settled, key=lambda call: call.seq or 0)
@@ -198,8 +204,29 @@ def first(calls: Sequence[Call]) -> Call:
     return call
 
 
+def cancel(call: Call) -> None:
+    """Gives a started call up. That is a drop unless its caller has read the outcome."""
+    attempt = call.scope.attempt
+    with attempt.host.lock:
+        is_drop = not (call.waiter.is_read or call.waiter.is_cancelled)
+        call.waiter.is_cancelled = True
+        call.output = call.error = None
+        if is_drop:
+            drops.note(attempt, call)
+            drops.flush(attempt)
+            attempt.push()
+
+
+def consume(call: Call) -> None:
+    """Notes that the function has read a signal, which so does not go back."""
+    with call.scope.attempt.host.lock:
+        call.scope.attempt.calls.unread.pop(call, None)
+
+
 def result(call: Call) -> Any:
     """What a settled call returns or raises."""
+    if call.form.is_signal:
+        consume(call)
     if call.changes and call.watch:
         call.watch.replay(call)
     if interrupts.CONFIG in sys.modules and call.origin and call.output is not None:
@@ -252,6 +279,8 @@ def _block_on(call: Call) -> None:
     while True:
         with host.lock:
             attempt.release_started()
+            if attempt.outbox.gate:
+                attempt.push()
             while not call.is_settled and not call.waiter.due_body:
                 if call.waiter.holds_loop:
                     host.blocking = call

@@ -23,6 +23,7 @@ from . import answers
 from .attempt import Attempt
 from .outbox import ENTRY_BYTES, Entry
 from .scope import running_loop
+from .skipped import SkippedCalls
 
 if TYPE_CHECKING:
     from .host import Host
@@ -65,6 +66,8 @@ class EntrySender:
         self._wants_spare = False
         self._is_quiet = True
         """Whether the last request had a single entry."""
+        self.skipped = SkippedCalls(nodes, session)
+        """Sends the one entry that may follow the end of an attempt."""
         self.gatherer: int | None = None
         """A thread that is about to send what waits, so that its own entries need no help."""
 

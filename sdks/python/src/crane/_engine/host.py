@@ -6,14 +6,14 @@ import logging
 import threading
 import time
 from collections import ChainMap
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from .._http.nodes import Nodes
-from .._protocol.late_results import LateResults
+from .._protocol.late_results import Completed, LateResults
 from .._protocol.text_sender import TextSender
 from .._serialization.outputs import Output
 from .._support import protocols
@@ -187,6 +187,8 @@ class Host:
         if reason == "diverged" and "replay_of" not in attempt.task["workflow"]:
             message = "run %s is held, because its code does not make the calls that it has recorded; see `crane waits`"
             log.warning(message, attempt.task["run_id"])
+        if reason not in ("ended", "shutdown"):
+            self.sender.skipped.watch(attempt)
         attempt.abandon()
         del self.executions[attempt.task["task"]]
         (self._released if reason == "released" else self._ended).append(attempt.task["task"])
@@ -194,12 +196,13 @@ class Host:
 
     def returned(self, scope: Scope) -> None:
         """Frees the places of a body that has returned after its scope was closed."""
-        if self.overdue.remove(scope):
-            task = scope.attempt.task["task"]
-            if not (execution := self.executions.get(task)):
-                self._let_go(task)
-            elif execution.attempt.takes_overdue:
-                execution.read()
+        self._end_overdue(scope.attempt.task["task"], scope)
+
+    def keep_for_undo(self, completed: Completed, output: bytes) -> None:
+        """Sends the late output of a step. The step counts as overdue meanwhile, so that its undo gets the output."""
+        task, report = completed.task, object()
+        if self.late.keep(completed, output, lambda: self.batch(self._end_overdue, task, report)):
+            self.overdue.add(task, report, completed.call or "")
 
     def failure(self, attempt: Attempt, error: BaseException) -> dict[str, Any]:
         """The error with which an exception ends a workflow."""
@@ -281,8 +284,8 @@ class Host:
 
     def interrupt(self, scope: Scope) -> None:
         """Cancels the task of a function or a body. A thread ends at its next call."""
-        if scope.is_working:
-            self.overdue.add(scope)
+        if scope.is_working and not (scope.call and scope.call.form.only_waits):
+            self.overdue.add(scope.attempt.task["task"], scope, scope.id)
         if scope.task:
             self._on_loop(scope.task.get_loop(), scope.task.cancel)
 
@@ -318,6 +321,13 @@ class Host:
                 action(*args)
         finally:
             self.sender.flush()
+
+    def _end_overdue(self, task: str, body: Hashable) -> None:
+        if self.overdue.remove(task, body):
+            if not (execution := self.executions.get(task)):
+                self._let_go(task)
+            elif execution.attempt.takes_overdue:
+                execution.read()
 
     def _let_go(self, task: str) -> None:
         if self.overdue.forget(task):
@@ -359,7 +369,7 @@ class Host:
         if is_idle and not timers.keeping(attempt):
             upkeep.suspend(attempt)
         # Another worker sets its timers again.
-        elif is_idle or (attempt.exchange.has_withheld and upkeep.can_leave(attempt)):
+        elif is_idle or (attempt.exchange.has_withheld and upkeep.can_leave(attempt)) or upkeep.awaits_runs(attempt):
             self.dismiss(execution, "released")
 
 

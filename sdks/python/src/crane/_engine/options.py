@@ -68,6 +68,8 @@ class SharedOptions(TypedDict, total=False):
     undo: Undo
     """The step or tool that takes the call back if the run fails or is cancelled. It gets the call's arguments of the
     same names, and `output` and `key` if it has such parameters."""
+    clean_up: Undo
+    """An undo that also runs when the run completes, such as the release of a lock. It excludes `undo`."""
     budget: Mapping[str, float | str]
     """What a call of a workflow, a plan, an agent or a model may use, such as `{"usd": 1}`. On a step, it does not
     limit the calls inside that step."""
@@ -89,6 +91,8 @@ class CallOptions(RemoteOptions, total=False):
 
     name: str
     """A label. It is part of the call's identity and of its address."""
+    interruptible: bool
+    """Whether a tool is stopped, as at its timeout, when its caller cancels the call. Default: it runs to its end."""
 
 
 class LocalOptions(SharedOptions, total=False):
@@ -100,6 +104,9 @@ class LocalOptions(SharedOptions, total=False):
     """Whether a repeat with the same key has no further effect (the default). If not, the step runs at most once."""
     pure: bool
     """Whether a repeat changes nothing and costs nothing. Default: false."""
+    interruptible: bool
+    """Whether the body is stopped, as at its timeout, when its caller cancels the call. By default a step that has
+    begun runs to its end, and an at-most-once step always does."""
     replay: Literal["enter"]
     """Lets an evaluation run the body, which should only call models and other steps. Default: it never does."""
 
@@ -147,6 +154,9 @@ def merged(options: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, 
 class Form:
     """A target with options, encoded once. Raises `TypeError` or `ValueError` for an invalid option."""
 
+    only_waits = False
+    """Whether its body does nothing but wait, and so is stopped as soon as nothing awaits the call."""
+
     def __init__(self, kind: Kind, target: str, options: Mapping[str, Any], is_guarded: bool = False) -> None:
         """The target `is_guarded` if it is a tool that declares an approval."""
         given = {name: value for name, value in options.items() if value is not None}
@@ -155,22 +165,30 @@ class Form:
         self.what = f'{kind} "{target}"'
         self.target = target
         self.name: str | None = given.pop("name", None)
-        self.undo: _UndoTarget | None = _checked_undo(given.pop("undo", None), self.what)
+        if "undo" in given and "clean_up" in given:
+            raise ValueError(f"{self.what} has both undo and clean_up; keep clean_up, which also runs after a failure")
+        self._undo_option = option = "clean_up" if "clean_up" in given else "undo"
+        self.undo: _UndoTarget | None = _checked_undo(given.pop(option, None), option, self.what)
+        """Its `undo` or its `clean_up`."""
         self.is_local = kind == "step"
         self.is_wait = kind == "wait"
+        self.is_signal = self.is_wait and target.startswith("signal:")
         self.may_ask = kind == "workflow" or (self.is_wait and target in ("approval", "ask"))
-        self.is_child = bool(given.get("child"))
         self.has_steps = kind in ("workflow", "plan")
         self.reconciles = "reconcile" in given
         if self.reconciles:
             given |= reconciling(given, self.what)
         self.is_once = given.get("idempotent") is False
         self.is_pure = bool(given.get("pure"))
-        self.keeps = given.get("if_changed") == "keep"
         self.transaction: Callable[[], None] | None = given.pop("transaction", None)
         """Set for a transaction. It raises if the calling code must not begin one."""
         if self.transaction and (self.is_once or self.is_pure or "replay" in given):
             raise TypeError(f"{self.what} is a transaction; remove idempotent, reconcile, pure and replay from it")
+        if given.pop("interruptible", False):
+            given["interruptible"] = True
+            _check_interruptible(self, given)
+        self.needs_drops = "interruptible" if "interruptible" in given else option if option == "clean_up" else None
+        """An option of it that a node without drops refuses."""
         if "approvers" in given:
             given["approvers"] = checked_approvers(given["approvers"], self.what, given.setdefault("approve", True))
         self.needs_approval = is_guarded or bool(given.get("approve"))
@@ -182,8 +200,6 @@ class Form:
             raise TypeError(f"invalid approve of {self.what}; use True, or crane.Approve(when=FUNCTION)")
         self.is_protected = self.is_once or self.needs_approval or self.transaction is not None
         """Whether it must not run without a record."""
-        self.needs_new_node = bool(self.reconciles or self.question or self.transaction)
-        """Whether it has a safeguard that nodes of earlier releases refuse."""
         self.may_wait = self.is_wait or self.needs_approval or kind == "workflow"
         self.timeout = seconds(given["timeout"]) if self.is_local and "timeout" in given else None
         if self.name is not None and not isinstance(cast(object, self.name), str):
@@ -209,6 +225,21 @@ class Form:
         self.input_head = self.members(b"input", b"", {}) if is_fixed else None
         """The members of a call up to its input, unless they or the input depend on more than the given arguments."""
 
+    @property
+    def is_child(self) -> bool:
+        """Whether its calls get runs of their own."""
+        return "child_runs" in self.written
+
+    @property
+    def keeps(self) -> bool:
+        """Whether a call with other arguments keeps the recorded result."""
+        return self.written.get("if_changed") == "keep"
+
+    @property
+    def needs_new_node(self) -> bool:
+        """Whether it has a safeguard that nodes of earlier releases refuse."""
+        return bool(self.reconciles or self.question or self.transaction)
+
     def members(
         self,
         field: bytes,
@@ -220,7 +251,8 @@ class Form:
         """The members of a call whose `input` or `wait` is this content."""
         head = self._members
         if self.undo or call_id_in or approve is not None:
-            more = present(undo=self.undo and self._undo(self.undo, arguments), call_id_in=call_id_in, approve=approve)
+            undo = {self._undo_option: self.undo and self._undo(self.undo, arguments)}
+            more = present(**undo, call_id_in=call_id_in, approve=approve)
             head = encode(self._head | {"options": self.written | more})[1:-1]
         return b'%b,"%b":%b' % (head, field, content) if head else b'"%b":%b' % (field, content)
 
@@ -235,8 +267,9 @@ class Form:
         added = [name for name in ("output", "key") if name in wanted.names and name not in input]
         if missing := sorted(wanted.names.difference(input, added, wanted.defaults, [wanted.rest])):
             raise TypeError(
-                f'the undo "{tool.name}" needs "{missing[0]}", which the call of {self.what} does not have; an undo '
-                f'gets the arguments of the same names ({", ".join(arguments) or "none"}), "output" and "key"'
+                f'the {self._undo_option} "{tool.name}" needs "{missing[0]}", which the call of {self.what} does not '
+                f"have; an undo gets the arguments of the same names ({', '.join(arguments) or 'none'}), "
+                '"output" and "key"'
             )
         return {"tool": tool.name, "input": input, "with": added, **present(retry=getattr(tool, "retry", None))}
 
@@ -275,17 +308,31 @@ def checked_approvers(approvers: Any, what: str, approve: object = True) -> dict
     return written
 
 
-def _checked_undo(undo: Any, what: str) -> Any:
+def refuse_interruption(what: str) -> ValueError:
+    """The error for an at-most-once step or tool with `interruptible`."""
+    return ValueError(f"{what} runs at most once, so it has to run to its end; remove interruptible")
+
+
+def _check_interruptible(form: Form, options: Mapping[str, Any]) -> None:
+    if form.has_steps:
+        raise TypeError(f"{form.what} cannot be interruptible; a cancel stops it anyway, so set that on its steps")
+    if form.transaction:
+        raise TypeError(f"{form.what} is a transaction, which runs to its end; remove interruptible")
+    if form.is_once or options.get("delivery") == "at_most_once":
+        raise refuse_interruption(form.what)
+
+
+def _checked_undo(undo: Any, option: str, what: str) -> Any:
     step, code = getattr(undo, "__crane_step__", (None, None))
     if step and code is getattr(undo, "__code__", None):
         return step.to_undo()
     if undo is not None and not hasattr(undo, "as_undo"):
         if not callable(undo) or hasattr(undo, "remote"):
             shown = form.what if (form := form_of(undo)) else repr(undo)
-            raise TypeError(f"invalid undo {shown} of {what}; pass a step or a tool itself, as in undo=refund")
+            raise TypeError(f"invalid {option} {shown} of {what}; pass a step or a tool itself, as in {option}=refund")
         name = getattr(undo, "__name__", undo)
         raise TypeError(
-            f'invalid undo "{name}" of {what}; make @crane.step its outermost decorator, '
+            f'invalid {option} "{name}" of {what}; make @crane.step its outermost decorator, '
             "since an undo runs when the workflow's function has ended"
         )
     return undo

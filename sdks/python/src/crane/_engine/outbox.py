@@ -4,14 +4,17 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from itertools import islice
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from .._compat import passed_waits
 from .._http.endpoint import Endpoint
 from .._serialization.values import encode, encode_plain
 from .call import Call
-from .record import Record
+from .record import RULES, Record
 from .warnings import Unsent
+
+if TYPE_CHECKING:
+    from .signal_gate import SignalGate
 
 ENTRY_BYTES = 900_000
 """What an entry is filled to. A single larger part goes alone."""
@@ -51,6 +54,7 @@ class Entry:
     claims: int
     """`Record.claims` when it was written."""
     notes: dict[str, Any] | None = None
+    drops: dict[str, None] | None = None
     put_off_by: Endpoint | None = None
     """The node that has last answered it with `later`."""
 
@@ -58,7 +62,7 @@ class Entry:
 class Outbox:
     """Collects the next entry of one task. `n` is the number of the last one."""
 
-    def __init__(self, task: str, record: Record, n: int) -> None:
+    def __init__(self, task: str, record: Record, n: int, has_drops: bool) -> None:
         self.n = n
         self.after = 0
         self.results: list[Result] = []
@@ -66,7 +70,9 @@ class Outbox:
         self.remembered: list[bytes] = []
         """Values of the SDK's own, which are stored with the next call."""
         self.cancels: dict[str, None] = {}
+        self.drops: dict[str, None] = {}
         self.calls: dict[Call, None] = {}
+        self.gate: SignalGate | None = None
         self.notes: dict[str, Any] = {}
         """The members `proxy` and `unrecorded`."""
         self.unrecorded: set[str] = set()
@@ -89,7 +95,7 @@ class Outbox:
         """Set in a rehearsal: what the node needs of the workflow's declaration."""
         self.is_idle: bool | None = None
         """Set when a rehearsed function has been quiet: whether it could be suspended."""
-        self._head = b'{"task":%b,"n":' % encode_plain(task)
+        self._head = b'{"task":%b,%b"n":' % (encode_plain(task), b'"rules":%d,' % RULES if has_drops else b"")
         self._record = record
 
     @property
@@ -102,7 +108,9 @@ class Outbox:
         """Whether an entry would have nothing to say or to ask."""
         if self.results or self.values or self.cancels or self.suspends or self.wants_news or self.notes:
             return False
-        if self.warnings and self.warnings.waiting:
+        if self.drops or (self.warnings and self.warnings.waiting):
+            return False
+        if self.gate and self.gate.is_owed and not self.calls and self.gate.is_blocked:
             return False
         return not (self.calls or self.end) or self.is_doubted
 
@@ -115,7 +123,7 @@ class Outbox:
         results, values, calls, record = self.results, self.values, self.calls, self._record
         if self.cancels or self.doubted is not None or self.is_careful or record.unreached or self.missed:
             return self._take_any(is_reading, overdue)
-        if len(calls) != 1 or len(results) > 1:
+        if len(calls) != 1 or len(results) > 1 or self.drops or (self.gate and (self.gate.waits or self.gate.is_owed)):
             return self._take_any(is_reading, overdue)
         # The usual entry has one call, the result before it, and nothing for the guard.
         (call,) = calls
@@ -143,9 +151,17 @@ class Outbox:
         self.values[:0] = entry.values
         self.restore_calls(entry)
 
+    def restore_drops(self, entry: Entry) -> None:
+        """Takes back what the node has not learned from a refused entry, whichever part of it was at fault."""
+        self.drops |= entry.drops or {}
+        if self.gate:
+            self.gate.is_owed = True
+
     def restore_calls(self, entry: Entry) -> None:
         """Takes back the calls of an entry that are still awaited, and its notes."""
         self.calls = {call: None for call in entry.calls if not call.is_settled} | self.calls
+        if self.gate:
+            self.gate.is_owed = True
         for name, note in (entry.notes or {}).items():
             self.notes[name] = note + self.notes.get(name, []) if name == "unrecorded" else note
 
@@ -162,8 +178,17 @@ class Outbox:
             self._fill(entry, parts)
         if self.declared:
             self._add_rehearsal(parts)
+        if self.gate and (self.gate.waits or self.gate.is_owed):
+            self._add_blocked(self.gate, entry, parts)
         entry.body = b",".join(parts) + b"}"
         return entry
+
+    def _add_blocked(self, gate: "SignalGate", entry: Entry, parts: list[bytes]) -> None:
+        has_more = self.results or self.values or self.cancels or self.drops or self.calls
+        is_blocked = entry.ends or (not has_more and gate.is_blocked)
+        gate.note_entry(is_blocked)
+        if is_blocked:
+            parts.append(b'"blocked":true')
 
     def _add_rehearsal(self, parts: list[bytes]) -> None:
         is_idle, self.is_idle = self.is_idle, None
@@ -196,6 +221,9 @@ class Outbox:
             room, entry.values = self._fit(self.values, room)
             del self.values[: len(entry.values)]
             parts.append(b'"values":[%b]' % b",".join(entry.values))
+        if self.drops and not (self.results or self.values):
+            parts.append(b'"drop":%b' % encode(list(self.drops)))
+            entry.drops, self.drops = self.drops, {}
         if self.cancels and not self.values:
             parts.append(b'"cancel":%b' % encode(list(self.cancels)))
             self.cancels = {}

@@ -4,14 +4,16 @@ from collections import deque
 from collections.abc import Iterator
 from typing import Any
 
-from .._compat import recorded_input, start_facts
+from .._compat import recorded_input, returned_signal, start_facts
 from .call import Call
 
 Item = dict[str, Any]
 _Place = tuple[str | None, str, str | None]
 
-RULES = 2
+RULES = 3
 """The version of the rules for what is recorded. Releases that knew none have recorded under the first."""
+RULES_WITHOUT_DROPS = 2
+"""The version under which the SDK works with a node that knows no drops."""
 MARK = ":reads."
 """With the id of a wait, it is the id of the value that `times` keeps for that wait."""
 
@@ -24,6 +26,8 @@ class Record:
         self.values: dict[str, Any] = {}
         self.starts: dict[str, Any] = {}
         """By the id of a call: the value that has come for its next start, with any recorded `input`."""
+        self.returned: dict[str, float] = {}
+        """By the id of a wait: the `seq` of an end whose signal has gone back, and which so must not be read."""
         self.due: set[str] = set()
         """The steps that were ready when the attempt began, as lost ones are. A transaction leaves when it runs."""
         self.claims = 0
@@ -74,6 +78,8 @@ class Record:
                 call, input = recorded
                 self.starts.setdefault(call, {})["input"] = input
                 del self.values[id]
+            elif returned := returned_signal(item):
+                self.returned[returned[0]] = returned[1]
             return
         if parent := item.get("parent"):
             self.inside.setdefault(parent, {})[id] = item

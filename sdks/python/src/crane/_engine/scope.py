@@ -74,6 +74,9 @@ class Scope:
     committed: bytes | None = None
     """The output that a transaction has in its database."""
 
+    is_ending = False
+    """Whether its code has ended, and it stays open only until the tasks that were cancelled last have resumed."""
+
     def __init__(self, attempt: "Attempt", call: "Call | None", start: dict[str, Any]) -> None:
         self.attempt = attempt
         self.call = call
@@ -106,6 +109,13 @@ class Scope:
         """Whether the worker's event loop stands still until this body returns."""
         self.outer_loop: asyncio.AbstractEventLoop | None = None
         """The loop whose thread a body without `async` runs on."""
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether it has ended with an error."""
+        if isinstance(self.outcome, bytes):
+            return not self.call and self.outcome.startswith(b'{"error"')
+        return self.outcome is not None
 
     @property
     def reference(self) -> str:

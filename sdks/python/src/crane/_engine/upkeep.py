@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from .._protocol.failures import Failure
 from .._protocol.traces import trace
-from . import arrivals, stays, timers
+from . import arrivals, drops, stays, timers
 from .attempt import Attempt
 from .call import Call
 from .scope import Scope
@@ -87,6 +87,12 @@ def can_leave(attempt: Attempt) -> bool:
     return all(_is_waiting(scope) and not call.form.is_once for call, scope in attempt.calls.bodies.items())
 
 
+def awaits_runs(attempt: Attempt) -> bool:
+    """Whether all its bodies only wait for started runs. The end of such a run would not end a suspension."""
+    bodies, is_asking = attempt.calls.bodies, attempt.traffic and attempt.traffic.working
+    return bool(bodies) and not is_asking and all(call.form.only_waits for call in bodies)
+
+
 def only_waits(attempt: Attempt) -> bool:
     """Whether an idle function awaits only times, people and child runs. Its steps do not run, or wait, too."""
     forms = (call.form for call in attempt.calls.open)
@@ -96,6 +102,7 @@ def only_waits(attempt: Attempt) -> bool:
 def suspend(attempt: Attempt) -> None:
     """Asks the node to end the attempt until one of its calls ends."""
     arrivals.flush(attempt)
+    drops.flush(attempt)
     timers.drop(attempt)
     attempt.outbox.suspends = True
     attempt.push()

@@ -42,6 +42,7 @@ Kind = Literal[
     "model_failed",
     "answer_cut",
     "over_budget",
+    "skipped_clean_up",
 ]
 
 standing: list[str] = []

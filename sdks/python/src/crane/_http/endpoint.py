@@ -26,6 +26,13 @@ def path(*segments: str) -> str:
     return "".join("/" + quote(segment, safe="") for segment in segments)
 
 
+def signal_path(run_id: str, name: str) -> str:
+    """Where a signal is sent. The parsers of URLs would drop some names from a path, even if they were escaped."""
+    if name in ("", ".", ".."):
+        return f"{path('runs', run_id, 'signals')}?name={name}"
+    return path("runs", run_id, "signals", name)
+
+
 class Endpoint:
     """A node's address, the token for it, and the proxy that leads there. The environment has the default token."""
 

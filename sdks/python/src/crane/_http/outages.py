@@ -22,7 +22,7 @@ _MEMBERS = {
     "name": re.compile(r"(GET|PUT) /tools/[^/]+"),
     "providers": re.compile(r"GET /proxy"),
     "$file": re.compile(r"POST /files"),
-    "run_id": re.compile(r"POST /runs(/.+/signals/.+)?|(GET|DELETE) /runs/[^/]+"),
+    "run_id": re.compile(r"POST /runs(/.+/signals(/.+)?)?|(GET|DELETE) /runs/[^/]+"),
 }
 """A member that all releases have in their answer to these requests."""
 _LISTS = re.compile(r"GET /(caps|runs|schedules|subscriptions|tenants|waits|workers)")

@@ -19,11 +19,11 @@ from .._integrations import django
 from .._model_proxy import routing
 from .imports import Finder
 from .table import LOOP_CLASS, TABLE, Patch, Registration, When
-from .wrap import Wrapper
+from .wrap import Wrapper, function_of
 
 log = logging.getLogger("crane")
 
-_PATCHES = [row for row in TABLE if isinstance(row, Patch)]
+_PATCHES = [row for row in TABLE if isinstance(row, Patch) and sys.version_info >= row.since]
 _REGISTRATIONS = [row for row in TABLE if isinstance(row, Registration)]
 _LISTENERS = {name: row for row in _REGISTRATIONS for name in row.listeners}
 
@@ -142,7 +142,7 @@ def _apply(patch: Patch, name: str, root: Any, is_fresh: bool = False) -> None:
                 holder, _, last = path.rpartition(".")
                 owner = attrgetter(holder)(root) if holder else root
                 # A library may be loaded under two names.
-                if not (isinstance(present := getattr(owner, last), Wrapper) and present.is_active):
+                if not (isinstance(present := function_of(owner, last), Wrapper) and present.is_active):
                     wrappers.append(Wrapper(owner, last, hook, path in patch.around, patch.applies))
         except Exception as error:
             _remove(wrappers)

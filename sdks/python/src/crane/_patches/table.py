@@ -32,7 +32,7 @@ from .._integrations import (
     state_tools,
 )
 from .._model_proxy import unrecorded_io
-from . import abandoned_tasks, isolation, monitoring, tasks
+from . import abandoned_tasks, isolation, monitoring, task_order, tasks
 from .wrap import Hook
 
 LOOP_CLASS = "type(loop)"
@@ -62,6 +62,8 @@ class Patch:
     """When replays depend on the patch. Runs then get a warning if it has been skipped."""
     applies: Callable[[], object] = current.get
     """Whether the hooks are for the calling code."""
+    since: tuple[int, int] = (3, 0)
+    """The first version of Python that has the functions."""
 
     @property
     def targets(self) -> tuple[str, ...]:
@@ -88,6 +90,7 @@ class Registration:
 
 
 _CONNECTS = "It warns if a library connects to a model provider with an async HTTP client of its own."
+_ORDERS = "It gives `asyncio.as_completed` and the sets of `asyncio.wait` the same order in each replay."
 _QUERIES = "It warns of queries outside of steps."
 _ROUTED = When.WORKFLOWS | When.INSTRUMENTED
 _ROUTES = "It warns of requests outside of steps, and after `instrument()` sends those for models to the model proxy."
@@ -106,6 +109,21 @@ TABLE: tuple[Patch | Registration, ...] = (
         "It records the order of a workflow's timers on a loop that is not asyncio's, such as uvloop.",
         around={"call_later": timers.call_later, "create_task": tasks.create_task},
         records=When.WORKFLOWS,
+    ),
+    Patch(
+        ("asyncio.tasks",),
+        When.WORKFLOWS,
+        _ORDERS,
+        around={"set": task_order.make_set},
+        records=When.WORKFLOWS,
+    ),
+    Patch(
+        ("asyncio.tasks",),
+        When.WORKFLOWS,
+        _ORDERS,
+        around={"_AsCompletedIterator.__init__": task_order.init_as_completed},
+        records=When.WORKFLOWS,
+        since=(3, 13),
     ),
     Patch(
         ("warnings",),

@@ -2,17 +2,20 @@
 
 from typing import Any
 
-from .._engine import callers, timers, unawaited
+from .._engine import callers, skipped, timers, unawaited
 from .._engine.scope import current
 from .._support import frames
-from . import abandoned_tasks
+from . import abandoned_tasks, task_order
 
 
 def create_task(original: Any, loop: Any, coro: Any, /, *args: Any, **kwargs: Any) -> Any:
-    """Notes the attempt of a new task, and the code behind one that only waits or calls a step."""
+    """Notes the attempt and the rank of a new task, and the code behind one that only waits or calls a step."""
     task = original(loop, coro, *args, **kwargs)
     if scope := current.get():
         abandoned_tasks.adopt(loop, task, scope.attempt)
+        task_order.rank(task)
+        if scope.attempt.is_over:
+            skipped.note_task(task)
     # Hashing a code object takes long, so its name decides.
     if (code := getattr(coro, "cr_code", None)) and code.co_name in ("call_async", "to_thread"):
         callers.note_task(task, coro)

@@ -1,11 +1,12 @@
 """Puts a hook in front of another library's function, so that code outside of workflows cannot tell."""
 
+import builtins
 import functools
 import inspect
 import logging
 from collections.abc import Callable
 from inspect import Parameter
-from types import FunctionType, MethodType
+from types import FunctionType, MethodType, ModuleType
 from typing import Any, cast
 
 from .._support import callables
@@ -35,11 +36,13 @@ class Wrapper:
         # A library that had covered a wrapper may have put it back after its removal.
         while isinstance(earlier := owner.__dict__.get(name), Wrapper) and not earlier.is_active:
             earlier._restore(owner, name)
-        self._original = getattr(owner, name)
+        self._original = function_of(owner, name)
         self._site = (owner, name, earlier)
         self._hook, self._is_around, self._applies = hook, is_around, applies
         self._leading = _leading_parameters(hook, is_around, self._original)
-        functools.update_wrapper(cast(Any, self), self._original)
+        # The methods of a class would hide this object's own.
+        copied = () if isinstance(self._original, type) else functools.WRAPPER_UPDATES
+        functools.update_wrapper(cast(Any, self), self._original, updated=copied)
         setattr(owner, name, self)
 
     @property
@@ -110,6 +113,12 @@ class Wrapper:
             delattr(owner, name)
         else:
             setattr(owner, name, own)
+
+
+def function_of(owner: Any, name: str) -> Any:
+    """What the name means in a class or a module, where it may also be a built-in. Raises `AttributeError`."""
+    is_built_in = isinstance(owner, ModuleType) and name not in vars(owner) and hasattr(builtins, name)
+    return getattr(builtins if is_built_in else owner, name)
 
 
 def _never() -> bool:

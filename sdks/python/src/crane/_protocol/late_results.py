@@ -50,6 +50,7 @@ class _Report:
     task: str
     body: bytes = b""
     completed: Completed | None = None
+    on_done: Callable[[], None] | None = None
     failed_at: Endpoint | None = None
 
 
@@ -74,15 +75,19 @@ class LateResults:
         """Says that the call of a tool has exceeded its timeout. An older node refuses that, and times it itself."""
         self._add(_Report(task))
 
-    def keep(self, completed: Completed, outcome: bytes | str) -> None:
-        """Has the node keep an encoded output, or the message of an error."""
+    def keep(self, completed: Completed, outcome: bytes | str, on_done: Callable[[], None] | None = None) -> bool:
+        """Has the node keep an encoded output, or the message of an error.
+
+        Returns whether it will be sent. If so, another thread calls `on_done` when the node has answered.
+        """
         members = present(call=completed.call, attempt=completed.attempt)
         if isinstance(outcome, str):
             body = encode({**members, "error": outcome[:_MESSAGE_CHARACTERS]})
         else:
             body = b'{"output":%b%b%b' % (outcome, b"," if members else b"", encode(members)[1:])
-        if not self._add(_Report(completed.task, body, completed)):
+        if not (is_added := self._add(_Report(completed.task, body, completed, on_done))):
             completed.log_unkept("the worker has stopped" if self._is_closed else "too many results wait")
+        return is_added
 
     def close(self, timeout: float) -> None:
         """Waits up to `timeout` seconds for the results, and logs the rest."""
@@ -108,6 +113,8 @@ class LateResults:
         while True:
             if failures := 0 if self._send(report) else failures + 1:
                 time.sleep(backoff(failures))
+            elif report.on_done:
+                report.on_done()
             with self._changed:
                 if self._is_closed:
                     return

@@ -81,6 +81,8 @@ class Ledger:
         """Stopped tasks whose functions still run. They keep their permits on the server while requests name them."""
         self.working: Collection[str] = ()
         """Tasks of workflows whose steps still run. Requests name them to keep their permits. The host changes it."""
+        self.late: set[str] = set()
+        """Stopped tasks whose late outputs are on their way. Requests name them, so that their undos wait for those."""
         self.results: dict[str, bytes] = {}
         self.progress: dict[str, bytes] = {}
         self._accepting_cause: set[str] = set()
@@ -107,6 +109,7 @@ class Ledger:
             members.setdefault("release", self.released)
         self._overdue &= self.running
         overdue = self._overdue | (set(self.working) - self.released) if self.working else self._overdue
+        overdue = overdue | self.late if self.late else overdue
         named = self.held | overdue if overdue and "closing" not in members else self.held
         if not (has_results and (self.results or self.progress)):
             members["holding"] = named

@@ -125,6 +125,17 @@ class Session:
         with self._lock:
             self._ledger.forget(task)
 
+    def keep_naming(self, task: str) -> Callable[[], None]:
+        """Has requests name a stopped task until the returned function is called."""
+
+        def let_go() -> None:
+            with self._lock:
+                self._ledger.late.discard(task)
+
+        with self._lock:
+            self._ledger.late.add(task)
+        return let_go
+
     def dismiss(self, ended: list[str], released: list[str]) -> None:
         """Frees the slots of functions. The released ones are held until the server has taken them back."""
         with self._lock:

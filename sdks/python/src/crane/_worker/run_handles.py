@@ -21,10 +21,11 @@ from .._engine.recorded_errors import hide_frames
 from .._engine.recorded_outputs import Returns
 from .._engine.scope import running_scope
 from .._errors import ApiError
-from .._http.endpoint import path
+from .._http.endpoint import path, signal_path
 from .._http.transport import Transport
 from .._serialization.values import Duration, encode, present
 from .._support.blocking import finish, iterate
+from .._workflow.sync_flow import STARTABLE
 from .run_result import Outcome
 from .service import Service, service_of
 from .serving import serving, serving_async
@@ -48,7 +49,8 @@ class RunHandle(Generic[R]):
     async def result(self, *, timeout: float | None = None) -> R:
         """Waits for the end of the run, and returns its result or raises its error.
 
-        Raises `TimeoutError` after `timeout` seconds; the run continues.
+        Raises `TimeoutError` after `timeout` seconds; the run continues. In a workflow this is a wait, and cancelling
+        it leaves the run alone.
         """
         launch = self._launch
         launch.refuse_waiting()
@@ -128,6 +130,8 @@ class SyncRunHandle(Generic[R]):
         except BaseException as error:
             hide_frames(error)
             raise error
+
+    setattr(result, STARTABLE, True)
 
     def stream(self) -> "Generator[crane.Event | Delta, None, None]":
         """Yields the run's events from the first, and the text of models as they write it, until the run ends."""
@@ -227,4 +231,4 @@ async def _get(transport: Transport, run_id: str) -> "crane.Run":
 
 async def _signal(transport: Transport, run_id: str, name: str, data: object, key: str | None) -> None:
     body = encode({} if data is None else data)
-    await transport.request("POST", path("runs", run_id, "signals", name), body, key=key or uuid.uuid4().hex)
+    await transport.request("POST", signal_path(run_id, name), body, key=key or uuid.uuid4().hex)

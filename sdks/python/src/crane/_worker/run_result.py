@@ -10,6 +10,7 @@ from pydantic_core import from_json
 from .._discovery.destination import Destination
 from .._engine import recorded_errors
 from .._engine.recorded_outputs import Unfit
+from .._engine.scope import Abandoned, current
 from .._errors import CallFailed
 from .._http.endpoint import path
 from .._http.transport import Transport
@@ -130,6 +131,9 @@ class Outcome:
             # Also after a turn without the last event, which a stream that was cut off may never bring.
             if (run := latest or await self.summary(run_id))["status"] in self.ENDS:
                 return run
+            # Nothing can cancel a thread, which would otherwise wait for as long as the run takes.
+            if (scope := current.get()) and scope.is_closed and scope.call and scope.call.form.only_waits:
+                raise Abandoned
             if service and service.error:
                 raise service.error
             if self._destination.node and self._destination.node.error:

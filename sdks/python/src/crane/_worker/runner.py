@@ -208,6 +208,8 @@ class Runner:
         if self._running:
             await asyncio.wait(self._running.values(), timeout=_CLEANUP_SECONDS)
         timeout = max(deadline - self._loop.time(), _CLEANUP_SECONDS)
+        if self._host:
+            await self._threads.run(functools.partial(self._host.sender.skipped.close, _CLEANUP_SECONDS))
         await self._threads.run(lambda: self._session.close(timeout))
         # The node keeps a result only once its task is released.
         await self._threads.run(lambda: self.late.close(max(deadline - self._loop.time(), _CLEANUP_SECONDS)))
@@ -380,7 +382,10 @@ class Runner:
 
     def _keep_late(self, job: _Job, outcome: bytes | str) -> None:
         self._log_late(job, job.context.cancel_reason)
-        self.late.keep(self._completed(job), outcome)
+        # An undo of the call begins when the task is no longer named, and needs the output.
+        let_go = self._session.keep_naming(job.id) if isinstance(outcome, bytes) else None
+        if not self.late.keep(self._completed(job), outcome, let_go) and let_go:
+            let_go()
 
     def _log_late(self, job: _Job, reason: str | None) -> None:
         """Logs how a call has ended whose result the run does not record. Any thread may call it."""

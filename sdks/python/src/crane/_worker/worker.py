@@ -56,6 +56,9 @@ class ToolOptions(TypedDict, total=False):
     """Whether a repeat with the same key has no further effect (the default). If not, steps run at most once."""
     pure: bool
     """Whether a repeat changes nothing and costs nothing. Default: false."""
+    interruptible: bool
+    """Whether the tool is stopped, as at its timeout, when a workflow that has called this function cancels the call.
+    By default it runs to its end, and an at-most-once tool always does."""
     lease: Duration
     """How long the worker may be silent before its tasks are lost. Default: 15 s; at least 3 s."""
     max_parallel: int

@@ -1,6 +1,7 @@
 """`ctx` as async code sees it. Its calls block where the calling code cannot await; `sync_flow` has those types."""
 
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+import asyncio
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, cast, overload
 
@@ -172,6 +173,13 @@ class Flow(Basics):
         With `within` it gathers messages for that long, or until none has come for the time `quiet`.
         """
         return perform(waits.inbox(self._scope, quiet, within, limit))
+
+    def shield(self, call: Awaitable[T]) -> "asyncio.Future[T]":
+        """Like `asyncio.shield`: cancelling the code that awaits the result does not drop the call.
+
+        It does not protect the call from a cancel of the run, or from the end of the workflow.
+        """
+        return asyncio.shield(call)
 
 
 def current() -> Flow:

@@ -137,9 +137,16 @@ def _entry(tool: object, scope: Scope | None) -> object:
         name = getattr(tool, "__name__", tool)
         raise TypeError(f'invalid tool "{name}" of an agent; make @crane.step or @crane.tool its outermost decorator')
     options = tool.remote.options
-    if unknown := options.keys() - {"approve", "approvers", "timeout", "delivery"}:
+    # In the tool's decorator, `interruptible` is for the calls that a workflow makes itself.
+    if unknown := options.keys() - {
+        "approve",
+        "approvers",
+        "timeout",
+        "delivery",
+        *(tool.settings.keys() & {"interruptible"}),
+    }:
         raise TypeError(f'an agent cannot call "{tool.name}" with "{min(unknown)}"; use {tool.name}.for_agent(...)')
-    entry = dict(tool.remote.form.written)
+    entry = {name: value for name, value in tool.remote.form.written.items() if name != "interruptible"}
     if tool.remote.form.question:
         return with_approval({"name": tool.name, **entry, "approve": options["approve"]})
     if "approve" in options or "approve" in entry:

@@ -9,7 +9,7 @@ from .._engine import calls
 from .._engine.call import Call
 from .._engine.identity import Unlisted, canonical, digest
 from .._engine.lenient_outputs import Lenient
-from .._engine.options import CallOptions, Form, Kind, check, merged
+from .._engine.options import CallOptions, Form, Kind, check, merged, refuse_interruption
 from .._engine.recorded_errors import without_retry
 from .._engine.recorded_outputs import typed
 from .._engine.scope import Scope
@@ -28,6 +28,9 @@ class Remote:
 
     def __init__(self, kind: Kind, tool: "Tool[..., Any]", options: Mapping[str, Any]) -> None:
         self.form = Form(kind, tool.name, options, is_guarded=bool(tool.settings.get("approve")))
+        is_once = tool.declaration.get("idempotent") is False and options.get("delivery") != "at_least_once"
+        if is_once and options.get("interruptible"):
+            raise refuse_interruption(self.form.what)
         if self.form.question:
             self.form.question.check(tool.parameters)
         self.options = options

@@ -31,16 +31,27 @@ def block(call: Call) -> Any:
 
 def restarted(call: Call) -> Call | None:
     """Starts the next wait if this call, which `ctx.start` has made, has ended with such a signal."""
-    if call.form.is_wait and call.form.target.startswith("signal:") and call.output and not call.body.read_back:
+    if call.form.is_signal and call.output and not call.body.read_back:
         try:
-            call.body.read_back = (call.output, calls.result(call))
+            call.body.read_back = (call.output, call.returns.take(call, call.output))
         except Unfit as error:
+            calls.consume(call)
             with suppress(Unfit):
                 return calls.start(successor(call, error))
         except Exception:
             # It belongs to the handle's `result`, and not to `ctx.first`.
             pass
     return None
+
+
+def waits_again(call: Call) -> bool:
+    """Makes a started wait anew if the function is about to read a signal that another attempt has left unread."""
+    attempt = call.scope.attempt
+    if call.seq is None or attempt.record.returned.get(call.id) != call.seq or call.waiter.is_cancelled:
+        return False
+    with attempt.host.lock:
+        attempt.wait_again(call)
+    return True
 
 
 def successor(call: Call, error: Unfit) -> Call:

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from .step import LocalStep
 
 _NO_TIMEOUT = "365d"
-_ONLY_IN_WORKFLOWS = ("undo", "budget", "replay")
+_ONLY_IN_WORKFLOWS = ("undo", "clean_up", "budget", "replay")
 
 at_top: "dict[str, weakref.WeakKeyDictionary[TopStep, None]]" = {}
 """By name, the oldest first."""
@@ -68,7 +68,7 @@ class TopStep:
 
 
 class StepUndo:
-    """A step in the option `undo`."""
+    """A step in the option `undo` or `clean_up`."""
 
     def __init__(self, step: "LocalStep") -> None:
         self._step = step

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, cast, overload
 
 from .._engine import calls
 from .._engine.call import Call
@@ -23,6 +23,9 @@ D = TypeVar("D")
 R = TypeVar("R", covariant=True)
 H = TypeVar("H", bound="CallHandle[Any]")
 
+STARTABLE = "__crane_startable__"
+"""Marks a method that `ctx.start` takes although it is not one of `ctx`."""
+
 
 class CallHandle(Generic[R]):
     """A call that `ctx.start` has made."""
@@ -33,18 +36,55 @@ class CallHandle(Generic[R]):
     def result(self) -> R:
         """Waits for the call, and returns its output or raises its error."""
         call = _first({self.call: self}).call
-        if call.output is None and call.error is None and self.call.waiter.is_cancelled:
-            raise RuntimeError(f"the call of {call.form.what} was cancelled, and has no result")
+        while signals.waits_again(call):
+            call = _first({call: self}).call
+        if call.output is None and call.error is None and call.waiter.is_cancelled:
+            raise _has_no_result(call)
+        call.waiter.is_read = True
         return calls.result(call)
 
     def cancel(self) -> None:
-        """Gives the call up. A wait ends, and takes no signal; a call that has started goes on to its end."""
-        attempt = self.call.scope.attempt
-        with attempt.host.lock:
-            self.call.waiter.is_cancelled = True
-            self.call.output = self.call.error = None
-            attempt.withdraw(self.call)
-            attempt.push()
+        """Drops the call, unless `result` has returned. Its waits end, an unread signal goes back, and nothing begins.
+
+        A step that has begun runs to its end, unless it is `interruptible`. A child run undoes its steps.
+        """
+        calls.cancel(self.call)
+
+    @property
+    def _is_cancelled(self) -> bool:
+        return self.call.waiter.is_cancelled
+
+
+class _Shield(CallHandle[R]):
+    """Another handle of the same call, which can be cancelled by itself."""
+
+    def __init__(self, inner: CallHandle[R]) -> None:
+        self._inner = inner
+        self._is_given_up = False
+
+    @property
+    def call(self) -> Call:
+        return self._inner.call
+
+    @call.setter
+    def call(self, call: Call) -> None:  # pyright: ignore[reportIncompatibleVariableOverride]
+        self._inner.call = call
+
+    def result(self) -> R:
+        if self._is_given_up:
+            raise _has_no_result(self.call)
+        return self._inner.result()
+
+    def cancel(self) -> None:
+        self._is_given_up = True
+
+    @property
+    def _is_cancelled(self) -> bool:
+        return self._is_given_up or self._inner._is_cancelled
+
+
+def _has_no_result(call: Call) -> RuntimeError:
+    return RuntimeError(f"the call of {call.form.what} was cancelled, and has no result")
 
 
 def _first(by_call: dict[Call, H]) -> H:
@@ -71,18 +111,27 @@ class Flow(Basics):
     def start(self, target: Any, /, *args: Any, **kwargs: Any) -> CallHandle[Any]:
         """Makes a call like `call`, but does not wait for it. It also takes the waits of `ctx`, and its other calls:
 
-        `ctx.start(ctx.signal, "paid")`.
+        `ctx.start(ctx.signal, "paid")`. `ctx.start(run.result)` waits for a started run.
         """
-        if isinstance(getattr(target, "__self__", None), Basics):
+        if isinstance(getattr(target, "__self__", None), Basics) or hasattr(target, STARTABLE):
             return CallHandle(calls.start(calls.captured(lambda: target(*args, **kwargs))))
         return CallHandle(calls.start(self._prepare(target, args, kwargs)))
 
     def first(self, handles: Iterable[H]) -> H:
-        """Waits until one of the calls has ended, and returns its handle. A replay gets the same one."""
-        by_call = {handle.call: handle for handle in handles if not handle.call.waiter.is_cancelled}
+        """Waits until one of the calls has ended, and returns its handle. A replay gets the same one.
+
+        If several have ended, it is the earliest. It reads no signal, and the other calls stay open.
+        """
+        by_call = {one.call: one for one in handles if not one._is_cancelled}  # pyright: ignore[reportPrivateUsage]
         if not by_call:
             raise ValueError("ctx.first has no calls to wait for; pass handles from ctx.start that are not cancelled")
         return _first(by_call)
+
+    def shield(self, handle: CallHandle[T]) -> CallHandle[T]:
+        """Returns another handle of the same call, whose `cancel` drops nothing. The given handle stays usable."""
+        if not isinstance(cast(object, handle), CallHandle):
+            raise TypeError(f"cannot shield {handle!r}; pass a handle, as in ctx.shield(ctx.start(step, ...))")
+        return _Shield(handle)
 
     if not TYPE_CHECKING:
         call, llm, agent = flow.Flow.call, flow.Flow.llm, flow.Flow.agent

@@ -113,7 +113,7 @@ class Tool(Generic[P, R]):
         ) | _declared(settings, what)
         look_up = settings.get("reconcile")
         self.look_up = LookUp(look_up, what, described, self.parameters) if callable(look_up) else None
-        self.remote: Remote = Remote(self.kind, self, {})
+        self.remote: Remote = Remote(self.kind, self, present(interruptible=settings.get("interruptible")))
         losses.expect(self._layout)
         for problem in self._problems():
             warnings.warn(problem, stacklevel=4)
@@ -300,6 +300,8 @@ def with_approval(entry: dict[str, Any]) -> dict[str, Any]:
 
 def _declared(settings: Mapping[str, object], what: str) -> dict[str, object]:
     members = {name: value for name, value in settings.items() if value is not None or name not in PROTECTIONS}
+    # It is an option of the calls that workflows make.
+    members.pop("interruptible", None)
     if members.get("reconcile", False) is not False:
         members |= reconciling(members, what)
     if isinstance(approve := members.get("approve", False), Approve):

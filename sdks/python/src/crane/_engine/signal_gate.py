@@ -1,0 +1,79 @@
+"""Decides when an entry says `blocked`, without which the node gives a running function no signal.
+
+A function gets one signal at a time, and the next only when it has dealt with that one: it has been handed every end,
+has sent all its calls, and waits. So the waits that it makes before it blocks count as made together, and the oldest
+signal wins among them. The same word tells the node that the last signal has arrived. Callers hold the host's lock.
+"""
+
+import time
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from .._compat import returned_signal
+from .call import Call
+from .record import Item, Record
+from .scope import Scope
+
+if TYPE_CHECKING:
+    from .attempt_parts import Calls, Exchange
+
+THREAD_SECONDS = 0.5
+"""After this time, a thread that has started a wait counts as blocked, although it may only sleep or compute."""
+OWN_LOOP_SECONDS = 0.05
+"""The same for an event loop that a function runs itself, where the SDK cannot see that it is idle."""
+
+
+class SignalGate:
+    """The signal waits of one attempt. It is made at the first of them."""
+
+    def __init__(self, calls: "Calls", exchange: "Exchange") -> None:
+        self.is_idle = False
+        """Whether the function was idle on the worker's loop, and has been handed nothing since."""
+        self.is_owed = False
+        """Whether the node has to hear that the function is blocked, as soon as it is."""
+        self.waits: dict[Call, None] = {}
+        """The open waits, and those that have ended since the node last heard that."""
+        self._changed_at = 0.0
+        self._calls = calls
+        self._exchange = exchange
+
+    def add(self, call: Call) -> None:
+        """Notes a wait that the function has just made."""
+        self.waits[call] = self._calls.unread[call] = None
+        self.is_owed, self._changed_at = True, time.monotonic()
+        if call.waiter.is_ordered:
+            self.is_idle = False
+
+    def observe(self, items: Sequence[Item], record: Record) -> None:
+        """Looks at the items of an answer before any of them is applied."""
+        for item in items:
+            if returned_signal(item):
+                record.update(item)
+            elif "seq" in item and item.get("target", "").startswith("signal:"):
+                self.is_owed, self._changed_at = True, time.monotonic()
+
+    @property
+    def is_blocked(self) -> bool:
+        """Whether the code around each wait can do nothing until another call ends."""
+        calls, exchange = self._calls, self._exchange
+        if calls.ended or calls.fresh or calls.dropped or exchange.is_reading or exchange.has_withheld:
+            return False
+        callers = {(call.scope, call.waiter.is_ordered, call.waiter.future is None) for call in self.waits}
+        return all(self._has_blocked(*caller) for caller in callers)
+
+    def note_entry(self, says_blocked: bool) -> None:
+        """Notes an entry that has just been written."""
+        if says_blocked:
+            self.waits = {call: None for call in self.waits if call.seq is None and not call.is_settled}
+        else:
+            self.waits = {call: None for call in self.waits if call.seq is not None or not call.is_settled}
+        self.is_owed = not says_blocked and bool(self.waits)
+
+    def _has_blocked(self, scope: Scope, is_on_workers_loop: bool, is_in_thread: bool) -> bool:
+        if scope.is_closed:
+            return True
+        if is_on_workers_loop:
+            return self.is_idle or any(call.waiter.holds_loop for call in reversed(scope.open))
+        if time.monotonic() >= self._changed_at + (THREAD_SECONDS if is_in_thread else OWN_LOOP_SECONDS):
+            return True
+        return any(call.waiter.is_watched and not call.waiter.future for call in reversed(scope.open))
