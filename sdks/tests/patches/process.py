@@ -63,6 +63,8 @@ def listed(is_wanted: Callable[[Any], object]) -> dict[tuple[int, str], str]:
 
     found: dict[tuple[int, str], str] = {}
     for row in filter(is_wanted, TABLE):
+        if isinstance(row, Patch) and sys.version_info < row.since:
+            continue
         for target in row.targets:
             owner, _, name = target.rpartition(".")
             if owner == LOOP_CLASS:

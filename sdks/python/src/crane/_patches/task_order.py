@@ -57,7 +57,7 @@ class RankedSet(set[Any]):
     __and__ = __rand__ = _keeping_order(set[Any].__and__)
     __xor__ = __rxor__ = _keeping_order(set[Any].__xor__)
     __sub__ = _keeping_order(set[Any].__sub__)
-    __rsub__ = _keeping_order(set[Any].__rsub__)
+    __rsub__ = _keeping_order(vars(set)["__rsub__"])
 
 
 class _Arguments(set[Any]):
