@@ -13,6 +13,8 @@ interface Hooks {
   onRequest?(incoming: IncomingMessage, body: string): string | void
   /** Returns the answer in place of the node's; `null` is a stream on which nothing comes. */
   answer?(path: string): object | null | void
+  /** Returns another body for the node's answer to a worker. */
+  onAnswer?(body: string): string
 }
 
 /** Returns its address. */
@@ -25,9 +27,15 @@ export async function startSpy(node: { url: string }, hooks: Hooks): Promise<str
     if (own === null) return outgoing.flushHeaders()
     if (own) return outgoing.end(JSON.stringify(own))
     const headers = { ...incoming.headers, 'content-length': Buffer.byteLength(body) }
-    request(node.url + url, { method, headers }, (answer) =>
-      answer.pipe(outgoing.writeHead(answer.statusCode!, answer.headers)),
-    )
+    request(node.url + url, { method, headers }, async (answer) => {
+      if (!hooks.onAnswer || !url.endsWith('/work')) {
+        return answer.pipe(outgoing.writeHead(answer.statusCode!, answer.headers))
+      }
+      const changed = hooks.onAnswer(await text(answer).catch(() => ''))
+      outgoing
+        .writeHead(answer.statusCode!, { ...answer.headers, 'content-length': Buffer.byteLength(changed) })
+        .end(changed)
+    })
       .on('error', () => outgoing.destroy())
       .end(body)
   })
