@@ -16,6 +16,7 @@
 //!
 //! What never lives here: HTTP, and which node has a run.
 
+pub(crate) mod bodies;
 pub(crate) mod catalog;
 mod crossed_caps;
 mod entries;
@@ -24,6 +25,7 @@ mod held;
 mod hiding;
 pub(crate) mod intake;
 pub mod late;
+pub(crate) mod late_warnings;
 pub(crate) mod look_ups;
 mod needed;
 mod proxy;
@@ -34,6 +36,7 @@ pub(crate) mod sweeper;
 mod text;
 mod thread;
 pub(crate) mod trial;
+pub(crate) mod upgrades;
 #[doc(hidden)]
 pub mod validated;
 

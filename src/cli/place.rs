@@ -192,9 +192,29 @@ pub(super) fn quoted_word(word: impl std::fmt::Display) -> String {
     }
 }
 
+/// Quotes any text for a shell, in a way that is safe to print. What a terminal would act on or hide is written as bytes
+/// in `$'...'`, which bash and zsh read.
+pub(super) fn exact_word(word: &str) -> String {
+    if output::one_line(word, usize::MAX) == word.trim_matches(' ') {
+        return quoted_word(word);
+    }
+    let escape = |byte: u8| match byte {
+        b' '..=b'~' if !matches!(byte, b'\'' | b'\\') => char::from(byte).to_string(),
+        _ => format!("\\x{byte:02x}"),
+    };
+    format!("$'{}'", String::from_iter(word.bytes().map(escape)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_exact_word_has_nothing_that_a_terminal_or_a_shell_acts_on() {
+        assert_eq!(exact_word("order.paid"), "order.paid");
+        assert_eq!(exact_word(" ${x} ü"), "' ${x} ü'");
+        assert_eq!(exact_word("a'\u{1b}[2J\n"), r"$'a\x27\x1b[2J\x0a'");
+    }
 
     #[test]
     fn options_are_repeated_only_when_given_and_quoted_when_needed() {

@@ -216,6 +216,7 @@ pub(super) fn advise(run: &Run, target: &Target, fork: Option<(RunId, RunStatus)
             status.as_str()
         ));
     }
+    advice::print_undos_left(run, option);
     if can_retry {
         advice::print(run, option);
     } else if run.status().is_ended() && run.unchecked_calls().next().is_some() {
@@ -272,12 +273,17 @@ pub(super) fn state(run: &Run) -> String {
 pub(super) fn state_details(run: &Run) -> String {
     let pending = match run.keeps_undos_back() {
         true => "kept back from undoing",
+        false if run.is_cleaning_up() => "to clean up",
         false => "to undo",
+    };
+    let (completed, failed) = match run.status() == RunStatus::Completed || run.is_cleaning_up() {
+        true => ("cleaned up", "not cleaned up"),
+        false => ("undone", "not undone"),
     };
     let undos = run.undo_counts().into_iter().flat_map(|undos| {
         [
-            (undos.completed, "undone"),
-            (undos.failed, "not undone"),
+            (undos.completed, completed),
+            (undos.failed, failed),
             (undos.pending, pending),
         ]
     });

@@ -259,7 +259,12 @@ fn waiting(run: &Run, step: StepIndex, attempt: Attempt) -> String {
         .filter(|_| run.hold(step).is_some() || run.tool(step).is_none())
     {
         return match (&wait.on, question) {
-            (WaitFor::Signal(name), _) => format!("waiting for the signal {name}"),
+            (WaitFor::Signal(planned), _) => {
+                format!(
+                    "waiting for the signal {}",
+                    run.awaited_name(step).unwrap_or(planned)
+                )
+            }
             (WaitFor::Approval(_) | WaitFor::Answer(_), Some(question)) => {
                 format!("waiting for an answer: {question}")
             }

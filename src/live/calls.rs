@@ -134,8 +134,18 @@ pub(super) fn sentence(
             Some(by) => format!("{} by {}", settled(how), cut(by)),
             None => settled(how).to_owned(),
         },
+        AddedEvent::BodyReturned { .. } => {
+            "has returned late, so its undo gets the output".to_owned()
+        }
+        AddedEvent::UndoOwedAgain { .. } => {
+            "has succeeded after its undo began, so it is undone again".to_owned()
+        }
         AddedEvent::ChildInDoubt {} => {
             "its child run has ended with a call in doubt, so the undos are kept back".to_owned()
+        }
+        AddedEvent::CallDropped {} => format!("{} by its caller", paint.warn("dropped")),
+        AddedEvent::SignalReturned {} => {
+            "its signal was not read, and is kept for another wait".to_owned()
         }
         AddedEvent::ApprovalAsked(_) => {
             let call = run.call_to_approve(step)?;

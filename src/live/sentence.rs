@@ -124,6 +124,12 @@ fn of_run(run: &Run, record: &Record, paint: Paint) -> Option<String> {
         Event::RunUndoing { .. } if run.keeps_undos_back() => {
             format!("run {id} keeps its undos back, since a call was in doubt")
         }
+        // The next event says that the run only cleans up.
+        Event::RunUndoing { reason: None, .. } | Event::RunReopened { undo: true, .. }
+            if run.may_be_about_to_clean_up() =>
+        {
+            return None;
+        }
         Event::RunUndoing { .. } | Event::RunReopened { undo: true, .. } => format!(
             "run {id} takes back {}",
             counted(run.undo_counts()?.pending as usize, "step")
@@ -135,6 +141,10 @@ fn of_run(run: &Run, record: &Record, paint: Paint) -> Option<String> {
         }
         Event::SignalReceived { name, data, .. } => received(run, record, name, data),
         Event::BudgetSet { budget, .. } => format!("the budget is {}", spending::limits(budget)),
+        event if matches!(event.added_event(), Some(AddedEvent::RunCleaningUp {})) => {
+            let steps = counted(run.undo_counts()?.pending as usize, "step");
+            format!("run {id} cleans up after {steps}")
+        }
         event => match (event.added_event()?, run.shown_rewind()?) {
             (AddedEvent::RunRewound(_), it) => {
                 format!("run {id} is rewound: {}", calls::rewound(run, it))
@@ -305,7 +315,7 @@ fn received(run: &Run, record: &Record, name: &str, data: &Json) -> String {
             format!("the answer {}", one_line(data.as_str(), CALL_CHARS))
         }
         None if is_answer => "the answer to its question".to_owned(),
-        None => format!("the signal {name}"),
+        None => format!("the signal {}", one_line(name, usize::MAX)),
     };
     format!("received {what}{}", by.unwrap_or_default())
 }

@@ -271,6 +271,11 @@ impl RuntimeMetrics {
         &self.kinds[kind as usize]
     }
 
+    /// Counts a warning that no event has.
+    pub(crate) fn count_warning(&self, warning: &crane_core::warning::Warning) {
+        self.events.warnings.count(std::slice::from_ref(warning));
+    }
+
     /// Counts a run's events once they are durable. Nothing else counts runs, so the finished runs always equal the
     /// submitted and reopened ones minus the unfinished ones.
     pub(crate) fn count(&self, run: &Run, records: &[Record]) {

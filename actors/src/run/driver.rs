@@ -23,7 +23,7 @@ use crate::support::lease::is_loss;
 use crate::support::memory::is_large;
 use crate::triggers::notify::Outbox;
 use crate::triggers::{concurrency, threads};
-use crate::workers::look_ups::ReportedBodies;
+use crate::workers::bodies::{ReportedBodies, watch_awaited};
 
 /// The failure of a run actor whose events the store does not take.
 #[derive(Debug, thiserror::Error)]
@@ -131,6 +131,7 @@ impl RunState {
             .map(|queued| (queued.by, queued.input));
         let before = self.services.notifier.watch(&self.run);
         let (mut turn, verdicts) = self.run.take_turn(inputs, now, limits);
+        watch_awaited(&self.services, &self.run);
         if turn.is_full() {
             // Triggers the next turn, which also takes all inputs that arrive until this one is on disk.
             self.queue.push_back(Queued::silent(Command::TimerFired));

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crane_core::event::AddedEvent;
 use crane_core::run::{Command, Effect, Outcome, Phase};
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Event, Record, ToolName, limits};
@@ -61,7 +62,7 @@ impl RunState {
                 | Event::ParentOrdered(_)
                 | Event::RunCancelRequested => may_give_up = true,
                 Event::StepCompleted { .. } => self.work.worked_at = Some(Instant::now()),
-                _ => {}
+                _ => may_give_up |= record.event.added_event() == Some(AddedEvent::CallDropped {}),
             }
         }
         drop(queues);

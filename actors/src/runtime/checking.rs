@@ -17,7 +17,7 @@ use serde_json::json;
 
 use super::{ChangeError, ReadError, Runtime};
 use crate::observe::activity::{AuditKind, AuditNote};
-use crate::workers::late;
+use crate::workers::{late, late_warnings};
 
 impl Runtime {
     /// Records that a person has checked the unknown outcomes of an ended run; that is durable when this returns.
@@ -179,13 +179,19 @@ impl Runtime {
         Ok(Some(run))
     }
 
-    /// Adds the checks and late results of a run. If they cannot be read, the run is shown without them: it must stay
-    /// readable in a cluster without a majority.
+    /// Adds the checks, late results and late warnings of a run. If they cannot be read, the run is shown without them:
+    /// it must stay readable in a cluster without a majority.
     pub(super) async fn with_check(&self, mut run: Run) -> Run {
         if run.may_have_late_results() {
             match late::read(&self.services, &run).await {
                 Ok(results) => run.show_late_results(results),
                 Err(error) => tracing::warn!(run_id = %run.id, %error, "cannot read late results"),
+            }
+        }
+        if run.may_have_late_warnings() {
+            match late_warnings::read(&self.services, &run).await {
+                Ok(warnings) => run.show_late_warnings(warnings),
+                Err(error) => tracing::warn!(run_id = %run.id, %error, "cannot read late warnings"),
             }
         }
         if run.needs_check() {

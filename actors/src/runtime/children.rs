@@ -8,7 +8,7 @@ use crane_core::{Address, Run, RunId};
 use super::{ChangeError, Restore, Runtime};
 use crate::mail::queued::Queued;
 use crate::mail::submit::{Derived, Request, SubmitError, Terms};
-use crate::workers::look_ups::ReportedBodies;
+use crate::workers::bodies::ReportedBodies;
 
 impl Runtime {
     /// Brings a child run into the state that its parent wants, creating it if necessary, and reports its state.

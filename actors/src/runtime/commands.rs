@@ -5,16 +5,20 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crane_core::approvers::IdentifiedSender;
 use crane_core::model::FixedArguments;
+use crane_core::plan::Finding;
 use crane_core::run::{
     Command, Control, Precondition, Rejected, RetryOptions, RunMessage, Signal, SignalTo,
 };
+use crane_core::workflow::signal_name;
 use crane_core::{Address, Json, Run, RunCommand, RunId};
+use crane_store::ClusterFeature;
 
 use super::signal::{addressed, asking_call, check_signal, edits_call};
 use super::{ChangeError, ReadError, Runtime};
 use crate::mail::queued::{Queued, Reply};
 use crate::mail::shards::until_answered;
 use crate::mail::viewer::Viewer;
+use crate::workers::upgrades::SIGNAL_NAME_TOO_NEW;
 
 /// A command for an existing run.
 pub(super) struct Change {
@@ -183,8 +187,27 @@ impl Runtime {
             .await
     }
 
+    /// Refuses a name that no signal can have, or that some node of the cluster would not take.
+    async fn check_signal_name(&self, name: &str) -> Result<(), ChangeError> {
+        let invalid = |message: String| {
+            let path = "name".to_owned();
+            ChangeError::Invalid(vec![Finding { path, message }])
+        };
+        signal_name::check(name).map_err(invalid)?;
+        if signal_name::is_free(name) {
+            let is_known = self.services.confirms(ClusterFeature::Drops).await;
+            if !is_known.map_err(ReadError::from)? {
+                return Err(invalid(SIGNAL_NAME_TOO_NEW.to_owned()));
+            }
+        }
+        Ok(())
+    }
+
     /// Checks the data of a signal, and adds what its run needs to know about the sender.
     async fn check_and_complete(&self, id: RunId, signal: &mut Signal) -> Result<(), ChangeError> {
+        if let SignalTo::Name(name) = &signal.to {
+            self.check_signal_name(name).await?;
+        }
         let IdentifiedSender {
             sender,
             aliases,
@@ -258,12 +281,22 @@ impl Runtime {
         self.change_and_show(id, change, Run::clone).await
     }
 
+    /// The command that repeats the failed undos of a run. Its actor has no late results, so they go along.
+    async fn order_to_undo(&self, id: RunId) -> Result<Command, ReadError> {
+        let run = self.load_with_late_results(id).await?;
+        let late = run.as_ref().map(Run::late_results).unwrap_or_default();
+        Ok(Command::UndoAgain(late.into()))
+    }
+
     async fn change_and_show<T: Send + 'static>(
         &self,
         id: RunId,
-        change: Change,
+        mut change: Change,
         show: impl Fn(&Run) -> T + Clone + Send + Sync + 'static,
     ) -> Result<T, ChangeError> {
+        if matches!(change.input, Command::Control(Control::Undo)) {
+            change.input = Box::pin(self.order_to_undo(id)).await?;
+        }
         let input = &change.input;
         let (decision, is_idempotent) = (Arc::new(AtomicBool::new(false)), is_idempotent(input));
         let may_be_written = || decision.load(Ordering::Acquire);
@@ -320,6 +353,7 @@ fn is_idempotent(input: &Command) -> bool {
     match input {
         Command::Retry(_)
         | Command::Control(Control::Undo)
+        | Command::UndoAgain(_)
         | Command::TryNow(_)
         | Command::TryAllNow
         | Command::SkipTimer => false,

@@ -18,7 +18,7 @@ use crate::support::background::blocking;
 use crate::support::error::finding;
 use crate::triggers::source::{Source, invalid_from};
 use crate::triggers::submit::{self, Checker};
-use crate::workers::look_ups::ReportedBodies;
+use crate::workers::bodies::ReportedBodies;
 
 impl Runtime {
     /// Checks a request and builds its submission, whether it is an ordinary request or a [`Derived`] one.

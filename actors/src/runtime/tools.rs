@@ -66,6 +66,14 @@ impl Runtime {
             .await
     }
 
+    /// Whether functions may drop their calls, which every node must understand.
+    #[doc(hidden)]
+    pub async fn takes_drops(&self) -> bool {
+        self.services
+            .may_use(crane_store::ClusterFeature::Drops)
+            .await
+    }
+
     /// The tools, by name.
     pub fn tools(&self) -> Vec<ToolView> {
         let tools = self.services.tools.current();

@@ -83,6 +83,15 @@ impl Services {
         self.features.supports(&self.store, feature).await
     }
 
+    /// Whether all nodes support a feature, for a caller that cannot do without it. A "no" is always the store's own, and
+    /// never the mere lack of an answer.
+    pub(crate) async fn confirms(
+        &self,
+        feature: ClusterFeature,
+    ) -> Result<bool, crane_store::Error> {
+        Ok(self.may_use(feature).await || self.store.supports(feature).await?)
+    }
+
     /// Whether the node is going down.
     pub(crate) fn is_stopping(&self) -> bool {
         self.stopping.load(Ordering::Acquire)

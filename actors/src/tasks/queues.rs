@@ -10,6 +10,7 @@
 //! ```
 
 mod acknowledged;
+mod bodies;
 mod claim;
 mod dismissal;
 mod due;
@@ -51,6 +52,8 @@ use crate::admission::gate::Verdict;
 use crate::observe::metrics::CallEnd;
 use crate::observe::metrics::tasks::{TaskMetrics, TaskOutcome};
 use acknowledged::Acknowledged;
+use bodies::AwaitedBody;
+pub(crate) use bodies::Body;
 pub(crate) use claim::Offer;
 use dismissal::Dismissed;
 pub(crate) use due::{TaskUpdate, unavailable};
@@ -133,6 +136,7 @@ pub(crate) struct TaskQueues {
     waiting: Waiting,
     overdue: HashMap<TaskId, Overdue>,
     overdue_steps: HashMap<TaskId, OverdueSteps>,
+    awaited_bodies: HashMap<RunId, AwaitedBody>,
     local: LocalQueue,
     /// The hints that each frontend (a node that workers poll) has not fetched yet.
     outboxes: HashMap<NodeName, Arc<Outbox>>,
@@ -179,6 +183,7 @@ impl TaskQueues {
             waiting: FairQueue::default(),
             overdue: HashMap::new(),
             overdue_steps: HashMap::new(),
+            awaited_bodies: HashMap::new(),
             local: LocalQueue::new(waker(me, Self::grant_local)),
             outboxes: HashMap::new(),
             wanted: Arc::default(),

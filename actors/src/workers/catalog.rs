@@ -48,9 +48,8 @@ pub(crate) async fn refusal_of_option(
     services: &Services,
     option: &str,
 ) -> Result<Option<Finding>, Error> {
-    let problem = "a node of an earlier release is in the cluster, and would not follow this option; finish the upgrade first";
     let is_known = services.store.supports(ClusterFeature::Additions).await?;
-    Ok((!is_known).then(|| finding(option, problem)))
+    Ok((!is_known).then(|| finding(option, super::upgrades::OPTION_TOO_NEW)))
 }
 
 /// Declares a tool; the same declaration again writes nothing.

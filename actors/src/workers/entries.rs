@@ -17,7 +17,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::late::{self, Report};
 use super::service::TaskService;
-use super::{catalog, hiding};
+use super::{catalog, hiding, late_warnings, upgrades};
 use crate::mail::queued::{Queued, Reply};
 use crate::support::error::ReadError;
 use crate::support::memory::clients::Taker;
@@ -25,21 +25,6 @@ use crate::tasks::messages::{EntryBatch, SessionId};
 use crate::tasks::token::TaskId;
 
 impl TaskService {
-    /// Marks calls as refused if they use an option that a node of an older release would ignore.
-    async fn refuse_new_options(&self, entries: &mut [WorkflowEntry]) -> Result<(), Error> {
-        for entry in entries {
-            for call in &mut entry.calls {
-                if let Some(option) = call.new_option()
-                    && let Some(found) =
-                        catalog::refusal_of_option(&self.0.services, option).await?
-                {
-                    call.refusal.get_or_insert_with(|| found.to_string().into());
-                }
-            }
-        }
-        Ok(())
-    }
-
     /// Passes entries to this node's runs, and returns one answer for each, in order. An entry that is not durable in
     /// time gets the answer `later`. Dropping the future cancels nothing.
     ///
@@ -55,7 +40,7 @@ impl TaskService {
         let calls = sent.entries.iter().flat_map(|entry| &entry.calls);
         let called = calls.filter_map(|call| call.tool.as_deref().or(call.workflow.as_deref()));
         catalog::learn(services, &Vec::from_iter(called)).await?;
-        self.refuse_new_options(&mut sent.entries).await?;
+        upgrades::fit_to_cluster(services, &mut sent.entries).await?;
         let mut ids = Vec::with_capacity(sent.entries.len());
         for entry in &sent.entries {
             ids.push(self.open(&seal, &entry.task).await?);
@@ -75,6 +60,7 @@ impl TaskService {
                     id,
                     entry.suspend,
                     Vec::from_iter(entry.results.iter().filter_map(Report::of_call)),
+                    entry.if_cancelled.clone(),
                     self.send(input(id, session, room, entry), id),
                 ))
             });
@@ -86,14 +72,15 @@ impl TaskService {
         let mut refused = Vec::new();
         // Await the last answer first. It arrives last, so this task is woken only once.
         for each in sent.into_iter().rev() {
-            let Some((id, suspends, reports, answer)) = each else {
+            let Some((id, suspends, reports, skipped, answer)) = each else {
                 answers.push((None, Answer::over(OverReason::Stale)));
                 continue;
             };
             let decided = timeout_at(until, self.decided(id, answer)).await;
-            let answer = decided.unwrap_or_else(|_| Answer::later());
+            let mut answer = decided.unwrap_or_else(|_| Answer::later());
             if is_cut_short(&answer) {
                 refused.extend(reports.into_iter().map(|report| (id, report)));
+                late_warnings::keep(services, id, &skipped, &mut answer).await;
             }
             is_kept |= suspends && answer.status == AnswerStatus::Ok && answer.ready.is_empty();
             answers.push((Some(id), answer));

@@ -21,6 +21,7 @@ pub(super) fn hide_in(secrets: &Secrets, entry: &mut WorkflowEntry) {
     let messages = entry
         .warnings
         .iter_mut()
+        .chain(&mut entry.if_cancelled)
         .map(|warning| &mut warning.message);
     for text in messages.chain(entry.missed.iter_mut().map(|missed| &mut missed.reason)) {
         *text = secrets.mask_text(text.to_string()).into();

@@ -1,5 +1,5 @@
-//! Stores *late results*: results of at-most-once calls that arrive after their attempt has ended. They tell a person,
-//! or the run itself, what became of a call whose outcome was unknown, and are added to a run when it is read.
+//! Stores *late results*: results of at-most-once calls, and of calls with an undo, that arrive after their attempt has
+//! ended. They tell a person, or the run itself, what became of the call, and are added to a run when it is read.
 //!
 //! Each is an [attachment](crane_store::attach) of its run, so any node can write it. One more attachment says that a
 //! run has any, which spares the readers of other runs a read for each call.
@@ -8,10 +8,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crane_core::cause::ReportedCause;
+use crane_core::plan::Delivery;
 use crane_core::run::{LateOutput, LateResult, RunMessage};
 use crane_core::workflow::{LocalResult, RaisedKind};
 use crane_core::{Attempt, Json, Run, RunId, StepIndex, StepStatus, limits};
-use crane_store::{Error, attach, attachment, late_results_name};
+use crane_store::{ClusterFeature, Error, attach, attachment, late_results_name};
 use futures_util::future::{BoxFuture, try_join_all};
 
 use crate::support::error::ReadError;
@@ -39,7 +40,7 @@ enum End {
 pub enum Keeping {
     /// The result is stored with its run.
     Kept,
-    /// The result is not stored: the call is safe to repeat, its outcome is known, or its run is gone.
+    /// The result is not stored: the call is safe to repeat and has no undo, its outcome is known, or its run is gone.
     NotNeeded,
     /// The attempt has not ended.
     TooEarly,
@@ -157,7 +158,11 @@ async fn keep_one(
         }
         end => fill(services, &mut late, end),
     }
-    let settling = late.output.clone().filter(|_| run.doubt(step).is_some());
+    // A run records the output for an undo in an event that earlier nodes cannot read.
+    let is_wanted = run.doubt(step).is_some()
+        || run.wants_late_output(step, attempt)
+            && services.store.supports(ClusterFeature::Drops).await?;
+    let settling = late.output.clone().filter(|_| is_wanted);
     if let Some(large) = (late.output).take_if(|it| it.size() > limits::LATE_OUTPUT_BYTES) {
         late.output_bytes = Some(large.size());
     }
@@ -174,7 +179,7 @@ async fn keep_one(
             written => written?,
         }
     }
-    tracing::warn!(run_id = %run.id, step = %late.step, "a late result of an at-most-once call is kept with its run");
+    announce(services, run, step, &late);
     if let Some(output) = settling {
         let late = LateOutput {
             step: late.step,
@@ -186,8 +191,18 @@ async fn keep_one(
     Ok(Keeping::Kept)
 }
 
-/// Delivers a late successful result to its call in doubt, which settles the call. If the run cannot be reached, the
-/// worker has to send the result again.
+/// Logs a late result that a person should know of.
+fn announce(services: &Services, run: &Run, step: StepIndex, late: &LateResult) {
+    if run.is_overtaken_by(late) {
+        services.metrics.failed_undos.increment(1);
+        tracing::warn!(run_id = %run.id, step = %late.step, "a step has succeeded after its undo had begun, so the undo counts as failed");
+    } else if run.delivery(step) == Delivery::AtMostOnce {
+        tracing::warn!(run_id = %run.id, step = %late.step, "a late result of an at-most-once call is kept with its run");
+    }
+}
+
+/// Delivers a late output to its run, where it settles a call in doubt or is kept for an undo. If the run cannot be
+/// reached, the worker has to send the result again.
 async fn settle(services: &Services, run: RunId, late: LateOutput) -> Result<(), Error> {
     let stopping = || Error::Unavailable("the node is stopping".into());
     match services

@@ -7,11 +7,11 @@
 //! The `Sweeper` connects the task queues to this node's runs, and a *term* is the node's ownership of a run's shard in
 //! one epoch. A task's `mark` is the time of the last rewind (a loss of stored data) that its run had recorded.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use crane_core::event::WaitKind;
-use crane_core::run::{Command, Outcome, RunningBodies, StartStep};
-use crane_core::{Json, Run, StepIndex, ToolName, limits};
+use crane_core::run::{Command, Outcome, StartStep};
+use crane_core::{Json, Run, ToolName, limits};
 use serde_json::json;
 
 use super::intake::{content_of, fill};
@@ -25,7 +25,6 @@ use crate::tasks::queues::task::Task;
 use crate::tasks::token::TaskId;
 use crate::tools::entry::ToolEntry;
 use crate::tools::schema::Schema;
-use crate::triggers::services::Services;
 
 impl Sweeper {
     /// Offers a look-up whose start is durable.
@@ -144,29 +143,4 @@ fn open_queue(queues: &mut TaskQueues, name: &ToolName) -> Option<()> {
     }));
     queues.wake_sessions();
     Some(())
-}
-
-/// Tells a run whether a call's code may still be running after its attempt ended, from what workers report to this
-/// node.
-#[derive(Debug)]
-pub(crate) struct ReportedBodies(Weak<Services>);
-
-impl ReportedBodies {
-    pub(crate) fn of(services: &Arc<Services>) -> Arc<dyn RunningBodies> {
-        Arc::new(Self(Arc::downgrade(services)))
-    }
-}
-
-impl RunningBodies for ReportedBodies {
-    fn is_running(&self, run: &Run, call: StepIndex) -> bool {
-        self.0.upgrade().is_none_or(|services| {
-            services.tasks.begin_use();
-            let now = services.clock.now();
-            let since = services
-                .terms
-                .get(run.id.shard())
-                .map_or(now, |it| it.began);
-            services.tasks.lock().may_go_on(run, call, since, now)
-        })
-    }
 }

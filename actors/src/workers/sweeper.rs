@@ -84,6 +84,7 @@ impl Sweeper {
                 TaskUpdate::Record(id) => drop(this.record(id).await),
                 TaskUpdate::End(id, outcome) => drop(this.end(id, outcome).await),
                 TaskUpdate::Held(run, served) => _ = this.offer_versions(run, served).await,
+                TaskUpdate::Wake(run) => this.wake(run).await,
                 TaskUpdate::Fit(id, tool, hash) => {
                     let input = this.input(id).await.zip(tool.schema(&hash));
                     let room = this.services.memory.hold();

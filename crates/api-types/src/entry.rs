@@ -220,7 +220,7 @@ pub struct WorkflowCall {
     #[schema(value_type = Option<BTreeMap<String, Value>>)]
     pub wait: Option<Json>,
     /// `pure`, `idempotent`, `approve`, `approvers` and `if_changed`; and as in plans `timeout`, `start_within`, `retry`,
-    /// `delivery`, `budget`, `child_runs` and `undo`.
+    /// `delivery`, `budget`, `child_runs` and `undo`. If the task accepts `drop`, also `interruptible` and `clean_up`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<BTreeMap<String, Value>>)]
     pub options: Option<Json>,

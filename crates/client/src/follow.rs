@@ -19,6 +19,9 @@ struct Additions {
     outcome_checks: Vec<OutcomeCheck>,
     #[serde(default)]
     late_results: Vec<LateResult>,
+    /// All warnings, including those that came after the run's end.
+    #[serde(default)]
+    warnings: Vec<crane_core::warning::Warning>,
 }
 
 /// Follows one run, and folds its events.
@@ -69,7 +72,7 @@ impl Client {
                 each(&run, &record);
             }
         }
-        if run.may_have_late_results() || run.needs_check() {
+        if run.may_have_late_results() || run.may_have_late_warnings() || run.needs_check() {
             let shown: Additions =
                 Box::pin(self.get(self.route(&["runs", &id.to_string()]))).await?;
             // The run may have been retried between the two requests.
@@ -77,6 +80,7 @@ impl Client {
                 run.outcome_checks = shown.outcome_checks;
             }
             run.show_late_results(shown.late_results);
+            run.show_late_warnings(shown.warnings);
         }
         Ok(run)
     }

@@ -75,7 +75,14 @@ impl Client {
         data: &Value,
         key: Option<&str>,
     ) -> Result<RunSummary, Error> {
-        let url = self.route(&["runs", &run.to_string(), "signals", name]);
+        let url = if matches!(name, "" | "." | "..") {
+            // No path can have these names.
+            let mut url = self.route(&["runs", &run.to_string(), "signals"]);
+            url.query_pairs_mut().append_pair("name", name);
+            url
+        } else {
+            self.route(&["runs", &run.to_string(), "signals", name])
+        };
         let request = self.with_key(self.0.http.post(url).json(data), key)?;
         let answer = self.repeat(request).await?;
         self.read(&answer.body)

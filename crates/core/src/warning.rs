@@ -79,6 +79,8 @@ pub enum WarningKind {
     AnswerCut,
     /// A provider billed more than was reserved, which exceeded a budget.
     OverBudget,
+    /// A cancel or a timeout has skipped a call in the clean-up code of a function.
+    SkippedCleanUp,
 }
 
 impl WarningKind {

@@ -12,6 +12,8 @@
 mod answer;
 mod call;
 mod entry;
+#[doc(hidden)]
+pub mod signal_name;
 mod value_id;
 mod version;
 
@@ -24,6 +26,7 @@ use crate::json::Json;
 pub use answer::{Answer, AnswerStatus, Item, ItemError, LocalStart, OverReason};
 pub use call::{Call, Callee};
 pub(crate) use call::{IfChanged, Options, ReplayMode, UndoOptions, UndoWord};
+pub(crate) use entry::DROPPING_RULES;
 #[doc(hidden)]
 pub use entry::{CallError, LocalResult, ReceivedEntry, WorkflowEnd, WorkflowEntry};
 pub use entry::{Missed, RaisedKind, RecordedValue, Rehearsing};

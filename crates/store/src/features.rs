@@ -18,6 +18,9 @@ pub enum ClusterFeature {
     StatedCauses,
     /// The event `request_hashed`. An earlier node cannot load a run that has it.
     RequestHashes,
+    /// Dropped calls and the members of entries that go with them, the options `interruptible` and `clean_up`, and signals
+    /// whose names are no ids. An earlier node refuses these, or cannot load their events.
+    Drops,
 }
 
 /// The level that this node announces to the others. A node knows every feature up to its level, and releases that
@@ -41,7 +44,7 @@ impl ClusterFeature {
         match self {
             Self::LargeTables => Announcement::LargeTables,
             Self::Additions | Self::Chunks => Announcement::Additions,
-            Self::StatedCauses | Self::RequestHashes => Announcement::Level(1),
+            Self::StatedCauses | Self::RequestHashes | Self::Drops => Announcement::Level(1),
         }
     }
 }

@@ -111,7 +111,7 @@ pub(crate) struct SendSignal {
     #[arg(value_name = "ID")]
     id: Reference,
 
-    /// The name of the signal
+    /// The name of the signal; one that starts with - goes last, after --
     #[arg(value_name = "NAME")]
     name: String,
 
@@ -251,7 +251,7 @@ async fn note_other_signal(client: &Client, run: &RunSummary, sent: &str) {
         && watch::has_workflow(&run)
         && run.unused_signals().contains_key(sent)
     {
-        let wanted = one_line(wanted, QUESTION_CHARS);
+        let (wanted, sent) = (one_line(wanted, QUESTION_CHARS), one_line(sent, usize::MAX));
         output::note(&format!(
             "note: the run waits for the signal {wanted}; it keeps {sent} until its code asks for that"
         ));
@@ -280,7 +280,9 @@ impl Sending {
                 output::note(&format!("the question was: {question}"));
             }
             let sentence = match self.message {
-                Message::Signal(_) => format!("{verb} signal {step} to run {id}"),
+                Message::Signal(_) => {
+                    format!("{verb} signal {} to run {id}", one_line(&step, usize::MAX))
+                }
                 _ => format!("{verb} step {} of run {id}", names::of_address(&step)),
             };
             Ok(Change {

@@ -204,7 +204,17 @@ pub(super) fn run(
     } else if run.queued_for_thread().is_some() && run.joined().is_none() {
         line("queued", "behind other turns of its thread".to_owned());
     }
-    let undone = watch::steps(run).filter(|step| run.is_undone(*step));
+    if let Some((step, until)) = run.awaited_body()
+        && let Some(step) = watch::names(run, std::iter::once(step))
+    {
+        let until = seconds(until);
+        line(
+            "undo",
+            format!("waits for the body of {step}, at most until {until}"),
+        );
+    }
+    let overtaken = run.overtaken_steps();
+    let undone = watch::steps(run).filter(|step| run.is_undone(*step) && !overtaken.contains(step));
     line("undone", watch::names(run, undone).unwrap_or_default());
     let unmatched = Vec::from_iter(run.unmatched_calls().map(|step| step.as_str()));
     line("unmatched", one_line(&unmatched.join(", "), CELL_CHARS));
@@ -241,6 +251,7 @@ pub(super) fn run(
     run.warnings()
         .for_each(|warning| line("warning", caveats::describe(warning)));
     for (name, count) in run.unused_signals() {
+        let name = one_line(name, usize::MAX);
         line("signal", format!("{name}: {count} not taken by a wait"));
     }
     if let Some(result) = &run.result {
@@ -388,8 +399,12 @@ fn step_table(run: &Run, all: bool) -> (Table, Vec<StepIndex>) {
                 .or(run.tool(index))
                 .map_or_else(String::new, |tool| one_line(tool.as_str(), CELL_CHARS)),
             match state.status {
-                _ if run.is_undone(index) => COLORS.warn("undone"),
+                _ if run.is_undone(index) && !run.overtaken_steps().contains(&index) => {
+                    COLORS.warn("undone")
+                }
                 _ if run.doubt(index).is_some() => COLORS.warn("in doubt"),
+                _ if run.has_returned_signal(index) => COLORS.dim("signal returned"),
+                status if run.is_dropped(index) => format!("{}, dropped", COLORS.step(status)),
                 StepStatus::Completed if run.is_kept(index) => COLORS.dim("kept"),
                 StepStatus::Failed => COLORS.failed_step(run, index),
                 status => COLORS.step(status),

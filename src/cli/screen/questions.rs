@@ -13,7 +13,7 @@ use serde_json::Value;
 use tokio::sync::watch;
 
 use super::answer;
-use crate::cli::place::{quoted_word, sender_option};
+use crate::cli::place::{exact_word, quoted_word, sender_option};
 use crate::cli::watch::{how_to_end_hold, how_to_settle};
 use crate::live::{calls, harmless, names};
 use crate::output::{divergence, one_line};
@@ -107,6 +107,8 @@ impl Question {
             kind,
             text: match &call {
                 Some(call) => calls::approval(call),
+                // A command must have the name as it is.
+                None if kind == WaitKind::Signal => run.awaited_name(index)?.to_owned(),
                 None => harmless(&run.warned_question(index).unwrap_or_default()),
             },
             is_cut: call.as_ref().is_some_and(|call| !call.cut.is_empty()),
@@ -206,7 +208,7 @@ impl Question {
 
     /// The command that answers it; `option` leads it to the run.
     pub(super) fn how_to_answer(&self, option: &str) -> String {
-        let (run, step, text) = (self.run, quoted_word(&self.step), quoted_word(&self.text));
+        let (run, step) = (self.run, quoted_word(&self.step));
         let sending = format!("{} --data JSON", sender_option(option));
         match self.kind {
             OpenWaits::OUTCOME => how_to_settle(run, &self.step, option),
@@ -216,7 +218,13 @@ impl Question {
                  approve)"
             ),
             WaitKind::Signal => {
-                format!("to continue {step}: crane runs signal {run} {text}{sending}")
+                let name = exact_word(&self.text);
+                match self.text.starts_with('-') {
+                    true => {
+                        format!("to continue {step}: crane runs signal {run}{sending} -- {name}")
+                    }
+                    false => format!("to continue {step}: crane runs signal {run} {name}{sending}"),
+                }
             }
             // Of the remaining kinds, only `Ask` becomes a question.
             _ => {

@@ -17,9 +17,8 @@ use crate::output;
 /// Longest input of a call in a warning, in characters.
 const INPUT_CHARS: usize = 200;
 
-/// Prints how to continue a run that has failed or was cancelled, and what a retry may do twice. `option` holds the
-/// command-line options with which a suggested command reaches the same server or data directory.
-pub(super) fn print(run: &Run, option: &str) {
+/// Prints what to do about the undos of an ended run that have failed or are kept back.
+pub(super) fn print_undos_left(run: &Run, option: &str) {
     let id = run.id;
     if run.has_undos_left() && run.outcomes_checked().is_some() {
         output::note("Not all steps were undone, but the run is marked as checked.");
@@ -31,6 +30,16 @@ pub(super) fn print(run: &Run, option: &str) {
         output::note(&format!(
             "warning: not all steps were undone; to try again: crane runs undo {id}{option}"
         ));
+        for step in run
+            .overtaken_steps()
+            .into_iter()
+            .filter_map(|it| run.address(it))
+        {
+            output::note(&format!(
+                "{step} succeeded after its undo had begun. Check first that its effect still stands, since the undo \
+                 gets a new reference."
+            ));
+        }
         if unknown_undos(run).next().is_some() {
             output::note(
                 "That also repeats the undos whose outcome is unknown, so check first that they had no effect.",
@@ -42,6 +51,11 @@ pub(super) fn print(run: &Run, option: &str) {
             ));
         }
     }
+}
+
+/// Prints how to continue a run that has failed or was cancelled, and what a retry may do twice. `option` holds the
+/// command-line options with which a suggested command reaches the same server or data directory.
+pub(super) fn print(run: &Run, option: &str) {
     for warning in repeats::warnings(run) {
         output::note(&format!("warning: {warning}"));
     }

@@ -3,7 +3,7 @@
 
 use crane_core::event::{AddedEvent, Settled};
 use crane_core::plan::WaitFor;
-use crane_core::run::SignalTo;
+use crane_core::run::{LinkPlace, SignalTo};
 use crane_core::{Event, Json, Record, Run, RunCommand};
 
 use super::audit::{ANSWER, AuditKind, AuditNote};
@@ -28,10 +28,11 @@ pub(super) fn of(run: &Run, record: &Record, batch: &[Record]) -> Option<AuditNo
                 Some((step, _)) => (run.wait(step), run.address(step)?.to_string()),
                 // The signal arrived early, so its step may not be in the run yet.
                 None => {
-                    let id = name.split('@').next()?;
+                    let place = LinkPlace::read(name).filter(|_| !is_named(record, batch))?;
+                    let address = place.name.to_string();
                     (
-                        Some(*run.asked(&SignalTo::Name(id.into())).first()?),
-                        id.to_owned(),
+                        Some(*run.asked(&SignalTo::Name(place.name)).first()?),
+                        address,
                     )
                 }
             };
@@ -64,6 +65,13 @@ pub(super) fn of(run: &Run, record: &Record, batch: &[Record]) -> Option<AuditNo
         run: Some(run.id),
         ..note
     })
+}
+
+/// Whether a signal has a name that only reads like the place of a question.
+fn is_named(signal: &Record, batch: &[Record]) -> bool {
+    let next = batch.iter().find(|record| record.seq > signal.seq);
+    let added = next.and_then(|record| record.event.added_event());
+    matches!(added, Some(AddedEvent::SignalNamed { .. }))
 }
 
 /// Describes a person's answer about a call in doubt. An automatic look-up can also fail a call, so that outcome counts

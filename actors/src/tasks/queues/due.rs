@@ -28,6 +28,8 @@ pub(crate) enum TaskUpdate {
     Fit(TaskId, Arc<DeclaredTool>, Arc<str>),
     /// Offer these code versions to a run that was just held because its code diverged from its record.
     Held(RunId, Arc<[ServedVersion]>),
+    /// Give a run a turn, since the body that its undo has waited for is over.
+    Wake(RunId),
 }
 
 impl TaskQueues {
@@ -51,6 +53,7 @@ impl TaskQueues {
             self.give_up(id, now);
         }
         self.sweep_overdue(now);
+        self.sweep_bodies(now);
         self.sweep_local(now);
         self.sweep_hints();
         self.sweep_rosters(now);

@@ -216,7 +216,7 @@ impl TaskQueues {
         if entry.n >= task.function.last_entry {
             local.keep_overdue(&entry.overdue);
         }
-        for call in &entry.cancel {
+        for call in entry.drop.iter().chain(&entry.cancel) {
             if run.running_local(id.step, call).is_none()
                 && let Some(state) = local.take(call)
             {

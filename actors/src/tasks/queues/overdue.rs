@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_core::tenant::Tenant;
-use crane_core::{Run, StepIndex, Timestamp, ToolName, limits};
+use crane_core::{Timestamp, ToolName, limits};
 
 use super::TaskQueues;
 use super::lanes::Lane;
@@ -127,50 +127,8 @@ impl TaskQueues {
         }
     }
 
-    /// Whether an ended attempt of this call may still be running. That is so if a worker lists it, or if workers have
-    /// had no chance to do so since this node's last outage or since it took over the run. Any task of the run from
-    /// before a rewind may be such an attempt.
-    pub(crate) fn may_go_on(
-        &self,
-        run: &Run,
-        call: StepIndex,
-        owned_since: Timestamp,
-        now: Timestamp,
-    ) -> bool {
-        let local = run
-            .recorded_call(call)
-            .filter(|_| run.executor(call).is_inline());
-        let function = local.and_then(|_| run.code_of(run.added_by(call)?));
-        let step = function.unwrap_or(call);
-        let is_own = |id: &TaskId| id.run == run.id && id.step == step && !id.attempt.is_look_up();
-        let is_overdue = local.is_some_and(|local| {
-            let mut tasks = self.tasks_of(run.id).filter(|task| is_own(&task.id));
-            tasks.any(|task| task.function.overdue.contains(&local.id))
-        });
-        let is_named = self.sessions.iter().any(|(id, session)| {
-            let stopped = session.stops.keys().filter_map(|token| TaskId::of(token));
-            let lingering = session.tasks.lingering.range(TaskId::all(run.id)).copied();
-            let mut outdated = session.tasks.outdated.range(TaskId::all(run.id));
-            let names_it = (stopped.chain(lingering))
-                .any(|id| is_own(&id) && self.task(id).is_none())
-                || run.rewound().is_some() && outdated.any(|id| !id.attempt.is_look_up());
-            names_it && !self.is_gone(id, session.lease, now)
-        });
-        let has_stood_still = now.since(self.swept_at) > limits::NODE_PAUSE;
-        let awake_since = if has_stood_still {
-            now
-        } else {
-            self.awake_since.max(owned_since)
-        };
-        let may_be_older = run.rewound().is_some()
-            || run
-                .step(call)
-                .is_some_and(|state| state.attempted_at < awake_since);
-        let is_unheard = may_be_older && now.since(awake_since) < limits::SHORTEST_LEASE;
-        is_overdue || is_named || is_unheard
-    }
-
-    fn is_gone(&self, id: &SessionId, lease: Duration, now: Timestamp) -> bool {
+    /// Whether a session has lost its lease.
+    pub(super) fn is_gone(&self, id: &SessionId, lease: Duration, now: Timestamp) -> bool {
         self.sessions.get(id).is_none_or(|session| {
             let silence = now.since(session.seen_at.max(self.awake_since));
             let is_cut = |at| now.since(at).min(silence) >= limits::SHORTEST_LEASE;

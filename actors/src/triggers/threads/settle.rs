@@ -40,7 +40,11 @@ pub(super) struct Ended {
 impl Ended {
     pub(super) fn of(run: &Run) -> Self {
         let mut turn = Turn::of(run);
-        if !turn.status.is_ended() {
+        if run.is_cleaning_up() {
+            // The run had completed, and is open again only to repeat its clean-ups.
+            turn.status = RunStatus::Completed;
+            turn.result = run.step(StepIndex(0)).and_then(|it| it.output.clone());
+        } else if !turn.status.is_ended() {
             // The run is open again only to repeat its undos, so its turn counts as failed.
             turn.status = RunStatus::Failed;
         }

@@ -200,6 +200,7 @@ impl From<Entry> for WorkflowEntry {
             suspend: sent.suspend,
             end: sent.end.map(Into::into),
             rehearsal: sent.rehearsal,
+            ..Self::default()
         }
     }
 }

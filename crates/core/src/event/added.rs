@@ -19,6 +19,7 @@ use super::accepted::RequestHash;
 use super::reconcile::{Reconcile, Settled};
 use super::rewind::Rewound;
 use crate::approvers::People;
+use crate::json::Json;
 use crate::model::Grounds;
 use crate::tool::{ApprovalTerms, ToolError};
 
@@ -78,6 +79,32 @@ pub enum AddedEvent {
     ChildReconciles {},
     /// The step's child run ended with a call in doubt, so this run keeps its undos back too.
     ChildInDoubt {},
+    /// The signal just received was sent to this name, which only reads like the place of a link, such as `paid@page.3`.
+    SignalNamed {
+        /// The name.
+        name: Arc<str>,
+    },
+    /// The function cancelled this call after it had begun. Waits under it end, and nothing begins there any more.
+    CallDropped {},
+    /// The call has the option `interruptible`, so a drop or a stop of its workflow ends its running attempt.
+    InterruptionAllowed {},
+    /// The function did not read the signal that ended this wait, so the signal is kept for another one.
+    SignalReturned {},
+    /// The call's undo is a clean-up, so it also runs when the run completes.
+    CleanUpSet {},
+    /// The undos that have just begun are only the clean-ups, and the run completes after them.
+    RunCleaningUp {},
+    /// The attempt's body has succeeded after the end of the attempt, and before the step's undo began.
+    BodyReturned {
+        /// What it has returned, which the undo gets.
+        output: Json,
+    },
+    /// The step's body succeeded after its undo had begun, and a person has asked to repeat that undo.
+    UndoOwedAgain {
+        /// What the body has returned, if that was kept.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        output: Option<Json>,
+    },
     /// These people have asked for the run beside its submitter, so `not_submitter` excludes them too.
     PeopleNamed(People),
     /// The store was rewound, so the run's next calls may have been made before.

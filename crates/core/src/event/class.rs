@@ -35,6 +35,14 @@ impl AddedEvent {
             | Self::CallSettled { .. }
             | Self::ChildReconciles {}
             | Self::ChildInDoubt {}
+            | Self::CallDropped {}
+            | Self::InterruptionAllowed {}
+            | Self::SignalReturned {}
+            | Self::SignalNamed { .. }
+            | Self::CleanUpSet {}
+            | Self::RunCleaningUp {}
+            | Self::BodyReturned { .. }
+            | Self::UndoOwedAgain { .. }
             | Self::PeopleNamed(_)
             | Self::RequestHashed { .. }
             | Self::RunRewound(_)

@@ -1,9 +1,10 @@
 //! Notes: the node's own bookkeeping entries among the recorded calls of a workflow. Workflow functions never see them.
 //!
-//! Notes serve three purposes. They track which results a *question* (an approval or another request to a person) is
+//! Notes serve four purposes. They track which results a *question* (an approval or another request to a person) is
 //! about, so that it is asked again if a replay changes those results. They keep an inner workflow on the code version
-//! of its caller, which *renews* the call by making it again. And they keep a model provider's error that the calling
-//! code went on from, so that a replay gets the same error.
+//! of its caller, which *renews* the call by making it again. They keep a model provider's error that the calling
+//! code went on from, so that a replay gets the same error. And they keep the warnings that a run gets if a suspended
+//! function is cancelled.
 //!
 //! Unlike an added event, a note does not keep a node of an earlier release from loading the run. `codec/journal.rs`
 //! stores it.
@@ -13,6 +14,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::proxy::StoredAnswer;
+use crate::warning::Warning;
 use crate::workflow::{Caller, Version};
 
 /// A note, which names calls by their ids. It is stored as it stands here.
@@ -44,10 +46,26 @@ pub(crate) enum Note {
     CallKept(Arc<str>),
     /// In a child run: the function in the parent run made the call of this run again, as this caller.
     CalledBy(Caller),
+    /// The function's next calls are made by an SDK that follows this version of the rules.
+    Rules(u8),
+    /// The function has got the latest signal that it was given.
+    SignalArrived,
     /// A caller went on after this error of a provider.
     ErrorFollowed(Arc<FollowedError>),
     /// The caller waits for the provider of this call after all, and sends its request anew.
     ErrorForgotten(Arc<str>),
+    /// The function has left the memory of its worker, and a cancel before its next attempt would skip clean-up calls.
+    IfCancelled(SkippedCalls),
+}
+
+/// The warnings about the calls that a cancel would skip. It is stored in a note as it stands here.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct SkippedCalls {
+    /// The warnings that no earlier note of this function has added.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) added: Vec<Warning>,
+    /// The warnings that apply from now on, by their positions among all that were added.
+    pub(crate) current: Vec<usize>,
 }
 
 /// An error after which its caller went on. It is stored in a note as it stands here.

@@ -52,6 +52,9 @@ pub const HEARTBEATS: u32 = 3;
 pub const QUICK_TASK: Duration = Duration::from_secs(1);
 /// How often leases and deadlines of tasks are checked.
 pub const TASK_SWEEP: Duration = Duration::from_millis(100);
+/// The longest time after which a worker is asked again whether it still runs a body that an undo waits for.
+#[doc(hidden)]
+pub const BODY_CHECK: Duration = Duration::from_secs(1);
 /// After a node has stood still for so long, the leases of tasks begin again.
 pub const NODE_PAUSE: Duration = Duration::from_secs(2);
 /// For how long of a partition a node keeps the at-most-once calls of workers that it does not hear.

@@ -1,7 +1,9 @@
 //! What a run consists of: its folded facts, the state of its live actor, and what readers add to their copy.
 
+pub(super) mod bodies;
 pub(super) mod children;
 mod decisions;
+pub(super) mod drops;
 pub(super) mod facts;
 pub(super) mod kind;
 pub(super) mod ledger;
@@ -13,6 +15,7 @@ pub(super) mod proxy;
 pub(super) mod queuing;
 pub(super) mod readers;
 mod record;
+pub(super) mod skipped;
 pub(super) mod status;
 pub(super) mod step;
 pub(super) mod storage;

@@ -12,24 +12,27 @@
 //!
 //! If a call in doubt was cut off before its outcome was settled, nobody knows what there is to undo. The run then ends
 //! without undoing anything, until a person asks for it. `state/undos.rs` has the bookkeeping.
+//!
+//! An undo first waits for the [body](bodies) of its step. A run that completes runs only its [clean-ups](clean_ups).
+
+mod bodies;
+mod clean_ups;
 
 use crate::event::{Event, Fact};
 use crate::ids::{PartIndex, Round, StepIndex};
 use crate::json::Json;
 use crate::run::machine::context::Context;
 use crate::run::state::undos::{Failure, Undoing, UndoneBy};
-use crate::run::{CallHistory, Phase, Rejected, Run, StepState, StepStatus, UndoCounts};
+use crate::run::{CallHistory, Phase, Run, StepState, StepStatus, UndoCounts};
 use crate::time::Timestamp;
 
 impl Run {
-    /// How many of the run's undos have completed, have failed and are pending. Only a run that is undoing, has failed
-    /// or was cancelled has these counts, and only if it had anything to undo.
+    /// How many of the run's undos have completed, have failed and are pending. Only a run that is undoing or has ended
+    /// has these counts, and only if it had anything to undo.
     pub fn undo_counts(&self) -> Option<UndoCounts> {
-        let has_any = self.facts.undos.lost > 0
-            || !self.facts.undos.done.is_empty()
-            || !self.facts.undos.undone.is_empty();
-        (has_any && (self.is_undoing() || self.status().is_reopenable()))
-            .then(|| self.facts.undos.counts())
+        (self.facts.undos.is_used() && (self.is_undoing() || self.status().is_ended()))
+            .then(|| self.count_undos())
+            .filter(|counts| [counts.completed, counts.failed, counts.pending] != [0; 3])
             .map(|mut counts| {
                 // Undos that wait for a person's request were never tried, so they must not appear as failed.
                 if self.keeps_undos_back() {
@@ -50,7 +53,8 @@ impl Run {
         if self.live.is_aborting {
             return;
         }
-        if let Some(undoing) = &self.facts.undos.undoing {
+        let undoing = self.facts.undos.undoing.as_ref();
+        if let Some(undoing) = undoing.filter(|undoing| !undoing.is_cleaning_up) {
             // Keep the original failure even if an undo has poisoned the run, since users need the first cause.
             *event = self.end_after(undoing);
         } else if self.may_undo() {
@@ -58,9 +62,9 @@ impl Run {
         }
     }
 
-    /// The event that starts the next undo, or ends the run. `None` while an undo or a child is running, or while undos
-    /// wait until an operator clears a rewind (a loss of events, as after restoring a backup).
-    pub(super) fn next_undo(&self) -> Option<Fact> {
+    /// The event that starts the next undo, or ends the run. `None` while an undo, a child or the body of the next step
+    /// is running, or while undos wait until an operator clears a rewind (a loss of events, as after restoring a backup).
+    pub(super) fn next_undo(&self, cx: &Context<'_>) -> Option<Fact> {
         let undoing = self
             .facts
             .undos
@@ -69,8 +73,11 @@ impl Run {
             .filter(|undoing| !undoing.is_busy && !self.facts.children.are_open())?;
         Some(
             match undoing.stack.last().filter(|_| !self.keeps_undos_back()) {
-                Some(_) if self.is_held_by_rewind() => return None,
+                Some(_) if self.is_held_by_rewind() || self.must_wait_for_body(cx.now) => {
+                    return None;
+                }
                 Some((_, step)) => self.about(*step, Event::StepUndoing),
+                None if undoing.is_cleaning_up => self.completion(cx.limits).into(),
                 None => self.end_after(undoing).into(),
             },
         )
@@ -82,7 +89,7 @@ impl Run {
             completed,
             failed,
             pending,
-        } = self.facts.undos.counts();
+        } = self.count_undos();
         match undoing.failure.clone() {
             Some((reason, error)) => Event::RunFailed {
                 reason,
@@ -94,19 +101,6 @@ impl Run {
         }
     }
 
-    /// Opens an ended run to repeat the undos that have failed.
-    pub(super) fn undo_again(&self, cx: &mut Context<'_>) -> Result<(), Rejected> {
-        if self.facts.undos.done.is_empty() {
-            return Err(Rejected::NothingToUndo);
-        }
-        cx.note(Event::RunReopened {
-            round: self.round.next(),
-            undo: true,
-            restart: None,
-        });
-        Ok(())
-    }
-
     /// The fold of a `run_reopened` that only repeats undos.
     pub(super) fn reopen_undos(&mut self, round: Round, at: Timestamp) {
         let failure = self.failure.zip(self.error.clone());
@@ -114,12 +108,12 @@ impl Run {
         // Undos neither read nor write the state of a thread, and the thread's later runs must not prevent them, so the
         // run does not wait in the thread's queue.
         self.facts.queuing.needs_turn = false;
-        self.begin_undoing(failure, true);
+        self.begin_undoing(failure, true, at);
     }
 
     /// Folds `run_undoing`: stops the run's steps, and stacks the effects to undo by the events that ended their steps.
     /// `is_requested` is set if a person or the run's parent has reopened the ended run for its undos.
-    pub(super) fn begin_undoing(&mut self, failure: Failure, is_requested: bool) {
+    pub(super) fn begin_undoing(&mut self, failure: Failure, is_requested: bool, at: Timestamp) {
         self.phase = Phase::Running;
         self.stop(PartIndex(0));
         self.facts.agenda.ready.clear();
@@ -136,16 +130,22 @@ impl Run {
             failure,
             stack,
             is_busy: false,
+            since: at,
+            is_cleaning_up: false,
         }));
     }
 
     /// Folds `step_undoing`: takes `step` off the stack, and makes its undo ready to start.
-    pub(super) fn begin_undo(&mut self, step: StepIndex) {
+    pub(super) fn begin_undo(&mut self, step: StepIndex, at: Timestamp) {
         let (Some(plan), Some(undoing)) = (self.plan.clone(), &mut self.facts.undos.undoing) else {
             return;
         };
         undoing.stack.pop_last();
         undoing.is_busy = true;
+        let undos = &mut *self.facts.undos;
+        if let Some(done) = undos.done.get(&step) {
+            undos.bodies.overtake(step, done, at);
+        }
         // Add the undo to the graph even if a child run will do the work. Readers that follow only the graph add it for
         // every `step_undoing`, and they must get the same step indexes as the run.
         let added = self.facts.graph.add_undo(&plan, step);
@@ -242,9 +242,10 @@ impl Run {
     }
 
     /// The output of a step as its undo sees it. If the step does not count as completed, this is the output that was
-    /// saved for the undo.
+    /// saved for the undo, or that its body has returned late.
     pub(super) fn output_to_undo(&self, step: StepIndex) -> Option<&Json> {
-        self.output(step)
+        (self.facts.undos.bodies.late_output(step))
+            .or_else(|| self.output(step))
             .or_else(|| self.facts.undos.done.get(&step)?.output.as_ref())
     }
 

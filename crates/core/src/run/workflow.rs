@@ -14,6 +14,7 @@
 //! ```text
 //!   entry ──> results, values, cancels ──> guard ──> calls ──> suspension or end        entry, guard, calls
 //!                                            └─ diverges ──> held for a person
+//!   a cancel or a drop ──> what is under the call stops, an unread signal goes back     drops, signals
 //!   a result ──> what its call has changed in its arguments                             changes
 //!   end of the turn ──> the changes of the record since the last answer                 answer
 //!   a request to a model ──> the recorded call that fits, or a new one                  proxy
@@ -28,6 +29,7 @@ mod callers;
 mod calls;
 mod changes;
 pub(super) mod driver;
+mod drops;
 mod entry;
 mod fold;
 mod form;
@@ -40,6 +42,8 @@ mod rehearsal;
 mod replaced;
 mod request;
 mod resolve;
+mod signals;
+mod skipped;
 mod thread_state;
 mod versions;
 

@@ -77,7 +77,8 @@ impl Call {
             let name = entry.as_str().or(entry["name"].as_str());
             name.map(str::to_owned)
         });
-        let undo = self.read_options().ok().and_then(|options| options.undo);
+        let options = self.read_options().unwrap_or_default();
+        let undo = options.undo.or(options.clean_up);
         own.map(ToString::to_string)
             .chain(granted)
             .chain(undo.map(|undo| undo.tool))
@@ -104,6 +105,25 @@ impl Call {
         }
         let has_terms = |written: &Value| written["approve"].is_object();
         (has_terms(&options) || self.agent_tools().iter().any(has_terms)).then_some("approve")
+    }
+
+    /// The name of an option of this call that only the nodes which know dropped calls would honor.
+    #[doc(hidden)]
+    pub fn option_of_drops(&self) -> Option<&'static str> {
+        let options = self.options.as_ref()?;
+        ["interruptible", "clean_up"].into_iter().find(|name| {
+            options.as_str().contains(name)
+                && !matches!(options.to_value()[*name], Value::Null | Value::Bool(false))
+        })
+    }
+
+    /// Whether it waits for a signal whose name only a workflow may use.
+    #[doc(hidden)]
+    pub fn awaits_free_name(&self) -> bool {
+        let wait = self.wait.as_ref().map(Json::to_value).unwrap_or_default();
+        wait["signal"]
+            .as_str()
+            .is_some_and(super::signal_name::is_free)
     }
 
     /// The names of the stored plans that it carries out, or lets an agent call.
@@ -147,9 +167,13 @@ pub(crate) struct Options {
     pub(crate) budget: Option<Value>,
     pub(crate) child_runs: Option<Value>,
     pub(crate) undo: Option<UndoOptions>,
+    /// An undo that also runs when the run completes.
+    pub(crate) clean_up: Option<UndoOptions>,
     pub(crate) reconcile: Option<crate::event::Reconcile>,
     /// Whether only its reference keeps a local call from having its effect twice, so that no edit may change that.
     pub(crate) transaction: bool,
+    /// Whether a running attempt is ended when the call is dropped or its workflow is stopped.
+    pub(crate) interruptible: bool,
     pub(crate) replay: Option<ReplayMode>,
     /// The member of a local call's input that has the id of a model's call. A replay leaves it out of the comparison.
     pub(crate) call_id_in: Option<String>,
@@ -164,6 +188,17 @@ pub(crate) enum ReplayMode {
 }
 
 impl Options {
+    /// Moves a clean-up into `undo`, since it is one in all but one respect. Returns whether there was one.
+    pub(crate) fn take_clean_up(&mut self) -> Result<bool, String> {
+        match self.clean_up.take() {
+            Some(_) if self.undo.is_some() => {
+                Err("options.clean_up: also runs if the run fails, so leave undo out".to_owned())
+            }
+            Some(clean_up) => Ok(self.undo.replace(clean_up).is_none()),
+            None => Ok(false),
+        }
+    }
+
     /// The terms on which the caller wants the call approved, if it does.
     pub(crate) fn approval(&self) -> Result<Option<ApprovalTerms>, String> {
         let approvers = self.approvers.as_ref().map(Approvers::read).transpose();

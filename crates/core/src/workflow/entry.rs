@@ -20,6 +20,9 @@ use crate::proxy::Opening;
 use crate::tool::ToolError;
 use crate::warning::Warning;
 
+/// The first version of an SDK's rules under which calls can be dropped, and a function gets one signal at a time.
+pub(crate) const DROPPING_RULES: u8 = 3;
+
 /// An entry on its way to the run, with the attempt of the function that has sent it.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
@@ -54,6 +57,10 @@ pub struct WorkflowEntry {
     pub n: u64,
     /// The last event that the function has read, which is the `after` of the last answer.
     pub after: Seq,
+    /// The version of the rules that the SDK follows. From 3 on, its new calls can be dropped, and it says
+    /// when the function is `blocked`. Earlier SDKs send none.
+    #[serde(skip_serializing_if = "is_default")]
+    pub rules: u8,
     /// The id of each local call whose body goes on after its result. The run does not read it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub overdue: Vec<Arc<str>>,
@@ -72,6 +79,9 @@ pub struct WorkflowEntry {
     /// Times and random values that the function has drawn.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<RecordedValue>,
+    /// The ids of the calls that their callers have cancelled. Whatever runs under them is stopped.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub drop: Vec<Arc<str>>,
     /// The ids of waits, and of calls that have not started, which the function has given up.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cancel: Vec<Arc<str>>,
@@ -87,12 +97,20 @@ pub struct WorkflowEntry {
     /// New calls, and recorded ones that are to start.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub calls: Vec<Call>,
+    /// Whether the function has got every end up to `after`, and can do nothing until another call ends. Only then is it
+    /// given its next signal.
+    #[serde(skip_serializing_if = "is_default")]
+    pub blocked: bool,
     /// Whether to suspend the function until one of its calls ends.
     #[serde(skip_serializing_if = "is_default")]
     pub suspend: bool,
     /// How the function has ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub end: Option<WorkflowEnd>,
+    /// The warnings that the run gets if the function is cancelled before its next attempt. They count only once this
+    /// attempt is over.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub if_cancelled: Vec<Warning>,
     /// What only a rehearsal needs to know.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rehearsal: Option<Rehearsing>,

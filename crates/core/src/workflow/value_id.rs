@@ -27,4 +27,8 @@ pub(crate) enum ValueId<'a> {
     StartTerms { call: &'a str },
     /// The recorded input of the call with this id.
     StartInput { call: &'a str },
+
+    // The node sends this with a wait.
+    /// The signal that ended the wait with this id has gone back. The value is the `seq` of that end.
+    Returned { call: &'a str },
 }

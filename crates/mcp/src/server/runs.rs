@@ -155,7 +155,11 @@ async fn answer(api: &dyn CraneApi, arguments: &Value) -> Reply {
         if approved.is_some() || given("step").is_some() {
             return Err(invalid("signal cannot be used with step or approved"));
         }
-        (format!("signals/{}", escape(signal)), answer)
+        match signal {
+            // No path can have these names.
+            "" | "." | ".." => (format!("signals?name={signal}"), answer),
+            _ => (format!("signals/{}", escape(signal)), answer),
+        }
     } else {
         let (verb, body) = match (approved, answer) {
             (Some(true), None) => ("approve", pick(arguments, &["comment", "input"])),

@@ -89,11 +89,9 @@ pub(crate) async fn guard(
     options: &RetryOptions,
 ) -> Result<(), RouteError> {
     // In any other state, the run refuses the command itself.
-    let Some(run) = runtime
-        .load(id)
-        .await?
-        .filter(|run| run.status().is_reopenable())
-    else {
+    let Some(run) = runtime.load(id).await?.filter(|run| {
+        run.status().is_reopenable() || how == Repetition::Undo && run.has_undos_left()
+    }) else {
         return Ok(());
     };
     let is_named = |step: &Address| {

@@ -92,7 +92,7 @@ impl Router {
             ))),
             false => Ok(()),
         };
-        let list = |page| self.list_as_shown(filter.clone(), page);
+        let list = |page| self.list_for_search(filter.clone(), search, page);
         let (mut pages, mut selected) = (pages(None, limits::BULK_PAGE, list), Vec::new());
         while let Some(listed) = pages.try_next().await? {
             // The total says little here: most runs that the store lists as in doubt may come from an older version,

@@ -230,6 +230,37 @@ impl Router {
         Ok((found, next))
     }
 
+    /// A page of the runs that a search has to read. Its offset must be 0.
+    ///
+    /// A completed run has failed undos only if a clean-up has failed, so a search for them takes only those completed
+    /// runs that the store lists as in doubt. They do not count toward the total.
+    pub(super) async fn list_for_search(
+        &self,
+        mut filter: Filter,
+        search: &Criteria,
+        page: Page,
+    ) -> Result<RunPage, RouteError> {
+        if search.failed_undos != Some(true) || !filter.statuses.contains(&RunStatus::Completed) {
+            return self.list_as_shown(filter, page).await;
+        }
+        let completed = Filter {
+            statuses: vec![RunStatus::Completed],
+            in_doubt: true,
+            ..filter.clone()
+        };
+        let mut listed = Box::pin(self.list_as_shown(completed, page)).await?;
+        listed.total = 0;
+        filter.statuses.retain(|it| *it != RunStatus::Completed);
+        if !filter.statuses.is_empty() {
+            let others = Box::pin(self.list_as_shown(filter, page)).await?;
+            listed.total = others.total;
+            listed.runs.extend(others.runs);
+            (listed.runs).sort_by_key(|run| std::cmp::Reverse((run.outline.created_at, run.id)));
+            listed.runs.truncate(page.limit);
+        }
+        Ok(listed)
+    }
+
     /// Narrows the runs that the store listed for `filter` down to the ones that can match its search.
     pub(super) async fn candidates(
         &self,
@@ -264,7 +295,7 @@ impl Router {
         page: Page,
     ) -> Result<(RunPage, Option<RunId>), RouteError> {
         let until = Instant::now() + limits::SEARCH_TIME;
-        let list = |batch| self.list_as_shown(filter.clone(), batch);
+        let list = |batch| self.list_for_search(filter.clone(), search, batch);
         let mut batches = pages(page.before, limits::SEARCH_BATCH, list);
         let (mut found, mut read) = (RunPage::default(), 0);
         while let Some(listed) = batches.try_next().await? {
@@ -363,7 +394,11 @@ pub(super) fn narrowed(mut filter: Filter, search: &Criteria) -> Filter {
     filter.in_doubt |= search.unknown_outcomes == Some(true);
     if filter.statuses.is_empty() {
         if search.failed_undos == Some(true) {
-            filter.statuses = vec![RunStatus::Failed, RunStatus::Cancelled];
+            filter.statuses = vec![
+                RunStatus::Failed,
+                RunStatus::Cancelled,
+                RunStatus::Completed,
+            ];
         } else if search.paused == Some(true) {
             filter.statuses = vec![RunStatus::Waiting];
         } else if search.waiting_for.contains(&WaitKind::Concurrency) {

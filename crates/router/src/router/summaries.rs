@@ -39,11 +39,14 @@ impl Router {
     }
 
     /// The summary from the run's digest if the run matches `search`, and empty bytes if it does not; `None` if the run
-    /// has no digest.
+    /// has no digest that can tell.
     pub(super) async fn digested(&self, id: RunId, search: &Criteria) -> Option<Bytes> {
         // Reading digests from memory never yields, and callers read thousands, so let other tasks run.
         tokio::task::consume_budget().await;
         let digest = self.runtime.digest(id).await?;
+        if search.warnings.is_some() && digest.may_lack_warnings() {
+            return None;
+        }
         match digest.meets(search) {
             true => Some(digest.summary(self.routing.owner(id).as_str())?.into()),
             false => Some(Bytes::new()),

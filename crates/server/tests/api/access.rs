@@ -28,6 +28,7 @@ const CHANGES: &[(&str, &str, Role)] = &[
     ("put", "/threads/{name}/state", Role::Operate),
     ("post", "/threads/{name}/erase", Role::Admin),
     ("post", "/tenants/{name}/erase", Role::Admin),
+    ("post", "/runs/{id}/signals", Role::Submit),
     ("post", "/runs/{id}/signals/{name}", Role::Submit),
     ("post", "/runs/{id}/steps/{address}/approve", Role::Operate),
     ("post", "/runs/{id}/steps/{address}/reject", Role::Operate),

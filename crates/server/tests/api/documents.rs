@@ -54,6 +54,7 @@ async fn makes_an_openapi_3_1_document_without_dangling_references() {
         "/waits",
         "/runs/{id}/steps",
         "/runs/{id}/signals/{name}",
+        "/runs/{id}/signals",
         "/plans",
         "/plans/{name}",
         "/tools",

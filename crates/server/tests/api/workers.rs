@@ -20,6 +20,7 @@ mod slips;
 mod spreading;
 mod tasks;
 mod threads;
+mod undos;
 mod waiting;
 mod warnings;
 mod workflows;

@@ -155,13 +155,18 @@ async fn greet(shared: &Shared, connection: Connection) -> io::Result<(Greeted, 
     let mine = protocol::encode(&Hello {
         now: Some(shared.machine_now().0),
         store_now: clock.and_then(|clock| clock.store()).map(|now| now.0),
+        common_level: shared.feature_level.load(Ordering::Relaxed),
         ..lock(&shared.hello).clone()
     });
     protocol::send(&mut connection, HELLO, &mine).await?;
     let (HELLO, body) = protocol::read(&mut connection).await? else {
         return Err(io::Error::other("missing hello"));
     };
-    let hello = Arc::new(protocol::decode(&body)?);
+    let hello: Arc<Hello> = Arc::new(protocol::decode(&body)?);
+    let cluster = lock(&shared.hello).cluster;
+    if hello.cluster == cluster {
+        lock(&shared.heard_levels).insert(hello.node.clone(), hello.feature_level);
+    }
     shared.inbox.push(Input::Met(Arc::clone(&hello)));
     Ok((connection, hello))
 }

@@ -63,6 +63,8 @@ pub(super) struct Hello {
     pub(super) keeps_additions: bool,
     /// The [level](crate::features::FEATURE_LEVEL) of the cluster features that its version knows.
     pub(super) feature_level: u16,
+    /// A level that it has found all members to have.
+    pub(super) common_level: u16,
 }
 
 /// A request to the leader or its response, with an id that the asking node has chosen.

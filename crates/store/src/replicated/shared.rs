@@ -4,7 +4,7 @@
 //! Several fields cache which features all members support, since that matters during a rolling upgrade. A node
 //! announces its features in its greeting (*hello*).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
 
@@ -47,6 +47,8 @@ pub(super) struct Shared {
     pub(super) keeps_additions: AtomicBool,
     /// A level of features that all members were found to have. Meeting a node with a lower one lowers it.
     pub(super) feature_level: AtomicU16,
+    /// The level in the latest hello of each node of this cluster, by the node's name.
+    pub(super) heard_levels: Mutex<BTreeMap<String, u16>>,
     /// When this node last tried to enable the deduplication of values for the cluster (to open the *gate*), in seconds
     /// since boot; 0 before the first attempt.
     pub(super) gate_tried_at: AtomicU64,
@@ -92,6 +94,7 @@ impl Shared {
             is_upgraded: AtomicBool::new(false),
             keeps_additions: AtomicBool::new(false),
             feature_level: AtomicU16::new(0),
+            heard_levels: Mutex::default(),
             gate_tried_at: AtomicU64::new(0),
             founders: AtomicUsize::new(0),
             is_cut_off: AtomicBool::new(false),

@@ -3,6 +3,7 @@
 
 use crane_core::event::AddedEvent;
 use crane_core::plan::WaitFor;
+use crane_core::run::LinkPlace;
 use crane_core::{Event, Record, Run, StepIndex};
 
 use crate::live::calls;
@@ -14,12 +15,21 @@ const SHOWN: usize = 10;
 /// Collects a line for each decision while a run's events are folded. The folded run does not keep the decisions of
 /// earlier attempts, or those from before a retry.
 #[derive(Debug, Default)]
-pub(in super::super) struct Decisions(Vec<String>);
+pub(in super::super) struct Decisions {
+    lines: Vec<String>,
+    /// How many lines there were before the latest event.
+    earlier: usize,
+}
 
 impl Decisions {
     /// Notes an event; `run` is the run right after it.
     pub(in super::super) fn note(&mut self, run: &Run, record: &Record) {
-        self.0.extend(line(run, record));
+        // The signal before this event has only looked like an answer.
+        if let Some(AddedEvent::SignalNamed { .. }) = record.event.added_event() {
+            self.lines.truncate(self.earlier);
+        }
+        self.earlier = self.lines.len();
+        self.lines.extend(line(run, record));
     }
 
     /// The latest decisions, or `all`, as a paragraph that follows another.
@@ -27,9 +37,9 @@ impl Decisions {
         let hidden = if all {
             0
         } else {
-            self.0.len().saturating_sub(SHOWN)
+            self.lines.len().saturating_sub(SHOWN)
         };
-        let lines = self.0[hidden..].join("\n");
+        let lines = self.lines[hidden..].join("\n");
         match hidden {
             _ if lines.is_empty() => lines,
             0 => format!("\n\n{lines}"),
@@ -47,9 +57,8 @@ fn line(run: &Run, record: &Record) -> Option<String> {
         }
         (Event::SignalReceived { name, data, .. }, _) if record.by.is_some() => {
             // An answer that arrived before its question has no step, so find the step by name.
-            let name = name.split('@').next()?;
             let step = step
-                .or_else(|| run.find(name))
+                .or_else(|| run.find(&LinkPlace::read(name)?.name))
                 .filter(|step| is_approval(run, *step))?;
             let said = data.to_value();
             let what = match said["approved"].as_bool() {

@@ -207,6 +207,8 @@ impl Run {
         match self.facts.calls.queued + self.facts.workflows.running > 0
             || self.facts.children.are_open()
             || was_busy
+            // Only the task queues can wake a run when the body that its undo waits for is over.
+            || self.awaited_body().is_some()
             || self
                 .calls_in_doubt()
                 .any(|step| self.look_up_in_progress(step).is_some())

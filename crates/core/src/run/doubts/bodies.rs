@@ -2,8 +2,8 @@
 //! the run.
 //!
 //! A timeout does not stop that code. A payment that timed out may still go through a minute later, so it must not be
-//! repeated while its body runs. The journal cannot know whether it does. The task queues can, because workers list
-//! their running tasks in their requests, so a decision asks them through `RunningBodies`.
+//! repeated or undone while its body runs. The journal cannot know whether it does. The task queues can, because workers
+//! list their running tasks in their requests, so a decision asks them through `RunningBodies`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ impl Run {
     pub fn watch_bodies(&mut self, make: impl FnOnce() -> Arc<dyn RunningBodies>) {
         // A rewind can put any call in doubt, also in the turn that records it.
         let knows_of_rewind = self.rewound().is_some() || self.live.rewinds.is_some();
-        if self.facts.calls.doubts.is_used() || knows_of_rewind {
+        if self.facts.calls.doubts.is_used() || self.facts.undos.is_used() || knows_of_rewind {
             self.live.bodies.get_or_insert_with(make);
         }
     }
@@ -30,13 +30,19 @@ impl Run {
     /// Whether the last attempt of a call with `reconcile` may still have its effect. Only decisions may ask, since
     /// the answer is not in the journal.
     pub(in crate::run) fn is_body_running(&self, step: StepIndex) -> bool {
-        let Some(call) = self.facts.calls.doubts.calls.get(&step) else {
-            return false;
-        };
-        // The body reported this attempt's error itself, so it is over.
-        if call.returned_attempt == Some(self.last_attempt(step)) {
-            return false;
-        }
+        self.facts.calls.doubts.calls.contains_key(&step)
+            && !self.has_reported_its_error(step)
+            && self.is_body_reported(step)
+    }
+
+    /// Whether the body of a call with `reconcile` has itself reported the error of its last attempt, and so is over.
+    pub(in crate::run) fn has_reported_its_error(&self, step: StepIndex) -> bool {
+        let call = self.facts.calls.doubts.calls.get(&step);
+        call.is_some_and(|call| call.returned_attempt == Some(self.last_attempt(step)))
+    }
+
+    /// Whether the task queues say that an ended attempt of this call may go on. Only decisions may ask.
+    pub(in crate::run) fn is_body_reported(&self, step: StepIndex) -> bool {
         let bodies = self.live.bodies.as_ref();
         bodies.is_some_and(|bodies| bodies.is_running(self, step))
     }

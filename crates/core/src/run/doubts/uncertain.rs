@@ -80,7 +80,7 @@ impl Run {
             (self.unknown_calls().next(), Uncertainty::UnknownOutcome),
             (self.possible_effects().next(), Uncertainty::PossibleEffect),
             (
-                self.undone_unanswered().next(),
+                (self.undone_unanswered().chain(self.overtaken_steps())).next(),
                 Uncertainty::UndoneUnanswered,
             ),
         ];

@@ -78,6 +78,7 @@ impl Run {
         self.round.0 > 1
             || self.calls_in_doubt().next().is_some()
             || !self.facts.calls.doubts.without_effect.is_empty()
+            || self.facts.undos.bodies.is_any_overtaken()
             || self.unknown_calls().next().is_some()
             || (self.undone_unanswered()).any(|step| self.was_undone_unanswered(step))
     }
@@ -109,10 +110,14 @@ impl Run {
     /// * an attempt with an unknown outcome, even if the call was undone since,
     /// * an attempt that is in doubt, or was settled as having had no effect,
     /// * an attempt that a retry of the run has replaced, or has assumed to be done.
+    ///
+    /// For a call with an undo, which need not be at most once, they are also the attempts that gave no answer.
     pub fn unanswered_attempts(&self, step: StepIndex) -> impl Iterator<Item = Attempt> {
         let doubts = &*self.facts.calls.doubts;
-        let others = unanswered_numbers(self, step)
-            .map(Attempt)
+        let numbers = unanswered_numbers(self, step);
+        let outliving = self.outliving_attempts(step);
+        let others = (numbers.clone().map(Attempt))
+            .chain(outliving.filter(move |attempt| !numbers.contains(&attempt.0)))
             .filter(move |attempt| !doubts.without_effect.contains(&(step, *attempt)));
         doubts.attempts_without_effect(step).chain(others)
     }
@@ -124,13 +129,13 @@ impl Run {
     }
 
     /// The latest check of the unknown outcomes, unless it withdraws the mark or a late result has contradicted a
-    /// settlement since.
+    /// settlement or shown an undo to have failed since.
     pub fn outcomes_checked(&self) -> Option<&OutcomeCheck> {
         let check = self
             .outcome_checks
             .last()
             .filter(|check| !check.withdrawn)?;
-        let contradicted = self.contradicted_calls();
+        let contradicted = &self.contradicted_calls() | &self.overtaken_steps();
         let later = self.late_results().iter().filter(|late| late.at > check.at);
         let mut steps = later.filter_map(|late| self.find(late.step.as_str()));
         (!steps.any(|step| contradicted.contains(&step))).then_some(check)
@@ -143,12 +148,14 @@ impl Run {
 
     /// Whether the run has ended with undos that have failed or are kept back.
     pub fn has_undos_left(&self) -> bool {
-        self.status().is_reopenable() && self.facts.undos.counts().failed > 0
+        self.facts.undos.is_used() && self.status().is_ended() && self.count_undos().failed > 0
     }
 
     /// False only if the run has nothing to check, whatever late results may come.
     pub fn may_need_check(&self) -> bool {
-        self.may_have_unknown_calls() || self.has_undos_left()
+        self.may_have_unknown_calls()
+            || self.has_undos_left()
+            || self.facts.undos.bodies.is_any_overtaken()
     }
 
     /// Whether the run has ended with something that a person should look into, and can mark as checked.

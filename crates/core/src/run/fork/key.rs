@@ -153,7 +153,7 @@ impl Run {
         let asked = self.step(step)?.question.as_deref();
         let text = match (&wait.on, asked) {
             (_, Some(asked)) => asked.to_owned(),
-            (WaitFor::Signal(name), None) => name.to_string(),
+            (WaitFor::Signal(_), None) => self.awaited_name(step)?.to_owned(),
             (
                 WaitFor::Duration(text)
                 | WaitFor::Time(text)

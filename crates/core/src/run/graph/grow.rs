@@ -266,7 +266,9 @@ impl Run {
                 StepStatus::Pending,
             ) => !is_stopped,
             (Action::Wait(_), StepStatus::Running | StepStatus::Waiting) => {
-                is_stopped || self.signal_for(step).is_some()
+                // A wait that takes signals one by one also depends on its function, so `give_signals` ends it.
+                is_stopped
+                    || self.signal_for(step).is_some() && !self.takes_signals_one_by_one(step)
             }
             (Action::Steps(_) | Action::Dynamic(_), StepStatus::Running | StepStatus::Waiting) => {
                 self.group_follows(step, definition, state, is_stopped)

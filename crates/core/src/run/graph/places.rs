@@ -12,6 +12,7 @@ use std::sync::Arc;
 use crate::event::WaitKind;
 use crate::ids::{BodyIndex, Seq, StepIndex};
 use crate::plan::{BodyKind, Plan, Step};
+use crate::run::waits::names::key_of;
 use crate::run::waits::signals::{Given, PlannedWait};
 use crate::run::{LinkPlace, Run};
 
@@ -68,10 +69,10 @@ impl Run {
 
     /// Whether a step waits for what is sent to this place, or may do so.
     pub(in crate::run) fn is_at(&self, step: StepIndex, place: &LinkPlace) -> bool {
-        let Some((plan, definition)) = self.plan.as_deref().zip(self.definition(step)) else {
+        let Some(plan) = self.plan.as_deref() else {
             return false;
         };
-        definition.answers_to() == Some(&*place.name)
+        self.awaited_name(step) == Some(&*place.name)
             && place
                 .item
                 .as_deref()
@@ -86,11 +87,11 @@ impl Run {
         })
     }
 
-    /// The name under which the next signal for this step is buffered: the step's own name, or that of a link to it,
-    /// whichever has the oldest signal. An empty name matches no buffered signal.
+    /// The key under which the next signal for this step is buffered: that of the step's own name, or of a link to it,
+    /// whichever has the oldest signal. An empty key matches no buffered signal.
     pub(in crate::run) fn kept_for(&self, step: StepIndex) -> Option<Arc<str>> {
         let definition = self.definition(step)?;
-        let name = definition.answers_to()?;
+        let name = self.awaited_name(step)?;
         if definition.approvers().is_some() {
             // What was sent to another wait of this name was not checked against its approvers.
             return Some("".into());
@@ -106,7 +107,7 @@ impl Run {
             .kept_in_items(name)
             .into_iter()
             .filter(is_here);
-        let names = linked.cloned().chain([name.into()]);
+        let names = linked.cloned().chain([key_of(name)]);
         let wait = self.planned_wait(step);
         let next = |name: &str| self.facts.signals.oldest(name, wait);
         let oldest =

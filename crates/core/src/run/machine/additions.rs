@@ -30,9 +30,20 @@ impl Run {
                 doubts::allows(self, step, DoubtEvent::ChildReconciles)
             }
             AddedEvent::ChildInDoubt {} => doubts::allows(self, step, DoubtEvent::ChildInDoubt),
+            AddedEvent::CallDropped {} | AddedEvent::InterruptionAllowed {} => {
+                step.is_some_and(|step| self.call_state(step).is_some())
+            }
+            AddedEvent::SignalReturned {} => step.is_some_and(|step| self.may_return_signal(step)),
+            AddedEvent::CleanUpSet {} => status == Some(StepStatus::Pending),
+            AddedEvent::RunCleaningUp {} => step.is_none() && self.is_undoing(),
+            AddedEvent::BodyReturned { .. } => status.is_some(),
+            AddedEvent::UndoOwedAgain { .. } => {
+                self.is_undoing() && step.is_some_and(|it| self.facts.undos.bodies.has_entry(it))
+            }
             AddedEvent::RunRewound(_)
             | AddedEvent::RewindCleared {}
             | AddedEvent::RequestHashed { .. }
+            | AddedEvent::SignalNamed { .. }
             | AddedEvent::PeopleNamed(_) => step.is_none(),
         };
         fits && self.accepted.is_some() && !self.status().is_ended()
@@ -70,9 +81,20 @@ impl Run {
                 Some(known) => known.add(&people),
                 none => *none = Some(Box::new(people)),
             },
+            AddedEvent::SignalNamed { name } => self.fold_signal_named(&name, record.seq),
+            AddedEvent::CleanUpSet {} => self.fold_clean_up_set(step),
+            AddedEvent::RunCleaningUp {} => self.fold_run_cleaning_up(),
+            AddedEvent::BodyReturned { output } => {
+                let (_, attempt) = record.step.unwrap_or_default();
+                self.fold_body_returned(step, attempt, output)
+            }
+            AddedEvent::UndoOwedAgain { output } => self.fold_undo_owed_again(step, output),
             AddedEvent::RequestHashed { hash } => {
                 self.facts.origin.request_hash = hash.map(Box::new)
             }
+            AddedEvent::CallDropped {} => self.fold_call_dropped(step),
+            AddedEvent::InterruptionAllowed {} => self.fold_interruption_allowed(step),
+            AddedEvent::SignalReturned {} => self.fold_signal_returned(step),
             AddedEvent::ChildReconciles {} => doubts::fold_child_reconciles(self, step),
             AddedEvent::ChildInDoubt {} => doubts::fold_child_in_doubt(self, step),
         }

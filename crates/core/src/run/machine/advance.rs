@@ -43,12 +43,13 @@ impl Run {
             return self.fail_with(cx, step, state, cause);
         }
         // An orphan is a call in a function's own process that was still running when the function's attempt ended. No
-        // report will come for it, so one is made up below. If it has `reconcile`, that happens even in a stopped part:
-        // it may have had its effect, and giving it up would leave that unsettled.
+        // report will come for it, so one is made up below. If it has `reconcile` or was dropped, that happens even in a
+        // stopped part: it may have had its effect, and a look-up or its function, which goes on, must learn that.
         let orphaned = self.was_orphaned_by_loss(step);
-        let needs_reconciling =
-            orphaned.is_some() && self.reconcile(step).is_some() && self.phase != Phase::Cancelling;
-        if self.part_of(step).is_stopped && !needs_reconciling {
+        let needs_outcome = orphaned.is_some()
+            && (self.reconcile(step).is_some() || self.is_dropped(step))
+            && self.phase != Phase::Cancelling;
+        if self.part_of(step).is_stopped && !needs_outcome {
             return self.give_up(cx, &[step]);
         }
         if let Some(was_lost) = orphaned {

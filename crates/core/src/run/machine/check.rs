@@ -186,10 +186,12 @@ impl Run {
                 !self.is_kept_back() && self.phase == Phase::Pending && self.plan.is_some()
             }
             Event::RunCancelRequested => open || self.phase == Phase::Pending,
-            Event::RunReopened { round, .. } => {
-                // Only a child run can be reopened after it has completed, as when its parent has it undone.
+            Event::RunReopened { round, undo, .. } => {
+                // A run that has completed is reopened only for its clean-ups, or as a child, as when its parent has it
+                // undone.
+                let may_clean_up = *undo && !self.facts.undos.clean_ups.is_empty();
                 (matches!(self.phase, Phase::Failed | Phase::Cancelled)
-                    || self.phase == Phase::Completed && self.parent().is_some())
+                    || self.phase == Phase::Completed && (may_clean_up || self.parent().is_some()))
                     && *round == self.round.next()
             }
             Event::RunPaused => (open || self.phase == Phase::Pending) && !self.is_paused(),

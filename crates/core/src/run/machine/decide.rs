@@ -30,7 +30,10 @@ impl Run {
         command: Command,
     ) -> Result<(), Rejected> {
         // A thread's message that has joined another run does no work of its own, so the sender must address that run.
-        if matches!(command, Command::Retry(_) | Command::Control(_)) {
+        if matches!(
+            command,
+            Command::Retry(_) | Command::Control(_) | Command::UndoAgain(_)
+        ) {
             self.check_not_joined()?;
         }
         match (self.phase, command) {
@@ -85,7 +88,10 @@ impl Run {
                 | Command::CallAdmitted { .. }),
             ) => self.moved(cx, command)?,
             (_, Command::JudgeValidated(sent)) => self.judge_validated(cx, &sent)?,
-            (_, Command::SettleLate(late)) => doubts::take_late_output(self, cx, *late)?,
+            (_, Command::SettleLate(late)) => match self.output_for_undo(&late) {
+                Some(returned) => cx.note(returned),
+                None => doubts::take_late_output(self, cx, *late)?,
+            },
 
             // The functions of its workflows. In an entry, a function reports its new calls and results.
             (_, Command::Entry(entry)) => self.take_entry(cx, &entry),
@@ -119,6 +125,10 @@ impl Run {
             // What people ask of it.
             (_, Command::Signal(signal)) => self.route_signal(cx, *signal)?,
             (_, Command::Cancel) => self.request_cancel(cx)?,
+            (Completed | Failed | Cancelled, Command::UndoAgain(late)) => {
+                self.undo_again(cx, &late)?
+            }
+            (_, Command::UndoAgain(_)) => self.control(cx, Control::Undo)?,
             (_, Command::Control(control)) => self.control(cx, control)?,
             // If the run itself is delayed, both commands mean that it shall start now.
             (Pending | Running, Command::SkipTimer | Command::TryAllNow)
@@ -267,7 +277,7 @@ impl Run {
             }
             (_, Control::Pause) => return self.refuse("pause"),
             (_, Control::Resume) => return self.refuse("resume"),
-            (Failed | Cancelled, Control::Undo) => return self.undo_again(cx),
+            (Completed | Failed | Cancelled, Control::Undo) => return self.undo_again(cx, &[]),
             (_, Control::Undo) if self.is_undoing() => {}
             (_, Control::Undo) => return self.refuse("undo"),
         }

@@ -60,7 +60,7 @@ impl Run {
         let root = self.part(PartIndex(0));
         match self.phase {
             Phase::Running if self.is_undoing() => {
-                let next = self.next_undo();
+                let next = self.next_undo(cx);
                 let warning = next.as_ref().and_then(|next| self.warn_of_next_undo(next));
                 cx.decision.events.extend(warning.into_iter().chain(next));
             }
@@ -71,7 +71,7 @@ impl Run {
             Phase::Running if root.open == 0 && !self.facts.children.are_open() => {
                 let end = self.completion(cx.limits);
                 cx.decision.events.extend(self.warn_of_hidden_answer(&end));
-                cx.note(end)
+                self.clean_up_or_end(cx, end)
             }
             Phase::Failing if root.active == 0 => cx.note(self.step_failure()),
             Phase::Cancelling if root.active == 0 => cx.note(Event::RunCancelled),
@@ -97,7 +97,11 @@ impl Run {
     ) {
         self.abort_running(cx, except);
         self.cancel_active(cx, |step| Some(step) != except);
-        cx.note(Event::run_failed(reason, error));
+        // Whatever a clean-up does, it changes no result.
+        cx.note(match self.is_cleaning_up() {
+            true => self.completion(cx.limits),
+            false => Event::run_failed(reason, error),
+        });
     }
 
     /// Asks for every running attempt to be aborted, except for that of the step `except`.
@@ -136,7 +140,7 @@ impl Run {
 
     /// The terminal event of a run whose steps are all done. The run still fails if its output cannot be evaluated or
     /// is too large.
-    fn completion(&self, limits: &Limits) -> Event {
+    pub(in crate::run) fn completion(&self, limits: &Limits) -> Event {
         let result = self.output_of_plan(PartIndex(0)).and_then(|output| {
             let result = output.unwrap_or_else(|| self.default_result());
             match over_payload("output", &result, limits) {

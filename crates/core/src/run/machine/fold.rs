@@ -135,6 +135,7 @@ impl Run {
             self.take_inherited(step);
         } else {
             self.absorb_of_step(step, attempt, record);
+            self.track_body(step, attempt, &record.event);
         }
     }
 
@@ -195,7 +196,7 @@ impl Run {
                 self.offer_ready_calls(at);
             }
             Event::RunUndoing { reason, error } => {
-                self.begin_undoing(reason.zip(error.clone()), false)
+                self.begin_undoing(reason.zip(error.clone()), false, at)
             }
             Event::ParentOrdered(order) => {
                 self.take_order(order, at);

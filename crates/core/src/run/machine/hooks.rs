@@ -17,7 +17,9 @@
 //! * replays: `skip_idle_time`
 //! * rewinds: `follow_marks`
 //! * threads: `look_for_messages`
-//! * workflow: `after_proxied`, `answer_functions`, `end_claims`, `remember_response`, `serve_waiting`
+//! * waits: `give_signals`, `return_stranded_signals`
+//! * workflow: `after_proxied`, `answer_functions`, `end_claims`, `remember_response`, `serve_waiting`,
+//!   `warn_of_skipped`
 //!
 //! # `machine/decide.rs`: a command goes to its handler
 //!
@@ -63,6 +65,7 @@
 //! # `machine/ending.rs`: a run is about to end
 //!
 //! * replays: `end_diverged`
+//! * undo: `clean_up_or_end`, `next_undo`
 //!
 //! # `machine/check.rs`: an event is checked
 //!
@@ -78,7 +81,7 @@
 //! * retry: `reopen`
 //! * rewinds: `track`
 //! * threads: `apply`, `forget_stopped_texts`
-//! * undo: `begin_undoing`, `reopen_undos`
+//! * undo: `begin_undoing`, `reopen_undos`, `track_body`
 //! * waits: `receive`
 //! * workflow: `absorb_note`, `forget_last_times`, `inherit_own_requests`, `offer_ready_calls`, `read_caller`,
 //!   `release_versions`, `restage_all`
@@ -94,10 +97,11 @@
 //! * retry: `make_due`, `reopen_call`, `restore_kept`, `resume_group`
 //! * threads: `hurry_inbox`, `note_sent_answer`, `track_inbox`
 //! * undo: `begin_undo`, `keep_late_output`, `track_undo`
-//! * waits: `name_approvers`, `note_planned_approvers`, `pass_signal`, `receive`, `take_signal`
+//! * waits: `name_approvers`, `note_planned_approvers`, `pass_signal`, `receive`, `release_signal`, `take_signal`
 //! * workflow: `add_call`, `add_value`, `cancel_question`, `close_proxy`, `hold_code`, `inherit_request`, `note_match`,
 //!   `note_response`, `note_unmatched`, `note_version`, `open_proxy`, `receive_request`, `release_version`,
-//!   `repeat_call`, `resolve_divergence`, `restage`, `resume_code`, `show_ends`, `suspend`, `track`
+//!   `repeat_call`, `resolve_divergence`, `restage`, `resume_code`, `show_ends`, `suspend`, `track`,
+//!   `outdate_skipped`
 //!
 //! # `machine/additions.rs`: an added event is checked and folded
 //!
@@ -106,6 +110,9 @@
 //!   `fold_look_up_ended`, `fold_look_up_requested`, `fold_look_up_started`, `fold_outcome_asked`, `fold_reconcile_set`
 //! * rewinds: `fold_rewind_cleared`, `fold_run_rewound`
 //! * threads: `keep_grounds`, `keep_stopped_text`
+//! * undo: `fold_body_returned`, `fold_clean_up_set`, `fold_run_cleaning_up`, `fold_undo_owed_again`
+//! * waits: `fold_signal_returned`
+//! * workflow: `fold_call_dropped`, `fold_interruption_allowed`
 //!
 //! # `graph/grow.rs`: steps are added to a run
 //!

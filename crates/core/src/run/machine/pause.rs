@@ -28,11 +28,11 @@ impl Run {
 
     /// The earliest deadline of a step that the run has to enforce now.
     pub(super) fn first_deadline(&self) -> Option<(Timestamp, StepIndex)> {
-        // Leave out the timeouts that the task queues enforce, and the deadlines that are frozen until an operator
-        // clears a rewind.
+        // Leave out the timeouts that the task queues enforce, the deadlines that are frozen until an operator clears a
+        // rewind, and those of waits whose signals have arrived in time.
         let mut deadlines = (self.facts.agenda.deadlines.iter().copied())
             .filter(|(_, step)| !(self.live.queues_time_tasks && self.is_with_worker(*step)))
-            .filter(|(_, step)| !self.stands_still(*step));
+            .filter(|(_, step)| !self.stands_still(*step) && !self.has_signal_waiting(*step));
         // A pause does not stop calls that have started, so only their deadlines count during one.
         deadlines.find(|(_, step)| {
             !self.is_paused()

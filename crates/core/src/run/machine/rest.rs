@@ -28,7 +28,8 @@ impl Run {
         // No call is ready to start, no other step can advance, and no call is about to get room in its budget.
         let is_settled = self.facts.agenda.ready.is_empty()
             && self.facts.agenda.unsettled.is_empty()
-            && !self.may_get_room();
+            && !self.may_get_room()
+            && self.next_to_signal().is_none();
         // A run with no open work must not rest, since it has yet to record its end.
         let has_work =
             self.part(PartIndex(0)).open > 0 || self.facts.children.are_open() || self.is_undoing();
@@ -82,6 +83,7 @@ impl Run {
             .chain(self.live.check_children_at)
             .chain(self.live.requests.due)
             .chain(self.next_looks())
+            .chain(self.awaited_body().map(|(_, until)| until))
             .min()
     }
 

@@ -63,7 +63,7 @@ impl Run {
     }
 
     /// Whether the run as a whole lets steps begin.
-    pub(super) fn may_begin_work(&self) -> bool {
+    pub(in crate::run) fn may_begin_work(&self) -> bool {
         self.phase == Phase::Running && !self.is_paused() && !self.is_kept_back()
     }
 

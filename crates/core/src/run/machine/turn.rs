@@ -65,6 +65,8 @@ impl Run {
         }
         loop {
             // Each stage can make more work due for the others, so they repeat until none has any.
+            // Signals come first, so that one which is there wins against a wait with a timeout of zero.
+            self.give_signals(cx);
             self.end_overdue(cx);
             // Proxied model requests that waited for a free slot or for room in a budget may be able to go now.
             if !self.live.requests.waiting.is_empty() {
@@ -80,6 +82,10 @@ impl Run {
                 if self.commit(cx) && !self.must_pause(&cx.turn) {
                     continue;
                 }
+            }
+            // A wait that has expired meanwhile leaves its signal to another function.
+            if self.give_signals(cx) {
+                continue;
             }
             // A replay in which every step waits jumps ahead instead of sleeping.
             if self.mode().skips_time() && !self.must_pause(&cx.turn) && self.skip_idle_time(cx) {
@@ -217,6 +223,7 @@ impl Run {
             .chain(self.live.check_children_at)
             .chain(self.live.requests.due)
             .chain(self.next_looks().filter(|at| *at > now))
+            .chain(self.awaited_body().map(|(_, until)| until))
             .min()
     }
 
@@ -254,6 +261,12 @@ impl Run {
         if self.facts.calls.doubts.is_used() {
             // Every way for an attempt to fail passes here, so none can fail a call that belongs in doubt.
             doubts::intercept_failures(self, cx);
+        }
+        if self.facts.workflows.is_used() {
+            self.warn_of_skipped(cx);
+        }
+        if self.facts.signals.is_used() {
+            self.return_stranded_signals(cx);
         }
         if self.live.noticed.get().is_some() {
             self.record_noticed(cx);

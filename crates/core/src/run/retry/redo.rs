@@ -64,9 +64,7 @@ impl Run {
                 }
             }
         }
-        // The undos are dealt with, and the releases of the previous retry do not carry over to this one.
-        self.facts.undos.undone.clear();
-        self.facts.undos.released.clear();
+        self.facts.undos.begin_retry();
         if restart.is_some_and(|restart| restart.is_undone) {
             self.facts.undos.forget_effects();
         }

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
+use super::bodies::Bodies;
 use super::status::Phase;
 use super::step::{StepState, StepStatus};
 use super::storage::Unused;
@@ -19,6 +20,7 @@ use crate::event::FailureReason;
 use crate::ids::{Round, Seq, StepIndex};
 use crate::json::Json;
 use crate::run::Run;
+use crate::time::Timestamp;
 
 /// Why a run fails; `None` if it is cancelled.
 pub(in crate::run) type Failure = Option<(FailureReason, Arc<str>)>;
@@ -39,6 +41,9 @@ pub(in crate::run) struct Undos {
     pub(in crate::run) work_round: Option<Round>,
     /// How many failed undos can no longer be repeated, because their steps have run again with a new idempotency key.
     pub(in crate::run) lost: usize,
+    /// The calls whose undo is a *clean-up*, which also runs when the run completes.
+    pub(in crate::run) clean_ups: BTreeSet<StepIndex>,
+    pub(in crate::run) bodies: Bodies,
     /// The undos in progress, while the run is undoing.
     pub(in crate::run) undoing: Option<Box<Undoing>>,
 }
@@ -78,6 +83,10 @@ pub(in crate::run) struct Undoing {
     pub(in crate::run) stack: BTreeSet<(Seq, StepIndex)>,
     /// Whether an undo has begun and not ended.
     pub(in crate::run) is_busy: bool,
+    /// When the run began to undo.
+    pub(in crate::run) since: Timestamp,
+    /// Whether only the clean-ups run, and the run then completes.
+    pub(in crate::run) is_cleaning_up: bool,
 }
 
 /// How far a run has taken its steps back.
@@ -100,6 +109,8 @@ impl Unused for Undos {
             released: BTreeSet::new(),
             work_round: None,
             lost: 0,
+            clean_ups: BTreeSet::new(),
+            bodies: Bodies::NONE,
             undoing: None,
         };
         &UNUSED
@@ -110,6 +121,18 @@ impl Undos {
     /// Drops the undos in progress, because the run has ended.
     pub(in crate::run) fn stop(&mut self) {
         self.undoing = None;
+    }
+
+    /// Begins a retry of the run, which deals with the undone steps. The releases of the last retry do not carry over.
+    pub(in crate::run) fn begin_retry(&mut self) {
+        self.undone.clear();
+        self.released.clear();
+        self.bodies.supersede(&self.done);
+    }
+
+    /// The steps whose clean-up has not succeeded yet.
+    fn owed_clean_ups(&self) -> impl Iterator<Item = &StepIndex> {
+        (self.clean_ups.iter()).filter(|step| self.done.contains_key(step))
     }
 
     /// Forgets the effects that are left to undo, because the parent has undone this run as a whole.
@@ -177,22 +200,51 @@ impl Undos {
             .get(&step)
             .is_some_and(|done| done.by != UndoneBy::Call)
     }
-
-    pub(in crate::run) fn counts(&self) -> UndoCounts {
-        let count = |steps: usize| u32::try_from(steps).unwrap_or(u32::MAX);
-        let pending = self.undoing.as_ref().map_or(0, |undoing| {
-            undoing.stack.len() + usize::from(undoing.is_busy)
-        });
-        UndoCounts {
-            completed: count(self.undone.len()),
-            // An entry leaves `done` when its undo succeeds, so one that is there and not pending counts as failed.
-            failed: count(self.done.len().saturating_sub(pending) + self.lost),
-            pending: count(pending),
-        }
-    }
 }
 
 impl Run {
+    /// Counts the undos of a run that is undoing or has ended.
+    pub(in crate::run) fn count_undos(&self) -> UndoCounts {
+        let undos = &*self.facts.undos;
+        let count = |steps: usize| u32::try_from(steps).unwrap_or(u32::MAX);
+        let pending = undos.undoing.as_ref().map_or(0, |undoing| {
+            undoing.stack.len() + usize::from(undoing.is_busy)
+        });
+        let (owed, lost) = match self.only_cleans_up() {
+            true => (undos.owed_clean_ups().count(), 0),
+            false => (undos.done.len(), undos.lost),
+        };
+        let overtaken = self.overtaken_steps();
+        UndoCounts {
+            completed: count(undos.undone.difference(&overtaken).count()),
+            // An entry leaves `done` when its undo succeeds, so one that is there and not pending counts as failed.
+            failed: count(owed.saturating_sub(pending) + lost + overtaken.len()),
+            pending: count(pending),
+        }
+    }
+
+    /// Whether the run has done its work and runs its clean-ups, after which it completes.
+    #[doc(hidden)]
+    pub fn is_cleaning_up(&self) -> bool {
+        let undoing = self.facts.undos.undoing.as_ref();
+        undoing.is_some_and(|undoing| undoing.is_cleaning_up)
+    }
+
+    /// Whether the run has completed or is about to, so that of its undos only the clean-ups are owed.
+    pub(in crate::run) fn only_cleans_up(&self) -> bool {
+        self.phase == Phase::Completed || self.is_cleaning_up()
+    }
+
+    /// Whether the undo of this call also runs when the run completes.
+    #[doc(hidden)]
+    pub fn has_clean_up(&self, step: StepIndex) -> bool {
+        self.facts.undos.clean_ups.contains(&step)
+    }
+
+    pub(in crate::run) fn owes_clean_ups(&self) -> bool {
+        self.facts.undos.owed_clean_ups().next().is_some()
+    }
+
     /// Whether the steps of the run are over, and it takes them back before it ends.
     pub fn is_undoing(&self) -> bool {
         self.facts.undos.undoing.is_some()
@@ -205,16 +257,14 @@ impl Run {
 
     /// The steps whose effect is gone, may be gone, or is about to be undone.
     pub(in crate::run) fn taken_back(&self) -> impl Iterator<Item = StepIndex> {
-        let is_ending =
-            self.is_undoing() || matches!(self.phase, Phase::Failing | Phase::Cancelling);
-        // A run that is about to fail or be cancelled will undo all of its entries. In any other run, an effect is in
-        // question only if a failed try of its undo may have gone through.
-        let owed = self
-            .facts
-            .undos
-            .done
-            .iter()
-            .filter(move |(_, done)| is_ending || done.undo_round.is_some());
+        let is_ending = self.is_undoing() && !self.is_cleaning_up()
+            || matches!(self.phase, Phase::Failing | Phase::Cancelling);
+        let is_open = !self.status().is_ended();
+        // A run that is about to fail or be cancelled will undo all of its entries, and any open run its clean-ups.
+        // Otherwise an effect is in question only if a failed try of its undo may have gone through.
+        let owed = self.facts.undos.done.iter().filter(move |(step, done)| {
+            is_ending || is_open && self.has_clean_up(**step) || done.undo_round.is_some()
+        });
         owed.map(|(step, _)| step)
             .chain(&self.facts.undos.undone)
             .copied()
@@ -275,6 +325,7 @@ impl Run {
         }
         if matches!(status, StepStatus::Completed | StepStatus::Skipped) {
             self.facts.undos.done.remove(&undone);
+            self.facts.undos.bodies.set_late_output(undone, None);
         } else if let Some(done) = self.facts.undos.done.get_mut(&undone) {
             done.undo_round = key_round;
             done.is_tried = true;

@@ -14,7 +14,9 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
+use super::drops::{Blocked, Cancelling, LatestSignal};
 use super::proxy::Proxy;
+use super::skipped::IfCancelled;
 use super::storage::Unused;
 use super::subjects::Subjects;
 use super::versions::Versions;
@@ -90,6 +92,11 @@ pub(in crate::run) struct Workflow {
     /// The ids of the local calls that do not wake the suspended function by becoming ready: those that it had not
     /// reached, and those that only wait for a call of their own.
     pub(in crate::run) ignored: HashSet<Arc<str>>,
+    /// The version of the rules under which its next calls are made.
+    pub(in crate::run) rules: u8,
+    /// Whether any of its calls was ever dropped.
+    pub(in crate::run) has_dropped: bool,
+    pub(in crate::run) latest_signal: Option<LatestSignal>,
     pub(in crate::run) holds: Holds,
     /// The recorded calls that the guard protects, and that the function ended without making again.
     pub(in crate::run) unmatched: Vec<Address>,
@@ -99,6 +106,7 @@ pub(in crate::run) struct Workflow {
     pub(in crate::run) proxy: Option<Box<Proxy>>,
     pub(in crate::run) versions: Versions,
     pub(in crate::run) subjects: Subjects,
+    pub(in crate::run) if_cancelled: IfCancelled,
 }
 
 /// What is remembered of the times that a function was held for a person.
@@ -139,6 +147,7 @@ pub(in crate::run) struct CallState {
     pub(in crate::run) ended: Seq,
     /// Whether a fork has taken its outcome from the source.
     pub(in crate::run) is_kept: bool,
+    pub(in crate::run) cancelling: Cancelling,
     pub(in crate::run) verdict: Option<Box<Verdict>>,
     /// Set if it is a wait for a person, or has asked for its own approval.
     pub(in crate::run) question: Option<Box<Question>>,
@@ -187,7 +196,7 @@ pub(in crate::run) enum Stage {
     Ready,
     /// It was withdrawn or starts over with a retry. Nothing happens unless the function asks for it again.
     Dormant,
-    /// It has completed or failed.
+    /// It has completed or failed, or a drop or an interruption has cut it off.
     Ended,
 }
 
@@ -219,6 +228,7 @@ impl CallState {
             changed: seq,
             ended: seq,
             is_kept,
+            cancelling: Cancelling::default(),
             verdict: None,
             question: call.kind.asks(&call.target).then(Box::default),
             changes: None,
@@ -316,6 +326,8 @@ pub(in crate::run) struct Functions {
     /// The functions that are about to run on code which also serves the workflow that called them. Caller and callee
     /// then belong to one program, and must agree on the version.
     pub(in crate::run) with_caller: BTreeSet<StepIndex>,
+    /// For each workflow, the last time that its function said that it is blocked, unless it has made a wait since.
+    pub(in crate::run) blocked: BTreeMap<StepIndex, Blocked>,
     /// The calls that their functions abandoned after they had started.
     pub(in crate::run) given_up: BTreeSet<StepIndex>,
 }

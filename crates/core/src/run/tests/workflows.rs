@@ -10,9 +10,11 @@ mod changes;
 mod chat;
 mod client;
 mod doubts;
+mod drops;
 mod faults;
 mod function;
 mod inbox;
+mod one_by_one;
 mod proxy;
 mod questions;
 mod random;
@@ -21,9 +23,12 @@ mod replaced;
 mod replays;
 mod rounds;
 mod sent;
+mod signal_names;
 mod signals;
+mod skipped;
 mod threads;
 mod traces;
+mod undos;
 mod validated;
 mod views;
 mod warnings;
@@ -33,7 +38,7 @@ use crate::Address;
 use crate::event::{CallKind, TaskLease};
 use crate::run::graph::Graph;
 use crate::run::{Signal, SignalKind, SignalTo};
-use crate::workflow::{Answer, Entry, EntryInput};
+use crate::workflow::{Answer, DROPPING_RULES, Entry, EntryInput, WorkflowEntry};
 
 /// A plan that stands for the workflow `order`, whose step has these fields as well.
 fn order(more: Value) -> Value {
@@ -122,6 +127,8 @@ struct Flow {
     bench: Bench,
     /// The number of the last entry.
     n: u64,
+    /// The version of the rules that the function's SDK states in its entries.
+    rules: u8,
     /// How far each attempt of a function has read its record.
     read: BTreeMap<(StepIndex, Attempt), Seq>,
     /// The last turn.
@@ -135,6 +142,7 @@ impl Flow {
         Self {
             bench,
             n: 0,
+            rules: 0,
             read: BTreeMap::new(),
             last: Turn::default(),
             is_checked: true,
@@ -150,6 +158,15 @@ impl Flow {
     /// A run of `order` whose function has started.
     fn new() -> Self {
         Self::of(&order(json!({})), Limits::default())
+    }
+
+    /// The same with an SDK that drops calls, and gets its signals one by one.
+    fn dropping() -> Self {
+        let rules = DROPPING_RULES;
+        Self {
+            rules,
+            ..Self::new()
+        }
     }
 
     fn fork(&mut self, plan: &Value, from: &[&str]) -> Self {
@@ -267,15 +284,17 @@ impl Flow {
         let task = (code, self.bench.run.last_attempt(code));
         self.n += 1;
         let after = self.read.get(&task).copied().unwrap_or_default();
-        let entry = Entry {
-            n: self.n,
-            after,
-            ..serde_json::from_str(&entry.to_string()).unwrap()
-        };
-        let answer = self
-            .turn([entry_input(task.0, task.1, entry, usize::MAX)])
-            .answers[0]
-            .clone();
+        let mut command = Command::from(entry_input(task.0, task.1, Entry::default(), usize::MAX));
+        if let Command::Entry(sent) = &mut command {
+            sent.entry = WorkflowEntry {
+                n: self.n,
+                after,
+                rules: self.rules,
+                ..serde_json::from_str(&entry.to_string()).unwrap()
+            };
+        }
+        assert_eq!(self.try_commands(vec![command]), [Ok(())]);
+        let answer = self.last.answers[0].clone();
         self.read.insert(task, answer.after);
         serde_json::from_str(&serde_json::to_string(&answer).unwrap()).unwrap()
     }

@@ -16,7 +16,7 @@ use crate::concurrency::thread::{Handover, Sent, SentAnswer, Thread};
 use crate::ids::{Attempt, RunId, StepIndex};
 use crate::json::Json;
 use crate::model::Grounds;
-use crate::run::{Phase, Run, StepStatus};
+use crate::run::{Run, StepStatus};
 use crate::time::Timestamp;
 use crate::tool::ToolError;
 
@@ -181,9 +181,9 @@ impl Run {
         self.turn_facts().map_or(&[], |turn| &turn.handover.seen)
     }
 
-    /// The state that the run has set, once it has completed. It may be a reference to a payload.
+    /// The state that the run has set, once it has completed or cleans up. It may be a reference to a payload.
     pub fn new_state(&self) -> Option<&Json> {
-        let turn = self.turn_facts().filter(|_| self.phase == Phase::Completed);
+        let turn = self.turn_facts().filter(|_| self.only_cleans_up());
         turn?.new_state()
     }
 

@@ -24,6 +24,8 @@ pub struct Digest {
     /// The summary as JSON, with an empty node name.
     summary: Box<RawValue>,
     searched: Searched,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    may_lack_warnings: bool,
 }
 
 impl Digest {
@@ -36,10 +38,13 @@ impl Digest {
         seq.0 >= limits::DIGEST_EVENTS && status.is_ended()
     }
 
-    /// The digest of a run, if one is due. A run with an unknown outcome has none, since checks and late results change
-    /// its summary without an event.
+    /// The digest of a run, if one is due. A run with an unknown outcome, or with an undo that began before a body had
+    /// answered, has none, since checks and late results change its summary without an event.
     pub fn of(run: &Run) -> Option<Self> {
-        if !Self::is_due(run.status(), run.seq) || run.may_have_unknown_calls() {
+        if !Self::is_due(run.status(), run.seq)
+            || run.may_have_unknown_calls()
+            || run.facts.undos.bodies.is_any_overtaken()
+        {
             return None;
         }
         Some(Self {
@@ -48,6 +53,7 @@ impl Digest {
             ended: run.completed_at?.0,
             summary: to_raw_value(&summary_view(run, run.status(), "")).ok()?,
             searched: Searched::of(run),
+            may_lack_warnings: run.may_have_late_warnings() && run.warnings().next().is_none(),
         })
     }
 
@@ -60,6 +66,12 @@ impl Digest {
     #[doc(hidden)]
     pub fn meets(&self, criteria: &Criteria) -> bool {
         criteria.admits(self.run, &self.searched)
+    }
+
+    /// Whether the summary has no warnings, although the run may get some after its end.
+    #[doc(hidden)]
+    pub fn may_lack_warnings(&self) -> bool {
+        self.may_lack_warnings
     }
 
     /// The JSON text of [`summary_view`], with the name of the node filled in; `None` if the digest is damaged.

@@ -75,6 +75,10 @@ pub(super) struct Situation<'a> {
     in_doubt: Option<Box<DoubtView<'a>>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     settled: Option<Settled>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    dropped: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    signal_returned: bool,
     #[serde(flatten)]
     function: Option<FunctionView<'a>>,
 }
@@ -89,10 +93,12 @@ impl<'a> Situation<'a> {
             waiting_for: waiting_for(run, step),
             parts: PartCounts::of(run, step),
             child_run: run.child(step),
-            undone: run.is_undone(step),
+            undone: run.is_undone(step) && !run.overtaken_steps().contains(&step),
             history_lost: run.has_lost_history(step),
             in_doubt: DoubtView::of(run, step).map(Box::new),
             settled: run.settlement(step),
+            dropped: run.is_dropped(step),
+            signal_returned: run.has_returned_signal(step),
             function: FunctionView::of(run, step),
         }
     }

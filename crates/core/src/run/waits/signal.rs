@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
+use super::names;
 use super::signals::Given;
 use crate::event::{Event, Record, WaitKind};
 use crate::ids::{Address, StepIndex};
@@ -26,6 +27,7 @@ use crate::run::machine::context::Context;
 use crate::run::{LinkPlace, Rejected, Run, Signal, SignalKind, SignalTo, StepState, StepStatus};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
+use crate::workflow::signal_name;
 
 /// No more waits than this are named in a refusal: a loop may have thousands.
 pub(in crate::run) const WAITS_LISTED: usize = 100;
@@ -78,7 +80,11 @@ impl Run {
                 }
                 (WaitKind::Time, None, Some(time))
             }
-            WaitFor::Signal(name) => (WaitKind::Signal, Some(name.clone()), until()),
+            WaitFor::Signal(_) => (
+                WaitKind::Signal,
+                self.awaited_name(step).map(Arc::from),
+                until(),
+            ),
             WaitFor::Approval(question) => (WaitKind::Approval, Some(asked(question)?), until()),
             WaitFor::Answer(question) => (WaitKind::Ask, Some(asked(question)?), until()),
         };
@@ -136,7 +142,7 @@ impl Run {
         let is_mere_signal = self.plan.as_ref().is_some_and(|plan| {
             let is_answer =
                 plan.answers.questions.contains(&**name) && !plan.answers.signals.contains(&**name);
-            // Only a link gives a name that is no id.
+            // A name that is no id is either the place of a link, or one that no question can have.
             plan.uses().workflows && !is_answer && check_id("name", name).is_ok()
         });
         let given = Given {
@@ -147,9 +153,10 @@ impl Run {
             seq: record.seq,
             unfit_for: Vec::new(),
         };
-        self.facts.signals.receive(name, step, given, key);
+        let kept_under = names::key_of_received(name);
+        self.facts.signals.receive(&kept_under, step, given, key);
         if step.is_none() {
-            self.note_waits(name);
+            self.note_waits(&kept_under);
         }
     }
 
@@ -158,6 +165,9 @@ impl Run {
         let Some(name) = self.kept_for(step) else {
             return;
         };
+        if self.takes_signals_one_by_one(step) && !self.lend_signal(step, &name) {
+            return self.release_signal(step);
+        }
         // Other steps may have waited for the same signal, unless it was addressed to this step.
         let wait = self.planned_wait(step);
         if self.facts.signals.take(step, &name, wait) {
@@ -165,10 +175,9 @@ impl Run {
         }
     }
 
-    /// Marks the waits that a signal with this name can end, so that the machine looks at them again.
-    pub(super) fn note_waits(&mut self, name: &str) {
-        let place = LinkPlace::read(name).unwrap_or_else(|| LinkPlace::anywhere(name));
-        for step in self.waits_at(&place) {
+    /// Marks the waits that a signal with this key in the buffer can end, so that the machine looks at them again.
+    pub(super) fn note_waits(&mut self, key: &str) {
+        for step in self.waits_at(&names::place_of_key(key)) {
             self.note(step);
         }
     }
@@ -298,8 +307,7 @@ impl Run {
             });
         }
         self.check_size(&signal, step.is_none(), cx.limits)?;
-        let definition = step.and_then(|step| self.definition(step));
-        let name = match definition.and_then(Step::answers_to) {
+        let name = match step.and_then(|step| self.awaited_name(step)) {
             Some(name) => name.into(),
             // A signal that came through a link is kept for the waits of that link's loop item.
             None => place.to_string().into(),
@@ -317,6 +325,9 @@ impl Run {
         // recognized above.
         let asked = fact.step.filter(|_| self.thread().is_some());
         cx.note(fact.by(signal.by));
+        if let Some(named) = names::clarification(&place.name).filter(|_| step.is_none()) {
+            cx.note(named);
+        }
         if let Some((sent, (step, attempt))) = signal.sender.message.zip(asked) {
             cx.note(Event::MessageSent(Arc::new(sent)).of(step, attempt));
         }
@@ -344,7 +355,7 @@ impl Run {
             SignalTo::Name(name)
                 if plan.uses().workflows
                     && signal.kind != SignalKind::Decision
-                    && check_id("name", name).is_ok() =>
+                    && signal_name::check(name).is_ok() =>
             {
                 None
             }

@@ -3,7 +3,7 @@
 //!
 //! A signal that was sent to a name joins the queue of that name, and one that was sent to a step is put aside for that
 //! step. When a wait takes either, it is remembered as that step's answer, so that a second answer can be recognized as
-//! a repeat or refused.
+//! a repeat or refused. A signal that a workflow's function does not read goes back to its place in the queue.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
@@ -89,6 +89,10 @@ pub(in crate::run) struct Signals {
     direct: BTreeMap<StepIndex, Given>,
     /// The answers that ended a wait.
     answers: BTreeMap<StepIndex, Answer>,
+    /// The signals that functions were given and may not have read, each with the name under which it was kept.
+    returnable: BTreeMap<StepIndex, (Arc<str>, Given)>,
+    /// The waits whose signals have gone back.
+    returned: BTreeSet<StepIndex>,
     /// The idempotency keys of the recorded requests, so that a repeated one counts once.
     keys: BTreeSet<u128>,
     /// Who may decide the approval that each step has asked for, itself or in its child run. Steps that any operator
@@ -102,6 +106,8 @@ impl Unused for Signals {
             kept: BTreeMap::new(),
             direct: BTreeMap::new(),
             answers: BTreeMap::new(),
+            returnable: BTreeMap::new(),
+            returned: BTreeSet::new(),
             keys: BTreeSet::new(),
             approvers: BTreeMap::new(),
         };
@@ -115,12 +121,18 @@ impl Signals {
         self.kept.values().map(VecDeque::len).sum()
     }
 
+    /// Whether any signal waits to be taken.
+    pub(in crate::run) fn has_any(&self) -> bool {
+        !self.kept.is_empty() || !self.direct.is_empty()
+    }
+
     /// How many signals are kept under each name.
     pub(in crate::run) fn counts(&self) -> BTreeMap<&str, usize> {
-        self.kept
-            .iter()
-            .map(|(name, kept)| (&**name, kept.len()))
-            .collect()
+        let mut counts = BTreeMap::new();
+        for (key, kept) in &self.kept {
+            *counts.entry(super::names::name_of_key(key)).or_default() += kept.len();
+        }
+        counts
     }
 
     /// The oldest signal that is kept under this name, and that this wait has not skipped.
@@ -182,6 +194,20 @@ impl Signals {
         }
     }
 
+    /// Moves the signal from the event `signal`, which is the latest under the key `from`, to the key `to`.
+    pub(super) fn rekey(&mut self, signal: Seq, from: &str, to: &Arc<str>) {
+        let Some(kept) = self.kept.get_mut(from) else {
+            return;
+        };
+        let moved = kept.pop_back_if(|given| given.seq == signal);
+        if kept.is_empty() {
+            self.kept.remove(from);
+        }
+        if let Some(given) = moved {
+            self.kept.entry(to.clone()).or_default().push_back(given);
+        }
+    }
+
     /// Forgets the last answer of a step, because the step asks again.
     pub(in crate::run) fn ask_again(&mut self, step: StepIndex) {
         self.direct.remove(&step);
@@ -202,6 +228,51 @@ impl Signals {
         wait: PlannedWait,
     ) -> Option<&Given> {
         self.direct.get(&step).or_else(|| self.oldest(name, wait))
+    }
+
+    /// Remembers the signal that is about to end this wait, so that it can go back. Returns whether there is one.
+    pub(in crate::run) fn lend(
+        &mut self,
+        step: StepIndex,
+        name: &Arc<str>,
+        wait: PlannedWait,
+    ) -> bool {
+        let Some(given) = self.for_step(step, name, wait).cloned() else {
+            return false;
+        };
+        self.returned.remove(&step);
+        self.returnable.insert(step, (name.clone(), given));
+        true
+    }
+
+    pub(in crate::run) fn may_return(&self, step: StepIndex) -> bool {
+        self.returnable.contains_key(&step)
+    }
+
+    pub(in crate::run) fn has_returned(&self, step: StepIndex) -> bool {
+        self.returned.contains(&step)
+    }
+
+    /// Puts the signal that ended this wait back. Returns the name under which it is kept.
+    pub(in crate::run) fn give_back(&mut self, step: StepIndex) -> Option<Arc<str>> {
+        let (name, given) = self.returnable.remove(&step)?;
+        self.returned.insert(step);
+        self.keep_in_order(&name, given);
+        Some(name)
+    }
+
+    /// Keeps a signal that was addressed to this step under `name` instead, because the step has ended without it.
+    pub(in crate::run) fn release(&mut self, step: StepIndex, name: &Arc<str>) {
+        if let Some(given) = self.direct.remove(&step) {
+            self.keep_in_order(name, given);
+        }
+    }
+
+    /// Keeps a signal behind those that arrived before it. It was meant for a signal's wait, so it answers no question.
+    fn keep_in_order(&mut self, name: &Arc<str>, mut given: Given) {
+        given.is_mere_signal = true;
+        let kept = self.kept.entry(name.clone()).or_default();
+        kept.insert(kept.partition_point(|other| other.seq < given.seq), given);
     }
 
     /// Consumes the signal that ended this step's wait, if there is one. Returns whether that signal could have ended

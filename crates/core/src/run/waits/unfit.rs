@@ -7,7 +7,7 @@
 use super::signals::Given;
 use crate::event::Event;
 use crate::ids::{Seq, StepIndex};
-use crate::plan::{Step, Wait};
+use crate::plan::Wait;
 use crate::run::Run;
 use crate::run::machine::context::Context;
 use crate::warning::WarningKind;
@@ -24,7 +24,7 @@ impl Run {
         let Some((pointer, problem)) = self.misfit(step, wait, given) else {
             return false;
         };
-        let name = self.definition(step).and_then(Step::answers_to);
+        let name = self.awaited_name(step);
         let place = match pointer.trim_start_matches('/') {
             "" => String::new(),
             path => format!("{:.100}: ", path.replace('/', ".")),

@@ -15,11 +15,15 @@ use crate::json::Json;
 use crate::run::machine::context::Context;
 use crate::run::state::workflows::{CallState, Slot, Stage, Unanswered, Workflow};
 use crate::run::{Hold, Run, StepStatus, WaitReason};
-use crate::tool::ErrorKind;
+use crate::tool::{ErrorKind, ToolError};
 use crate::workflow::{Answer, AnswerStatus, Item, ItemError, LocalStart, OverReason, ValueId};
 
 /// The approximate size of an item in an answer, without its value or error, in bytes.
 const ITEM_BYTES: usize = 200;
+
+/// The error of a call that a drop or an interruption has cut off. Code that has dropped a call never reads it.
+const CUT_OFF: &str =
+    "the call was stopped before its end, because it or its workflow was cancelled";
 
 impl Run {
     /// Why this attempt of a function is over; `None` while it runs.
@@ -147,6 +151,7 @@ impl Run {
                     if is_known_to_function {
                         return None;
                     }
+                    answer.record.extend(self.mark_of_return(step, call));
                     self.item(record, step, call, entry.same.contains(&step))
                 }),
             };
@@ -192,10 +197,11 @@ impl Run {
                 ..Item::default()
             });
         }
-        let error = state
-            .error
-            .as_ref()
-            .filter(|_| state.status == StepStatus::Failed && !is_hidden);
+        let cut_off = self
+            .is_cut_off(answering)
+            .then(|| ToolError::permanent(CUT_OFF));
+        let failure = (state.error.as_ref()).filter(|_| state.status == StepStatus::Failed);
+        let error = failure.or(cut_off.as_ref()).filter(|_| !is_hidden);
         let detail = self.error_detail(answering);
         let changes = result.changes.as_ref().filter(|_| !is_hidden);
         Some(Item {
@@ -234,6 +240,17 @@ impl Run {
                 .verdict
                 .as_ref()
                 .and_then(|verdict| verdict.keep_for.clone()),
+            ..Item::default()
+        })
+    }
+
+    /// An item that says that the signal of a completed wait has gone back, so that the function must not read it there.
+    fn mark_of_return(&self, step: StepIndex, state: &CallState) -> Option<Item> {
+        let wait = self.has_returned_signal(step).then_some(step)?;
+        let call = &self.recorded_call(wait)?.id;
+        Some(Item {
+            id: ValueId::Returned { call }.pack().into(),
+            value: Some(Json::from_value(&json!(state.ended))),
             ..Item::default()
         })
     }

@@ -47,6 +47,8 @@ impl Deciding<'_, '_> {
         // Parse the new and the dormant calls; any other call gets `None`. A dormant call inherits its earlier need for
         // an approval, so that an edit of the code cannot remove that.
         let read = |call: &Call| match record.find(&call.id) {
+            _ if self.is_barred(call) => None,
+            Some((step, _)) if self.run.has_returned_signal(step) => Some(reader.read(call)),
             Some((step, state)) if state.stage == Stage::Dormant => Some(
                 reader
                     .read(call)
@@ -65,6 +67,9 @@ impl Deciding<'_, '_> {
                 return self.hold(divergence, entry);
             }
             self.note_position(entry, &requests)?;
+        }
+        if requests.iter().any(Option::is_some) {
+            self.note_rules(entry)?;
         }
         for (call, request) in entry.calls.iter().zip(requests) {
             if let Some(request) = request.filter(|_| !self.is_stopped()) {
@@ -90,7 +95,7 @@ impl Deciding<'_, '_> {
 
     /// The last event that the function had read when it sent this entry. Whatever the entry claims, that cannot be an
     /// event that the entry itself causes.
-    fn read(&self) -> Seq {
+    pub(super) fn read(&self) -> Seq {
         self.reply.after.min(self.reply.events.0)
     }
 
@@ -138,6 +143,8 @@ impl Deciding<'_, '_> {
                 step
             }
             Some((_, call)) if call.stage == Stage::Dormant => self.add(&mut request)?,
+            // The function wants to read a wait after all whose signal has gone back, so it has to wait anew.
+            Some((step, _)) if self.run.has_returned_signal(step) => self.add(&mut request)?,
             None if !record.ids.contains_key(&request.id) => self.add(&mut request)?,
             // The entry contains this call twice.
             Some(_) | None => return Ok(()),
@@ -155,6 +162,7 @@ impl Deciding<'_, '_> {
         {
             self.apply(self.run.about(step, terms))?;
         }
+        self.allow_interruption(step, &request)?;
         let is_new = self.run.status_of(step) == Some(StepStatus::Pending);
         if let Some(error) = request.refusal.filter(|_| is_new) {
             self.apply(failed(step, Attempt(0), error))
@@ -199,6 +207,7 @@ impl Deciding<'_, '_> {
                 && call.kind != CallKind::Invalid
                 && Some(call.form) == form
                 && !has_other_terms
+                && self.run.has_clean_up(step) == request.cleans_up
                 && request.replaces.is_none()
         };
         self.run.last_attempt(step).0 > 0 && !self.run.is_wait(step)
@@ -234,6 +243,7 @@ impl Deciding<'_, '_> {
             .numbers
             .get(&*prefix)
             .map_or(1, |highest| highest + 1);
+        let cleans_up = request.cleans_up && request.undo.is_some();
         let call = RecordedCall {
             id: request.id.clone(),
             parent: request.parent.clone(),
@@ -254,6 +264,12 @@ impl Deciding<'_, '_> {
             self.run
                 .about(self.workflow, Event::CallAdded(Arc::new(call))),
         )?;
+        if cleans_up {
+            self.apply(
+                self.run
+                    .added(step, crate::event::AddedEvent::CleanUpSet {}),
+            )?;
+        }
         Ok(step)
     }
 

@@ -28,7 +28,6 @@ use crate::event::{Event, Fact, Note};
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits::{self};
-use crate::plan::Delivery;
 use crate::run::machine::advance::failed;
 use crate::run::machine::context::Context;
 use crate::run::machine::report::cancelled;
@@ -37,7 +36,7 @@ use crate::run::{Outcome, Phase, Run, StepStatus};
 use crate::tool::ToolError;
 use crate::warning::WarningKind;
 use crate::workflow::{
-    AnswerStatus, Call, CallError, LocalResult, ReceivedEntry, RecordedValue, ValueId, WorkflowEnd,
+    AnswerStatus, CallError, LocalResult, ReceivedEntry, RecordedValue, ValueId, WorkflowEnd,
     WorkflowEntry,
 };
 
@@ -104,6 +103,7 @@ impl Run {
             _ = deciding.decide(input);
             reply = deciding.reply;
         }
+        self.take_if_cancelled(cx, input);
         // Note now why the attempt is over, if it is. By the end of the turn the next attempt may have started, and a
         // suspended attempt would then look merely stale.
         reply.events.1 = self.seq;
@@ -176,16 +176,7 @@ impl<'l> Deciding<'_, 'l> {
             .values
             .iter()
             .try_for_each(|value| self.take_value(value))?;
-        // A call can be cancelled only while it cannot have had an effect; any other call runs to its end. If the call
-        // has taken messages from the thread's inbox, they go back, since the function will not read them.
-        for id in &entry.cancel {
-            if let Some(step) = self.open_call(id, Run::has_not_started) {
-                self.apply(cancelled(step, self.run.last_attempt(step)))?;
-            } else {
-                self.give_up(id)?;
-            }
-            self.return_cancelled(id)?;
-        }
+        self.take_cancels(entry)?;
         // A replay run records which of the calls that it copied from its source the function has made. It learns that
         // from `unreached`, the recorded calls not made so far. An entry with calls or an end always has that list,
         // while in one with only results or values an empty list says nothing.
@@ -195,6 +186,7 @@ impl<'l> Deciding<'_, 'l> {
             self.apply(reused.of(code, input.attempt))?;
         }
         self.take_calls(input)?;
+        self.note_blocked(entry)?;
         match &entry.end {
             // A replay run that has diverged from its source accepts neither an end nor a suspension.
             _ if self.run.miss().is_some() => Ok(()),
@@ -270,7 +262,7 @@ impl<'l> Deciding<'_, 'l> {
     }
 
     /// Ends the running attempt of the function or of a local call.
-    fn report(&mut self, step: StepIndex, outcome: Outcome) -> Result<(), Dropped> {
+    pub(super) fn report(&mut self, step: StepIndex, outcome: Outcome) -> Result<(), Dropped> {
         let took = self.attempt_time(step);
         self.run.reported(self.cx, step, outcome, took);
         self.commit()
@@ -365,62 +357,6 @@ impl<'l> Deciding<'_, 'l> {
         )
     }
 
-    /// Notes that the function no longer awaits a call that it is too late to cancel. If that call is at most once and
-    /// completes, the run warns that its effect stands although the workflow does not know.
-    fn give_up(&mut self, id: &str) -> Result<(), Dropped> {
-        let found = self.record()?.find(id).map(|(step, _)| step);
-        let Some(step) = found.filter(|step| !self.run.is_wait(*step)) else {
-            return Ok(());
-        };
-        self.run.live.functions.given_up.insert(step);
-        if self.run.status_of(step) == Some(StepStatus::Completed) {
-            self.run.notice_abandoned(step);
-            self.commit()?;
-        }
-        Ok(())
-    }
-
-    /// The step of the call with this id, if the call is in progress and `may_end` returns true for it.
-    fn open_call(&self, id: &str, may_end: fn(&Run, StepIndex) -> bool) -> Option<StepIndex> {
-        let (step, call) = self.run.record(self.workflow)?.find(id)?;
-        let is_open = !matches!(call.stage, Stage::Dormant | Stage::Ended);
-        (is_open && may_end(self.run, step)).then_some(step)
-    }
-
-    /// Ends the local calls of a stopped workflow that wait for a nested call which will never be made.
-    ///
-    /// A stopped workflow lets its running local calls finish, but makes no new call. If `pack` is running and then
-    /// calls `tag`, it would wait forever, and the workflow with it. An at-most-once call keeps its chance to finish
-    /// until it asks for such a call.
-    fn end_stranded(&mut self, entry: &WorkflowEntry) -> Result<(), Dropped> {
-        let (run, record) = (&*self.run, self.record()?);
-        // A call of this entry is refused unless it is running or has ended already. All local calls around a refused
-        // call are stranded.
-        let is_refused = |call: &&Call| {
-            let recorded = record.find(&call.id);
-            recorded.is_none_or(|(_, call)| !matches!(call.stage, Stage::Open | Stage::Ended))
-        };
-        let refused = entry.calls.iter().filter(is_refused);
-        let parents = refused.filter_map(|call| Some(record.find(call.parent.as_ref()?)?.0));
-        let mut stranded =
-            BTreeSet::from_iter(parents.flat_map(|step| run.callers(step).chain([step])));
-        // So are the local calls around a call that was cancelled since the function's last answer, but only up to the
-        // first one that may not be repeated.
-        for (_, slot) in record.changed_after(entry.after) {
-            if let Slot::Call(step) = slot
-                && run.status_of(step) == Some(StepStatus::Cancelled)
-            {
-                let may_repeat =
-                    |caller: &StepIndex| run.delivery(*caller) == Delivery::AtLeastOnce;
-                stranded.extend(run.callers(step).take_while(may_repeat));
-            }
-        }
-        stranded.retain(|step| record.running.contains(step));
-        // A nested call has a higher index than the call around it.
-        let mut inside_out = stranded.into_iter().rev();
-        inside_out.try_for_each(|step| self.report(step, Outcome::Released))
-    }
-
     /// Whether a model request of the function waits or runs in the proxy, or has ended since the function's last
     /// answer. The function must then not be suspended, since the end of such a request would not wake it. Its SDK may
     /// ask for that anyway, because it cannot see the requests of a child process.
@@ -440,9 +376,13 @@ impl<'l> Deciding<'_, 'l> {
         // If new code has replaced a result that a person was asked about, this may ask again or hold the function.
         self.review(entry, false)?;
         self.serving().warn_of_unused(&None);
+        self.return_skipped_signal(entry)?;
         // Withdraw the questions and waits that the function no longer reaches, since it would not read their outcome.
         for id in &entry.unreached {
-            if let Some(step) = self.open_call(id, Run::is_question_or_wait) {
+            if let Some((step, _)) = self.record()?.find(id)
+                && self.run.is_in_progress(step)
+                && self.run.is_question_or_wait(step)
+            {
                 self.apply(self.run.withdrawal(step))?;
             }
         }
@@ -533,6 +473,7 @@ impl<'l> Deciding<'_, 'l> {
             }
         }
         self.serving().warn_of_unused(&None);
+        self.return_skipped_signal(entry)?;
         // A function that returns puts back the inbox messages that it has not read, and hands on its thread's state.
         // The record of its caller notes whether it has asked a person.
         if error.is_none() {
@@ -542,23 +483,6 @@ impl<'l> Deciding<'_, 'l> {
             self.serving().warn_of_unanswered(end);
         }
         self.report_end(code, end.output.as_ref(), end.error.as_ref())
-    }
-}
-
-impl Run {
-    /// Whether a call can be withdrawn without having had an effect.
-    fn has_not_started(&self, step: StepIndex) -> bool {
-        let is_new =
-            self.last_attempt(step).0 == 0 && self.status_of(step) != Some(StepStatus::Running);
-        is_new || self.is_question_or_wait(step)
-    }
-
-    /// Whether the step is a wait, or a call that is still waiting for its approval.
-    fn is_question_or_wait(&self, step: StepIndex) -> bool {
-        self.is_wait(step)
-            || self
-                .call_state(step)
-                .is_some_and(|call| call.stage == Stage::Asking)
     }
 }
 

@@ -6,6 +6,7 @@
 
 mod callers;
 mod code;
+mod drops;
 mod end_order;
 mod provider_errors;
 mod proxied;

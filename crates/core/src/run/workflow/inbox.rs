@@ -15,11 +15,10 @@ use crate::workflow::WorkflowEntry;
 
 impl Deciding<'_, '_> {
     /// Puts back the messages of an inbox call that its function cancelled too late.
-    pub(super) fn return_cancelled(&mut self, id: &str) -> Result<(), Dropped> {
-        let inbox = &self.run.facts.workflows.inbox;
-        match self.record()?.find(id) {
-            Some((step, _)) if inbox.has_messages(step) => self.return_messages(step),
-            Some(_) | None => Ok(()),
+    pub(super) fn return_cancelled(&mut self, step: StepIndex) -> Result<(), Dropped> {
+        match self.run.facts.workflows.inbox.has_messages(step) {
+            true => self.return_messages(step),
+            false => Ok(()),
         }
     }
 

@@ -80,11 +80,15 @@ impl Run {
         steps.copied().filter(|step| self.is_local(*step))
     }
 
-    /// Whether the machine has to end a running function or local call without waiting for its worker's report.
-    /// `is_stopped` says that nothing new may begin in the workflow.
+    /// Whether the machine has to end a running function or call without waiting for its report. `is_stopped` says that
+    /// the step's part is stopped, as by a drop or a failure around it.
     pub(in crate::run) fn must_end(&self, step: StepIndex, is_stopped: bool) -> bool {
+        // A cancellation aborts all running calls, and waits for their reports.
+        let is_interrupted =
+            || is_stopped && self.phase != Phase::Cancelling && self.is_interruptible(step);
         match self.executor(step) {
-            Executor::Node | Executor::Workflow | Executor::Proxied => false,
+            Executor::Workflow | Executor::Proxied => false,
+            Executor::Node => is_interrupted(),
             // The function of a stopped workflow lives on until its local calls have finished, since they run in its
             // process. In a cancellation it is aborted together with them instead.
             Executor::Function => {
@@ -95,7 +99,7 @@ impl Run {
                         .is_some_and(|record| record.running.is_empty())
             }
             // Once its function's attempt has ended, nobody can report the result of a local call.
-            Executor::Local => self.was_orphaned_by_loss(step).is_some(),
+            Executor::Local => self.was_orphaned_by_loss(step).is_some() || is_interrupted(),
         }
     }
 
@@ -133,6 +137,7 @@ impl Run {
         let starts_on_request = self.executor(step).starts_on_request();
         match self.status_of(step).unwrap_or_default() {
             StepStatus::Completed | StepStatus::Failed | StepStatus::Skipped => Stage::Ended,
+            StepStatus::Cancelled if self.is_cut_off(step) => Stage::Ended,
             StepStatus::Cancelled => Stage::Dormant,
             // A retry has reopened the call, but it begins only if the function asks for it again.
             _ if self.part_of(step).is_held => Stage::Dormant,

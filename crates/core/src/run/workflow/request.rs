@@ -25,8 +25,10 @@ use crate::plan::{check_workflow, parse_duration, unknown_tool};
 use crate::retry::RetryPolicy;
 use crate::run::threads::InboxTerms;
 use crate::run::values::payloads::over_payload;
+use crate::run::waits::names::STAND_IN;
 use crate::time::Timestamp;
 use crate::tool::{ApprovalTerms, ToolCatalog, ToolError, ToolSpec};
+use crate::workflow::signal_name::{self, TARGET_PREFIX};
 use crate::workflow::{Call, IfChanged, Options};
 
 /// A parsed call.
@@ -38,6 +40,8 @@ pub(super) struct Request {
     pub(super) site: CallSite,
     pub(super) input: Json,
     pub(super) undo: Option<Json>,
+    /// Whether that undo also runs when the run completes.
+    pub(super) cleans_up: bool,
     pub(super) form: Json,
     pub(super) guard: Guard,
     pub(super) if_changed: Option<IfChanged>,
@@ -45,6 +49,8 @@ pub(super) struct Request {
     pub(super) needs_approval: bool,
     /// The approval terms that its caller set.
     pub(super) approve: Option<ApprovalTerms>,
+    /// Whether a stop ends its running attempt.
+    pub(super) is_interruptible: bool,
     /// The event that records its option `reconcile`.
     pub(super) reconcile: Option<Event>,
     /// The id of the recorded call that this one replaces, because the attempt has not made that call again. The guard
@@ -87,6 +93,7 @@ impl Request {
     pub(super) fn refuse(&mut self, error: ToolError) {
         (self.kind, self.guard) = (CallKind::Invalid, Guard::Ignored);
         (self.undo, self.replaces, self.needs_approval) = (None, None, false);
+        self.is_interruptible = false;
         self.form = Json::from_trusted(PURE);
         self.refusal = Some(error);
     }
@@ -154,11 +161,13 @@ impl Reader<'_> {
             },
             input: input.cloned().unwrap_or_else(|| Json::from_trusted("{}")),
             undo: None,
+            cleans_up: false,
             form: Json::null(),
             guard: Guard::Ignored,
             if_changed: None,
             needs_approval: false,
             approve: None,
+            is_interruptible: false,
             reconcile: None,
             replaces: None,
             refusal: None,
@@ -180,6 +189,7 @@ impl Reader<'_> {
             return Err(refusal.to_string());
         }
         let mut options = call.read_options()?;
+        request.cleans_up = options.take_clean_up()?;
         (request.if_changed, request.approve) = (options.if_changed, options.approval()?);
         request.needs_approval = request.approve.is_some();
         request.reconcile = self.reconcile(call, &mut options)?;
@@ -212,6 +222,7 @@ impl Reader<'_> {
             }
         }
         check_call(call, request)?;
+        request.is_interruptible = is_interruptible(&options, request)?;
         if let Some(timeout) = options.timeout.take_if(|_| request.kind == CallKind::Wait) {
             request.input = with_timeout(&request.input, &timeout)?;
         }
@@ -373,9 +384,7 @@ impl Reader<'_> {
                 }
                 (SLEEP.to_owned(), json!({ "until": "${input['until']}" }))
             }
-            (None, None, Some(name), None, None) => {
-                (format!("signal:{name:.64}"), json!({ "signal": name }))
-            }
+            (None, None, Some(name), None, None) => signal(name, request)?,
             (None, None, None, Some(_), None) => (
                 APPROVAL.to_owned(),
                 json!({ "approval": "${input['approval']}" }),
@@ -427,12 +436,17 @@ impl Reader<'_> {
         let Some(undo) = &options.undo else {
             return Ok(());
         };
+        let option = if request.cleans_up {
+            "clean_up"
+        } else {
+            "undo"
+        };
         self.spec(&undo.tool)
-            .map_err(|problem| format!("options.undo: {problem}"))?;
+            .map_err(|problem| format!("options.{option}: {problem}"))?;
         let text = serde_json::to_string(undo).map_err(|error| error.to_string())?;
         if text.len() > limits::UNDO_BYTES {
             return Err(format!(
-                "options.undo: has {} bytes, and the limit is {}; let it take the key or the output instead",
+                "options.{option}: has {} bytes, and the limit is {}; let it take the key or the output instead",
                 text.len(),
                 limits::UNDO_BYTES
             ));
@@ -445,6 +459,22 @@ impl Reader<'_> {
         step.insert("undo".into(), form);
         Ok(())
     }
+}
+
+/// The target and the form of a wait for a signal.
+fn signal(name: &str, request: &mut Request) -> Result<(String, Value), String> {
+    if let Err(problem) = signal_name::check(name) {
+        request.site.target = ToolName::new(format!("{TARGET_PREFIX}{name:.64}"));
+        return Err(format!("wait.signal: {problem}"));
+    }
+    let planned = match signal_name::is_free(name) {
+        true => STAND_IN,
+        false => name,
+    };
+    Ok((
+        format!("{TARGET_PREFIX}{name}"),
+        json!({ "signal": planned }),
+    ))
 }
 
 /// Reads an inbox call, which waits for the messages of a thread. Its form is that of a sleep, so the plan language
@@ -479,6 +509,24 @@ fn with_timeout(input: &Json, timeout: &Value) -> Result<Json, String> {
     Ok(Json::from_string(format!(
         r#"{{"timeout":{timeout},{members}"#
     )))
+}
+
+/// Reads the option `interruptible`. An interrupted call may have done a part of its work, which is only safe for a
+/// step or a tool that may be repeated.
+fn is_interruptible(options: &Options, request: &Request) -> Result<bool, String> {
+    let is_attempted = matches!(request.kind, CallKind::Step | CallKind::Tool);
+    let problem = match options.interruptible {
+        true if !is_attempted
+            || request.site.target.as_str() == AGENT && request.kind == CallKind::Tool =>
+        {
+            "is only for steps and tools; leave it out"
+        }
+        true if request.guard == Guard::AtMostOnce || options.transaction => {
+            "an at-most-once call or a transaction must run to its end; leave the option out"
+        }
+        is_wanted => return Ok(is_wanted),
+    };
+    Err(format!("options.interruptible: {problem}"))
 }
 
 /// Checks the name and the input, for which all kinds of calls have the same rules.

@@ -100,6 +100,7 @@ const TABLE: &[(&str, &str, Need, Reach)] = &[
     ("POST", "/passes", SUBMIT, Scoped),
     ("PUT", "/runs/{id}/scores/{name}", SUBMIT, OwnValue),
     // A signal that approves something needs more than this role, which the handler checks.
+    ("POST", "/runs/{id}/signals", SUBMIT, OwnRun),
     ("POST", "/runs/{id}/signals/{name}", SUBMIT, OwnRun),
     ("POST", "/runs/{id}/steps/{address}/answer", SUBMIT, OwnRun),
     ("POST", "/plans/{name}/run", SUBMIT, ScopedRuns),

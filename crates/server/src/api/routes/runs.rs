@@ -39,6 +39,7 @@ pub(in crate::api) fn routes() -> Routes {
         .under_base(handlers!(values::get_run_input))
         .under_base(handlers!(values::get_run_result))
         .under_base(handlers!(signals::post_signal))
+        .under_base(handlers!(signals::post_signal_by_query))
         .under_base(handlers!(signals::post_approve))
         .under_base(handlers!(signals::post_reject))
         .under_base(handlers!(signals::post_answer))

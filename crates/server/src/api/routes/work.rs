@@ -238,8 +238,20 @@ fn permit_task(caller: &Principal, task: &str) -> Result<(), ApiError> {
     })
 }
 
+/// What all nodes of the cluster understand, so that workers may send it.
+#[derive(Clone, Copy)]
+struct Understood {
+    causes: bool,
+    drops: bool,
+}
+
 async fn respond(api: &Api, worked: WorkReply) -> Result<Response, ApiError> {
-    let takes_cause = !worked.tasks.is_empty() && api.node.runtime().takes_causes().await;
+    let runtime = api.node.runtime();
+    let has_function = worked.tasks.iter().any(|task| task.function.is_some());
+    let understood = Understood {
+        causes: !worked.tasks.is_empty() && runtime.takes_causes().await,
+        drops: has_function && runtime.takes_drops().await,
+    };
     let notice = |(task, reason): (Arc<str>, StopReason)| TaskNotice {
         task: task.to_string(),
         reason: reason.as_str().to_owned(),
@@ -250,7 +262,7 @@ async fn respond(api: &Api, worked: WorkReply) -> Result<Response, ApiError> {
         .map(|task| (task, StopReason::Stale));
     let with_call = |mut given: AssignedTask| SentTask {
         call: given.call.take().map(CallTerms::into_json),
-        task: task(given, takes_cause),
+        task: task(given, understood),
     };
     let response = SentResponse {
         tasks: worked.tasks.into_iter().map(with_call).collect(),
@@ -267,7 +279,8 @@ async fn respond(api: &Api, worked: WorkReply) -> Result<Response, ApiError> {
     answer::json(StatusCode::OK, &response)
 }
 
-fn task(given: AssignedTask, takes_cause: bool) -> Task {
+fn task(given: AssignedTask, understood: Understood) -> Task {
+    let takes_drops = understood.drops && given.function.is_some();
     Task {
         task: given.task.to_string(),
         tool: given.tool.to_string(),
@@ -295,8 +308,9 @@ fn task(given: AssignedTask, takes_cause: bool) -> Task {
             ("details", given.takes_details),
             ("text", given.takes_details),
             ("overdue", given.takes_details && given.takes_overdue),
-            ("cause", takes_cause),
+            ("cause", understood.causes),
             ("stay", given.may_stay),
+            ("drop", takes_drops),
         ]
         .into_iter()
         .filter(|(_, is_accepted)| *is_accepted)

@@ -20,6 +20,7 @@ const DECIDED: &[(&str, &str)] = &[
     ("post /runs/{id}/steps/{address}/approve", "a yes or no is no answer about an outcome"),
     ("post /runs/{id}/steps/{address}/reject", "the same"),
     ("post /runs/{id}/signals/{name}", "no name leads to such a question"),
+    ("post /runs/{id}/signals", "the same"),
     ("delete /runs/{id}", "a cancel is always allowed, and leaves the call listed"),
     ("post /threads/{name}/stop", "is a cancel"),
     ("post /chat/stop", "is a cancel"),

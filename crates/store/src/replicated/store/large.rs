@@ -41,7 +41,7 @@ impl ReplicatedStore {
         asked.map_err(|_| self.shared.unavailable())?
     }
 
-    /// Whether all members say that they have this level of features, or a higher one. Cheap while it is true.
+    /// Whether all members have said that they have this level of features, or a higher one. Cheap while it is true.
     pub(super) async fn members_have_level(&self, level: u16) -> Result<bool, Error> {
         if self.shared.feature_level.load(Ordering::Relaxed) >= level {
             return Ok(true);
@@ -52,10 +52,17 @@ impl ReplicatedStore {
             .spawn(hellos(Arc::clone(&self.shared)))
             .await;
         let hellos = asked.map_err(|_| self.shared.unavailable())?;
-        // A member that is silent may return with an earlier release.
-        let has_it =
-            |hello: &Option<Arc<Hello>>| hello.as_ref().is_some_and(|it| it.feature_level >= level);
-        let have_it = hellos.iter().all(has_it);
+        // A silent member counts with the level that it had last, or a failover would take the features away from open
+        // runs. If this node has started since, it takes the word of a member that has heard all the others.
+        let vouched = hellos.iter().flatten().map(|it| it.common_level).max();
+        let members = lock(&self.shared.status).members.clone();
+        let heard = lock(&self.shared.heard_levels).clone();
+        let others = members
+            .iter()
+            .filter(|it| it.node != self.shared.options.node);
+        let mut levels = others.map(|it| heard.get(it.node.as_str()).copied().or(vouched));
+        let have_it = hellos.iter().flatten().all(|it| it.feature_level >= level)
+            && levels.all(|known| known >= Some(level));
         if have_it {
             self.shared
                 .feature_level

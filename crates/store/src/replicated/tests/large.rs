@@ -3,6 +3,7 @@
 use super::kit::{Site, THREE, eventually, expect_run, join, open, write_run};
 use crate::conformance::{large_row, put_large};
 use crate::embedded::{is_replicated, layout, lock};
+use crate::replicated::ReplicatedStore;
 use crate::replicated::protocol::Hello;
 use crate::{Error, RunStore as _};
 
@@ -69,8 +70,14 @@ async fn chunks_begin_when_every_member_is_known_to_read_them() {
     assert!(!stores[0].begin_chunks().await.unwrap());
     site.switch.isolate("c", true);
     assert!(!stores[1].begin_chunks().await.unwrap());
-    let beside_a_silent_member = stores[1].supports(crate::ClusterFeature::RequestHashes);
-    assert!(!beside_a_silent_member.await.unwrap());
+    let has_drops = async |store: &ReplicatedStore| {
+        let answer = store.supports(crate::ClusterFeature::Drops);
+        answer.await.unwrap()
+    };
+    lock(&stores[1].shared.heard_levels).remove("c");
+    assert!(!has_drops(&stores[1]).await, "it has never heard c");
+    assert!(has_drops(&stores[0]).await, "it has heard c before");
+    assert!(has_drops(&stores[1]).await, "a has heard all the others");
     assert_eq!(stores[0].shared.too_old(&Hello::default()), None);
 
     lock(&stores[2].shared.hello).keeps_additions = true;

@@ -117,6 +117,7 @@ impl Run {
                 ..
             } => {
                 self.note_version(step, code_version.as_ref(), lease.as_deref());
+                self.outdate_skipped(step, attempt);
                 self.move_step(step, at, |run| run.give_out(step, *until, lease.clone()))
             }
             Event::StepReleased { input } => {
@@ -189,7 +190,7 @@ impl Run {
             }
             Event::StepApproximated => self.note_approximate(step),
             Event::CallsReused { steps } => self.reuse_calls(steps),
-            Event::StepUndoing => self.begin_undo(step),
+            Event::StepUndoing => self.begin_undo(step, at),
             Event::CallAdded(call) => {
                 let added = StepIndex::from_position(self.steps.len());
                 self.add_call(step, call, at);
@@ -390,6 +391,8 @@ impl Run {
             && !(self.is_kept(step) && self.call_state(step).is_some())
         {
             self.take_signal(step);
+        } else if status == Some(StepStatus::Cancelled) {
+            self.release_signal(step);
         }
         self.track_undo(step);
         // An agent that has ended needs neither its loaded conversation nor the budget set aside for its last answer.

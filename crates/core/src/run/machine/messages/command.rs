@@ -114,7 +114,9 @@ pub enum Command {
     },
     /// Somebody has sent something to the run, or to a step that asked for it.
     Signal(Box<Signal>),
-    /// A worker has reported the output of a call in doubt after its attempt was over.
+    /// As [`Control::Undo`], with the run's late results. They show which undos have come too early.
+    UndoAgain(Box<[crate::run::LateResult]>),
+    /// A worker has reported the output of a call in doubt, or of one with an undo, after its attempt was over.
     SettleLate(Box<LateOutput>),
     /// A worker's validation has changed the input of a running attempt.
     JudgeValidated(Box<ValidatedInput>),

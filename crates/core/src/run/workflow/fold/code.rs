@@ -64,6 +64,7 @@ impl Run {
             // counted then, the time that it may wait for the provider would already be used up. `None` stands for the
             // function's own requests.
             self.restart_outages(workflow, Option::is_none);
+            self.note_arrival(workflow, self.seq);
         }
         self.change(code, |state| {
             state.history = Default::default();

@@ -57,7 +57,10 @@ impl Run {
         }
         // A fork adds the function's step only after the calls that it copies from its source. So a call that arrives
         // before that step is such a copy.
-        let state = CallState::new(call, seq, record.code.is_none());
+        let mut state = CallState::new(call, seq, record.code.is_none());
+        if !state.is_kept {
+            state.cancelling.rules = record.rules;
+        }
         record.calls.insert(step, state);
         // The function made this call after it had read the events up to `call.after`, so it has handled the failures
         // among them, and a retry will not repeat those calls.
@@ -91,6 +94,7 @@ impl Run {
             Some(replaced) => self.replace_call(workflow, replaced, &call.id),
             None => {}
         }
+        self.note_arrival(workflow, call.after);
         self.forget_losses(step);
         self.note_progress(workflow, step, call);
         self.note_maker(workflow, step, Seq(0));
@@ -142,6 +146,7 @@ impl Run {
         if let Some(record) = self.record_mut(workflow) {
             record.acted_on = record.acted_on.max(after);
         }
+        self.note_arrival(workflow, after);
         self.restage(workflow, step, at);
     }
 
@@ -241,6 +246,7 @@ impl Run {
         };
         let before = std::mem::replace(&mut call.stage, stage);
         record.open = record.open + u32::from(stage.is_open()) - u32::from(before.is_open());
+        call.cancelling.is_dropped &= stage != Stage::Dormant;
         // Replays get the results in the order of `ended`. A call that is reopened loses what belonged to its old
         // result.
         if stage == Stage::Ended {

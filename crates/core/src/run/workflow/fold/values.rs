@@ -30,6 +30,9 @@ impl Run {
         let Some(record) = self.record_mut(workflow) else {
             return;
         };
+        if ValueId::unpack(id) == ValueId::Rules {
+            record.rules = version_of_rules(value);
+        }
         let slot = Slot::Value(record.values.len());
         record.ids.insert(id.clone(), slot);
         record.changes.insert((seq, slot));
@@ -114,6 +117,9 @@ impl Run {
                 let call = record.any_call(&call)?;
                 self.forget_error(workflow, call);
             }
+            Note::IfCancelled(noted) => record.if_cancelled.follow(noted),
+            Note::Rules(version) => record.rules = version,
+            Note::SignalArrived => self.note_arrival(workflow, self.seq),
             Note::CalledBy(caller) => {
                 self.facts.workflows.caller = Some(caller);
                 self.follow_caller(workflow);
@@ -139,6 +145,15 @@ impl Run {
             }
         }
     }
+}
+
+/// The version that an SDK states in its value `rules`; 0 if it cannot be read.
+fn version_of_rules(value: &Json) -> u8 {
+    #[derive(serde::Deserialize)]
+    struct Rules {
+        version: u8,
+    }
+    serde_json::from_str::<Rules>(value.as_str()).map_or(0, |rules| rules.version)
 }
 
 impl Workflow {

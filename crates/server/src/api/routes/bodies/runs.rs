@@ -86,6 +86,9 @@ pub(super) struct ExecutedStep {
     #[serde(flatten)]
     #[schema(inline)]
     doubt: StepDoubt,
+    #[serde(flatten)]
+    #[schema(inline)]
+    given_up: GivenUp,
 }
 
 /// A step of a run without its input and output.
@@ -100,6 +103,13 @@ pub(super) struct StepOutline {
     /// Whether the run's `calls` count this step.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     own: bool,
+    // These follow `own`, so that the released members keep their places in the SDKs' models.
+    /// Whether its function has cancelled the call after it had begun.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    dropped: bool,
+    /// Whether its function did not read the signal that ended the wait, so that another wait can take it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    signal_returned: bool,
 }
 
 /// The rules and attempts of a step.
@@ -169,4 +179,15 @@ struct StepDoubt {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = String)]
     settled: Option<String>,
+}
+
+/// The part of a step that its function has given up.
+#[derive(Serialize, ToSchema)]
+struct GivenUp {
+    /// Whether its function has cancelled the call after it had begun.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    dropped: bool,
+    /// Whether its function did not read the signal that ended the wait, so that another wait can take it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    signal_returned: bool,
 }

@@ -68,6 +68,31 @@ pub(super) struct DescribedTaskError {
     cause: Option<crane_api_types::ReportedCause>,
 }
 
+/// What one function has done since its last entry.
+#[derive(Serialize, ToSchema)]
+#[schema(as = WorkflowEntry)]
+#[allow(dead_code, reason = "read by the derive alone")]
+pub(super) struct DescribedEntry {
+    #[serde(flatten)]
+    #[schema(inline)]
+    released: crane_api_types::WorkflowEntry,
+    /// 3 if the new calls of this entry can be dropped, and the function says when it is `blocked`. Send it and the next
+    /// three members only if the task accepts `drop`.
+    #[schema(required = false)]
+    rules: u8,
+    /// Calls that their callers have cancelled, so that whatever runs under them stops. Decided before `cancel`.
+    #[schema(required = false)]
+    drop: Vec<String>,
+    /// The function has got every end up to `after`, and can do nothing until another call ends. Only then does it get its
+    /// next signal.
+    #[schema(required = false)]
+    blocked: bool,
+    /// Sent once the attempt is over: the warnings that the run gets if the function has been cancelled, or is cancelled
+    /// before its next attempt.
+    #[schema(required = false)]
+    if_cancelled: Vec<crane_api_types::NewWarning>,
+}
+
 /// Why a recorded call has failed.
 #[derive(Serialize, ToSchema)]
 #[allow(dead_code, reason = "read by the derive alone")]

@@ -21,7 +21,7 @@ use super::commands::about;
 use super::people::person;
 use crate::api::access::decider::Decider;
 use crate::api::access::roles;
-use crate::api::http::answer::{self, NamedInRun};
+use crate::api::http::answer::{self, Named, NamedInRun};
 use crate::api::http::error::ApiError;
 use crate::api::http::{body, key, query};
 use crate::api::routes::approvals::inbox;
@@ -32,7 +32,8 @@ use crate::token::role::Role;
 /// Sends a signal to a run, with any JSON as its data.
 ///
 /// It ends the next wait for a signal of this name, also one that begins later. The name can also be the id
-/// of a step that asks a person; an approval is `{"approved": true}` and requires the role `operate`.
+/// of a step that asks a person; an approval is `{"approved": true}` and requires the role `operate`. A workflow's signal
+/// may have any name of 1 to 255 bytes, which must be percent-encoded.
 #[utoipa::path(
     post, path = "/runs/{id}/signals/{name}", tag = "runs", operation_id = "send_signal",
     params(
@@ -56,9 +57,49 @@ pub(super) async fn post_signal(
     NamedInRun(run, name): NamedInRun,
     request: Request,
 ) -> Result<Response, ApiError> {
+    send_named(&api, &decider, (run, name), request).await
+}
+
+/// Sends a signal whose name is in the query.
+///
+/// It does the same as the route with the name in its path, and also takes the names `.` and `..`, which no path can have.
+#[utoipa::path(
+    post, path = "/runs/{id}/signals", tag = "runs", operation_id = "send_signal_by_query",
+    params(
+        ("id" = String, Path, format = "uuid", description = "The run"),
+        ("name" = String, Query, description = "The name of the signal, or the id of the step that asks"),
+        ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = r"^[!-~]+$",
+            description = "A key of your choice. A repeated request with the same key counts once"),
+        ("webhook-id" = Option<String>, Header, min_length = 1, max_length = 255, pattern = r"^[!-~]+$",
+            description = "The same for services that send webhooks"),
+    ),
+    request_body(content = Option<Value>, content_type = "application/json",
+        description = "The data; without a body `{}`"),
+    responses(
+        (status = ACCEPTED, body = RunSummary, description = "The signal is saved"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has ended, the question was answered already, or details.steps lists several steps that wait under this name"),
+    ),
+)]
+pub(super) async fn post_signal_by_query(
+    State(api): State<Api>,
+    decider: Decider,
+    Named(run): Named,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let [name] = query::values(request.uri().query(), ["name"])?;
+    let name = name.ok_or_else(|| ApiError::parameter("name", "is missing"))?;
+    send_named(&api, &decider, (run, name), request).await
+}
+
+async fn send_named(
+    api: &Api,
+    decider: &Decider,
+    (run, name): (RunId, String),
+    request: Request,
+) -> Result<Response, ApiError> {
     let caller = &decider.caller;
     let key = signal_key(request.headers(), &name)?;
-    let data = data(&api, request).await?;
+    let data = data(api, request).await?;
     let signal = Signal {
         to: SignalTo::Name(name.into()),
         data,
@@ -67,7 +108,7 @@ pub(super) async fn post_signal(
         kind: kind(caller),
         sender: decider.sender(),
     };
-    send(&api, caller, run, signal, StatusCode::ACCEPTED).await
+    send(api, caller, run, signal, StatusCode::ACCEPTED).await
 }
 
 /// Approves what a step asks for.

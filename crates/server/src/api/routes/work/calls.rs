@@ -178,15 +178,20 @@ fn check_forms(entry: &WorkflowEntry, mut refuse: impl FnMut(&str, &str)) {
             "must be 64 hexadecimal digits in lower case",
         );
     }
-    let mut kinds = entry.warnings.iter().map(|warning| &warning.kind);
-    if let Some(wrong) = kinds.find(|kind| !WarningKind::is_name(kind)) {
-        let (shown, most) = (shorten(wrong), limits::WARNING_KIND_BYTES);
-        refuse(
-            "warnings",
-            &format!(
-                "has the kind \"{shown}\"; a kind must be written like changed_value, in at most {most} bytes"
-            ),
-        );
+    for (member, warnings) in [
+        ("warnings", &entry.warnings),
+        ("if_cancelled", &entry.if_cancelled),
+    ] {
+        let mut kinds = warnings.iter().map(|warning| &warning.kind);
+        if let Some(wrong) = kinds.find(|kind| !WarningKind::is_name(kind)) {
+            let (shown, most) = (shorten(wrong), limits::WARNING_KIND_BYTES);
+            refuse(
+                member,
+                &format!(
+                    "has the kind \"{shown}\"; a kind must be written like changed_value, in at most {most} bytes"
+                ),
+            );
+        }
     }
 }
 

@@ -1,0 +1,99 @@
+//! Keeps out of a run what a node of an earlier release would not follow, while such a node is in the cluster.
+
+use crane_core::workflow::WorkflowEntry;
+use crane_store::{ClusterFeature, Error};
+
+use super::catalog;
+use crate::triggers::services::Services;
+
+pub(super) const OPTION_TOO_NEW: &str = "a node of an earlier release is in the cluster, and would not follow this option; finish the upgrade first";
+/// Why a signal whose name is no id is refused, for its sender and for its waiter.
+pub(crate) const SIGNAL_NAME_TOO_NEW: &str = "a node of an earlier release is in the cluster, and takes only names of up to 64 letters, digits, _ and - that start with a letter or _; finish the upgrade first";
+
+/// Marks the calls as refused that some node would not follow, and takes back the members of the entries that it does not
+/// know.
+pub(super) async fn fit_to_cluster(
+    services: &Services,
+    entries: &mut [WorkflowEntry],
+) -> Result<(), Error> {
+    for call in entries.iter_mut().flat_map(|entry| &mut entry.calls) {
+        if let Some(option) = call.new_option()
+            && let Some(found) = catalog::refusal_of_option(services, option).await?
+        {
+            call.refusal.get_or_insert_with(|| found.to_string().into());
+        }
+    }
+    if entries.iter().any(needs_drops) && !services.confirms(ClusterFeature::Drops).await? {
+        entries.iter_mut().for_each(do_without_drops);
+    }
+    Ok(())
+}
+
+fn needs_drops(entry: &WorkflowEntry) -> bool {
+    let mut calls = entry.calls.iter();
+    entry.rules > 0
+        || !entry.drop.is_empty()
+        || !entry.if_cancelled.is_empty()
+        || calls.any(|call| call.option_of_drops().is_some() || call.awaits_free_name())
+}
+
+/// Makes the entry one that an earlier SDK could have sent. Only `blocked` stays: nothing records it, and a wait that has
+/// begun before the earlier node has joined gets no signal without it.
+fn do_without_drops(entry: &mut WorkflowEntry) {
+    entry.rules = 0;
+    entry.cancel.append(&mut entry.drop);
+    entry.if_cancelled.clear();
+    for call in entry.calls.iter_mut().filter(|call| call.refusal.is_none()) {
+        if let Some(option) = call.option_of_drops() {
+            call.refusal = Some(format!("{option}: {OPTION_TOO_NEW}").into());
+        } else if call.awaits_free_name() {
+            call.refusal = Some(format!("wait.signal: {SIGNAL_NAME_TOO_NEW}").into());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_entry_loses_what_an_earlier_node_would_not_follow() {
+        let sent = json!({
+            "rules": 3, "drop": ["a"], "cancel": ["b"], "blocked": true,
+            "if_cancelled": [{ "kind": "skipped_clean_up", "message": "m" }],
+            "calls": [
+                { "id": "c", "step": "s", "options": { "interruptible": true } },
+                { "id": "d", "step": "s", "options": { "clean_up": { "tool": "t" } } },
+                { "id": "e", "wait": { "signal": "order.paid" } },
+                { "id": "f", "step": "s", "options": { "interruptible": false } },
+                { "id": "g", "wait": { "signal": "paid" } },
+            ],
+        });
+        let mut entry: WorkflowEntry = serde_json::from_str(&sent.to_string()).unwrap();
+        assert!(needs_drops(&entry));
+        do_without_drops(&mut entry);
+        let calls = std::mem::take(&mut entry.calls);
+        let refused = calls
+            .iter()
+            .map(|call| Some(call.refusal.as_ref()?.split_once(':')?.0));
+        assert_eq!(
+            Vec::from_iter(refused),
+            [
+                Some("interruptible"),
+                Some("clean_up"),
+                Some("wait.signal"),
+                None,
+                None
+            ]
+        );
+        let left = WorkflowEntry {
+            cancel: vec!["b".into(), "a".into()],
+            blocked: true,
+            ..WorkflowEntry::default()
+        };
+        assert_eq!(entry, left);
+        assert!(!needs_drops(&entry));
+    }
+}

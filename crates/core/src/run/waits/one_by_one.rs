@@ -1,0 +1,146 @@
+//! Gives a workflow's function its signals one at a time, and takes back those that it does not read.
+//!
+//! A function reacts to each signal, often by making new waits. Suppose that three `add` and then a `checkout` have
+//! arrived, and the function waits for both names. If both waits ended at once, it would check out with one item. So
+//! the function gets only the oldest signal that an open wait accepts, and the next one when it is *blocked* again: it
+//! is suspended, or it has said in an entry that it has got all ends and made all its calls.
+//!
+//! ```text
+//!   blocked ──> the oldest signal ends its wait ─┬─ the function gets it ──> blocked
+//!                                                └─ it cancels the wait, or ends first ──> signal_returned
+//! ```
+//!
+//! The order is then in the record, and every replay has the same. A wait whose signal has gone back stays completed
+//! there, since the function may have seen that it ended.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::names::key_of;
+use crate::event::{AddedEvent, Event, Fact, WaitKind};
+use crate::ids::StepIndex;
+use crate::run::machine::context::Context;
+use crate::run::state::drops::LatestSignal;
+use crate::run::state::workflows::Workflow;
+use crate::run::{Run, StepState, StepStatus, WaitReason};
+
+impl Run {
+    /// Gives each blocked function its next signal, if one is there. Returns whether that has added an event.
+    pub(in crate::run) fn give_signals(&mut self, cx: &mut Context<'_>) -> bool {
+        let before = self.seq;
+        while cx.limits.parallel_steps > 0
+            && !self.must_pause(&cx.turn)
+            && let Some(step) = self.next_to_signal()
+            && let Some((wait, state)) = self.wait(step).zip(self.step(step))
+        {
+            self.answered(cx, step, wait, state);
+            if !self.commit(cx) {
+                break;
+            }
+            self.settle(cx);
+        }
+        self.seq != before
+    }
+
+    /// The wait that the oldest signal for a blocked function would end.
+    pub(in crate::run) fn next_to_signal(&self) -> Option<StepIndex> {
+        let asking = &self.facts.agenda.asking;
+        if asking.is_empty() || !self.facts.signals.has_any() || !self.may_begin_work() {
+            return None;
+        }
+        // A signal belongs to the oldest wait that accepts it, also if a later wait is in a function that is ready.
+        let mut claimed = BTreeSet::new();
+        let waits = asking.iter().filter(|(_, kind)| **kind == WaitKind::Signal);
+        let claims = waits.filter_map(|(step, _)| {
+            let is_open = self.takes_signals_one_by_one(*step) && !self.part_of(*step).is_stopped;
+            let signal = is_open.then(|| self.signal_for(*step))??.seq;
+            claimed.insert(signal).then_some((signal, *step))
+        });
+        let due =
+            claims.filter(|(_, step)| self.parent_of(*step).is_some_and(|it| self.is_blocked(it)));
+        due.min().map(|(_, step)| step)
+    }
+
+    /// Whether a signal is there for this wait, which ends as soon as its function is ready. It does not expire meanwhile.
+    pub(in crate::run) fn has_signal_waiting(&self, step: StepIndex) -> bool {
+        self.takes_signals_one_by_one(step) && self.signal_for(step).is_some()
+    }
+
+    /// Whether the function of this workflow has dealt with its latest signal, and waits.
+    fn is_blocked(&self, workflow: StepIndex) -> bool {
+        let Some((record, code)) = self.record(workflow).zip(self.code_of(workflow)) else {
+            return false;
+        };
+        if !record.is_running {
+            return self.step(code).and_then(StepState::wait_reason) == Some(WaitReason::Suspended);
+        }
+        let said = self.live.functions.blocked.get(&workflow);
+        said.is_some_and(|said| {
+            let has_latest = |latest: LatestSignal| latest.ended <= said.after;
+            said.attempt == self.last_attempt(code) && record.latest_signal.is_none_or(has_latest)
+        })
+    }
+
+    /// Before a decision ends a function for good, returns the signal that was still on its way there. Every such end
+    /// passes here, whether the function has returned, or a cancel, a timeout or a drop has stopped it.
+    pub(in crate::run) fn return_stranded_signals(&self, cx: &mut Context<'_>) {
+        let stranded = |fact: &Fact| {
+            let ends = matches!(
+                fact.event,
+                Event::StepCompleted { .. }
+                    | Event::StepFailed { .. }
+                    | Event::StepCancelled { .. }
+            );
+            let (code, _) = fact.step.filter(|_| ends)?;
+            let workflow = self.parent_of(code)?;
+            let record = self.record(workflow).filter(|it| it.code == Some(code))?;
+            let wait = self.signal_on_its_way(workflow, record)?;
+            Some(self.added(wait, AddedEvent::SignalReturned {}))
+        };
+        let returns = Vec::from_iter(cx.decision.events.iter().filter_map(stranded));
+        cx.decision.events.splice(..0, returns);
+    }
+
+    /// The wait with the latest signal of a function, unless that signal has arrived or has gone back.
+    fn signal_on_its_way(&self, workflow: StepIndex, record: &Workflow) -> Option<StepIndex> {
+        let latest = record.latest_signal?;
+        let said = self.live.functions.blocked.get(&workflow);
+        let has_arrived = latest.has_arrived || said.is_some_and(|said| latest.ended <= said.after);
+        (!has_arrived && self.may_return_signal(latest.wait)).then_some(latest.wait)
+    }
+
+    /// In the fold of a wait's end, remembers the signal that has completed it. Returns whether one has.
+    pub(super) fn lend_signal(&mut self, step: StepIndex, name: &Arc<str>) -> bool {
+        let (wait, ended) = (self.planned_wait(step), self.seq);
+        // A wait that a budget has failed takes no signal.
+        let is_lent = self.status_of(step) == Some(StepStatus::Completed)
+            && self.facts.signals.lend(step, name, wait);
+        let workflow = self.parent_of(step).filter(|_| is_lent);
+        if let Some(record) = workflow.and_then(|workflow| self.record_mut(workflow)) {
+            record.latest_signal = Some(LatestSignal {
+                wait: step,
+                ended,
+                has_arrived: false,
+            });
+        }
+        is_lent
+    }
+
+    /// In the fold of a wait that ends without its signal, keeps a signal that was addressed to it for other waits.
+    pub(in crate::run) fn release_signal(&mut self, step: StepIndex) {
+        if self.facts.signals.sent_to(step).is_some()
+            && self.takes_signals_one_by_one(step)
+            && let Some(key) = self.awaited_name(step).map(key_of)
+        {
+            self.facts.signals.release(step, &key);
+            self.note_waits(&key);
+        }
+    }
+
+    /// Folds `signal_returned`.
+    pub(in crate::run) fn fold_signal_returned(&mut self, step: StepIndex) {
+        if let Some(name) = self.facts.signals.give_back(step) {
+            self.note_waits(&name);
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Reads from a function's entries what `run/waits/one_by_one.rs` has to know: when the function is ready for its next
+//! signal, and which signals it will not read.
+
+use super::entry::{Deciding, Dropped};
+use crate::event::{AddedEvent, Note};
+use crate::ids::{Seq, StepIndex};
+use crate::run::state::drops::Blocked;
+use crate::workflow::{DROPPING_RULES, WorkflowEntry};
+
+impl Deciding<'_, '_> {
+    /// Notes whether the function is blocked, once the calls of its entry are added.
+    pub(super) fn note_blocked(&mut self, entry: &WorkflowEntry) -> Result<(), Dropped> {
+        let goes_on = entry.end.is_none() && !entry.suspend;
+        let after = match entry.rules {
+            // An earlier SDK never says that it is blocked, and gets its signals as they come.
+            ..DROPPING_RULES => Seq(u64::MAX),
+            // A stopped function cannot act on a signal, which therefore goes back when the function ends.
+            _ if self.is_stopped() => return Ok(()),
+            _ if entry.blocked || entry.end.is_some() => self.read(),
+            _ => {
+                // The function may be about to make further waits, which count as made together with these.
+                if entry.calls.iter().any(|call| call.wait.is_some()) {
+                    self.run.live.functions.blocked.remove(&self.workflow);
+                }
+                return Ok(());
+            }
+        };
+        let attempt = self.reply.attempt;
+        let blocked = &mut self.run.live.functions.blocked;
+        blocked.insert(self.workflow, Blocked { attempt, after });
+        // Usually a new call or the end of the attempt shows in the journal that the latest signal has arrived.
+        let latest = self.record()?.latest_signal;
+        if goes_on && latest.is_some_and(|it| !it.has_arrived && it.ended <= self.read()) {
+            self.note(&Note::SignalArrived)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the latest signal if the function suspends or ends without having made its wait, as changed code may.
+    pub(super) fn return_skipped_signal(&mut self, entry: &WorkflowEntry) -> Result<(), Dropped> {
+        let record = self.record()?;
+        let Some(latest) = record.latest_signal.filter(|it| !it.has_arrived) else {
+            return Ok(());
+        };
+        let mut unreached = entry.unreached.iter().filter_map(|id| record.find(id));
+        // A wait inside a local call is not skipped if the function has only left that call behind.
+        let is_own = self.run.callers(latest.wait).next().is_none();
+        match is_own && unreached.any(|(step, _)| step == latest.wait) {
+            true => self.return_signal(latest.wait),
+            false => Ok(()),
+        }
+    }
+
+    /// Puts back the signal that has ended this wait, if there is one.
+    pub(super) fn return_signal(&mut self, wait: StepIndex) -> Result<(), Dropped> {
+        match self.run.may_return_signal(wait) {
+            true => self.apply(self.run.added(wait, AddedEvent::SignalReturned {})),
+            false => Ok(()),
+        }
+    }
+}
