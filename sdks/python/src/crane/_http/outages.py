@@ -17,6 +17,7 @@ _LARGE_BYTES = 8 * 1024
 _FETCHED_BYTES = 64 * 1024
 _MEMBERS = {
     "heartbeat_ms": re.compile(r"POST /work|PUT /work/.+/output"),
+    "entries": re.compile(r"POST /work/calls"),
     "kept": re.compile(r"POST /work/.+/late"),
     "run": re.compile(r"POST /work/.+/validated"),
     "name": re.compile(r"(GET|PUT) /tools/[^/]+"),

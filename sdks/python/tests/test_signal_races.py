@@ -1,0 +1,152 @@
+"""A function gets its signals one at a time, the oldest first, and those that it does not read go back."""
+
+import asyncio
+import threading
+from collections.abc import Callable, Sequence
+from typing import Any
+
+import pytest
+from replays import Way, attempts, pause
+
+import crane
+from crane._engine import signal_gate
+
+pytestmark = pytest.mark.interpreter
+
+sent = threading.Event()
+
+
+@crane.step
+def prepare() -> None:
+    """Keeps the function from waiting until all signals are there."""
+    sent.wait()
+
+
+def outcome(way: Way, program: Callable[[Any], Any], names: Sequence[str]) -> tuple[Any, dict[str, int]]:
+    """The result and the unused signals. The data of each signal is its name and its position."""
+    sent.clear()
+    handle = way.start(program)
+    for position, name in enumerate(names):
+        handle.signal(name, f"{name}{position}")
+    sent.set()
+    seen = way.end(handle)
+    return seen.result, seen.run.model_dump().get("unused_signals") or {}
+
+
+async def race(ctx: crane.Flow, *names: str) -> str:
+    waits = [asyncio.ensure_future(ctx.signal(name, str)) for name in names]
+    done, losers = await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
+    for loser in losers:
+        loser.cancel()
+    return " and ".join(wait.result() for wait in done)
+
+
+async def racing(ctx: crane.Flow) -> list[str]:
+    await ctx.call(prepare)
+    return [await race(ctx, "b", "a") for _ in range(4)]
+
+
+def racing_on_its_own_loop(ctx: Any) -> list[str]:
+    prepare()
+    return [asyncio.run(race(ctx, "b", "a")) for _ in range(4)]
+
+
+def cancelling_handles(ctx: crane.sync.Flow) -> list[str]:
+    prepare()
+    got: list[str] = []
+    for _ in range(4):
+        handles: list[Any] = [ctx.start(ctx.signal, name, str) for name in "ba"]
+        # Both waits end meanwhile, as long as there are signals.
+        pause()
+        got.append(ctx.first(handles).result())
+        for handle in handles:
+            handle.cancel()
+    return got
+
+
+def reusing_handles(ctx: crane.sync.Flow) -> list[str]:
+    prepare()
+    names: dict[Any, str] = {ctx.start(ctx.signal, name, str): name for name in "ba"}
+    got: list[str] = []
+    for _ in range(4):
+        got.append((winner := ctx.first(names)).result())
+        name = names.pop(winner)
+        names[ctx.start(ctx.signal, name, str)] = name
+    return got
+
+
+@pytest.mark.parametrize("program", [racing, racing_on_its_own_loop, cancelling_handles, reusing_handles])
+def test_a_loop_of_races_gets_each_signal_in_its_order(way: Way, program: Any):
+    assert outcome(way, program, "abaab") == (["a0", "b1", "a2", "a3"], {"b": 1})
+
+
+def test_a_collector_has_all_items_before_the_checkout(way: Way):
+    async def program(ctx: crane.Flow):
+        async def collect() -> None:
+            while True:
+                cart.append(await ctx.signal("add", str))
+
+        await ctx.call(prepare)
+        cart, collector = list[str](), asyncio.create_task(collect())
+        await ctx.signal("checkout")
+        collector.cancel()
+        return cart
+
+    assert outcome(way, program, ["add"] * 3 + ["checkout", "add"]) == (["add0", "add1", "add2"], {"add": 1})
+
+
+def test_a_signal_that_has_only_won_a_race_is_not_read(way: Way):
+    def program(ctx: crane.sync.Flow):
+        prepare()
+        stop: Any = ctx.start(ctx.signal, "stop")
+        has_won = ctx.first([ctx.start(ctx.sleep, "1h"), stop]) is stop
+        stop.cancel()
+        pause()
+        return has_won
+
+    assert outcome(way, program, ["stop"]) == (True, {"stop": 1})
+
+
+@pytest.mark.parametrize("by_handle", [False, True])
+def test_an_attempt_that_reads_a_returned_signal_consumes_it(way: Way, by_handle: bool):
+    def program(ctx: crane.sync.Flow):
+        prepare()
+        if not failed:
+            ctx.first([ctx.start(ctx.signal, "a", str)])
+            failed.append(True)
+            raise crane.Transient("again", retry_after=0.01)
+        handle: Any = by_handle and ctx.start(ctx.signal, "a", str)
+        return [handle.result() if handle else ctx.signal("a", str), ctx.signal("a", str), pause()]
+
+    failed: list[bool] = []
+    assert outcome(way, program, "aa") == (["a0", "a1", None], {})
+
+
+def test_a_thread_that_never_blocks_gets_its_signal(way: Way, monkeypatch: pytest.MonkeyPatch):
+    def program(ctx: crane.sync.Flow):
+        handle: Any = ctx.start(ctx.signal, "a", str)
+        while not (handle.call.is_settled or ctx.cancelled):
+            threading.Event().wait(0.01)
+        return handle.result()
+
+    monkeypatch.setattr(signal_gate, "THREAD_SECONDS", 0.05)
+    assert outcome(way, program, "a") == ("a0", {}) and attempts
+
+
+def test_a_busy_loop_gets_its_signal(way: Way):
+    async def program(ctx: crane.Flow):
+        wait = asyncio.ensure_future(ctx.signal("a", str))
+        while not wait.done():
+            await asyncio.sleep(0)
+        return wait.result()
+
+    assert outcome(way, program, "a") == ("a0", {})
+
+
+def test_a_signal_may_have_any_name(way: Way):
+    names = ["3f2a1b9c-1111-4222-8333-444455556666", "order.paid", "a/b?c#d%2F e:f", ".", "..", "ü" * 127]
+
+    async def program(ctx: crane.Flow):
+        return await asyncio.gather(*(ctx.signal(name, str) for name in names))
+
+    assert outcome(way, program, names) == ([f"{name}{position}" for position, name in enumerate(names)], {})
