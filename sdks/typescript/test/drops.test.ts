@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { describe, it } from 'node:test'
 import { current, type Flow, step, transaction, Worker } from 'crane-runtime'
 import { z } from 'zod'
-import { caught, prepare } from './flows.js'
+import { caught, prepare, until } from './flows.js'
 import { isOpen, open, pass, passage, unlock } from './gates.js'
 import { startSpy } from './spy.js'
 
@@ -41,7 +41,7 @@ const follow = worker.workflow('follow', {
   run: async ({ id }) => Promise.all([(await idle.handle(id)).result(), unlock(`${id} begun`)]),
 })
 const crawl = worker.tool('crawl', { input, interruptible: true, run: (one, { signal }) => untilAborted(one, signal) })
-const { node } = await serve()
+const { node, client } = await serve()
 const options = { concurrency: true, timeout: 120_000 }
 
 /** Lets a call lose a race once it has begun, and then lets its step end. */
@@ -63,7 +63,11 @@ function seen(id: string): string[] {
 
 describe('the loser of ctx.race', options, () => {
   it('finishes its running step and begins no other, if it is an inner workflow', async () => {
-    await run((ctx) => lose(ctx, 'inner', order({ id: 'inner' })))
+    await run(async (ctx) => {
+      await lose(ctx, 'inner', order({ id: 'inner' }))
+      const hasEnded = ({ id, status }: { id: string; status: string }) => id === 'any.order.1' && status !== 'running'
+      await ctx.run('outlast', () => until(async () => (await client.get(ctx.runId)).execution_log.some(hasEnded)))
+    })
     assert.deepEqual(seen('inner'), ['charged'])
   })
 

@@ -231,6 +231,15 @@ it('repeats an MCP call only if its hints allow that', async () => {
   assert.deepEqual(McpClient.calls, ['pay', 'find', 'find', 'find'])
 })
 
+it('drops an MCP call that loses ctx.race before it has begun', async () => {
+  const loser = await run(async (ctx) => {
+    const call = new McpClient().callTool({ name: 'unwanted' })
+    await ctx.race([call, 'at once'])
+    return (await caught(call)).name
+  })
+  assert.deepEqual([loser, McpClient.calls.includes('unwanted')], ['AbortError', false])
+})
+
 it('throws at a broken stream what fetch throws without Crane', async () => {
   const failure = (send: typeof fetch) =>
     ask('break', { send }).catch((error: Error) => `${String(error)} ${(error.cause as { code: string }).code}`)

@@ -10,9 +10,11 @@ import { open, pass, passage, unlock } from './gates.js'
 const text = z.string()
 const note = step('note', (value: unknown) => value)
 
-for (const replay of [false, true]) {
-  const { serve, start } = prepare()
-  await serve({ replay })
+// Both servers start before the first test, since the runner cleans up as soon as it has none left.
+const modes = [false, true].map((replay) => ({ replay, ...prepare() }))
+await Promise.all(modes.map(({ serve, replay }) => serve({ replay })))
+
+for (const { replay, start } of modes) {
   let runs = 0
 
   /** Runs a function once its run has these signals. Each is `NAME DATA`, and the data is the name by default. */

@@ -10,13 +10,28 @@ import { misused } from './warnings.js'
 /** What the node is told about a call that nothing waits for any more. */
 export type Withdrawal = 'cancel' | 'drop'
 
-/** The promises that each `ctx.race` is made of. */
-const races = new WeakMap<object, readonly unknown[]>()
+/** The promises that each of the SDK's own is made of, such as that of a `ctx.race`. */
+const parts = new WeakMap<object, readonly unknown[]>()
+/** Why each of those has lost a race. */
+const losses = new WeakMap<object, Error>()
 
 /** Like `Promise.race`, but it drops the calls that lose. */
 export function race(promises: readonly unknown[]): Promise<unknown> {
   const promise = decide(promises)
-  races.set(promise, promises)
+  parts.set(promise, promises)
+  return promise
+}
+
+/** Makes a call once it is prepared. A race drops it through the returned promise, even if it has lost by then. */
+export function afterPreparing<T>(preparation: Promise<T>, make: (prepared: T) => Promise<unknown>): Promise<unknown> {
+  const made: Promise<unknown>[] = []
+  const promise: Promise<unknown> = preparation.then((prepared) => {
+    made.push(make(prepared))
+    const reason = losses.get(promise)
+    if (reason) dropAll(made, reason, true)
+    return made[0]
+  })
+  parts.set(promise, made)
   return promise
 }
 
@@ -56,8 +71,11 @@ async function decide(promises: readonly unknown[]): Promise<unknown> {
 
 function dropAll(promises: readonly unknown[], reason: Error, isNested = false): void {
   for (const promise of promises) {
-    const inner = races.get(promise as object)
-    if (inner) dropAll(inner, reason, true)
+    const inner = parts.get(promise as object)
+    if (inner) {
+      losses.set(promise as object, reason)
+      dropAll(inner, reason, true)
+    }
     for (let call = Call.of(promise); call; call = call.successor) {
       const { calls, record } = call.scope.attempt
       // A run of an earlier release may have read such a call later.

@@ -5,6 +5,7 @@ import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { Request } from '../engine/call.js'
 import { make } from '../engine/calls.js'
+import { afterPreparing } from '../engine/drops.js'
 import { canonical } from '../engine/identity.js'
 import { encodeInput, members } from '../engine/options.js'
 import type { Scope } from '../engine/scope.js'
@@ -52,14 +53,16 @@ const hints = new WeakMap<McpClient, Map<string, Hints>>()
 export const mcpClasses = new Set<McpClientClass>()
 
 /** Makes a call of `callTool` a step. */
-export async function onCallTool(
+export function onCallTool(
   { original, self, args }: Invocation<McpClient['callTool']>,
   scope: Scope,
 ): Promise<unknown> {
   const [client, params] = [self as McpClient, args[0]]
   // A replay gets every result from the record, so it need not ask the server for hints.
-  const known = isReplayWorker() ? {} : await hintsOf(client, params.name)
-  return make(scope, () => request(client, params, known, () => original.apply(client, args)))
+  const found = isReplayWorker() ? Promise.resolve({}) : hintsOf(client, params)
+  return afterPreparing<Hints>(found, (known) =>
+    make(scope, () => request(client, params, known, () => original.apply(client, args))),
+  )
 }
 
 /** Rejects a call outside of a workflow in a replay worker, which must have no effects. */
@@ -88,7 +91,7 @@ export async function findMcpClasses(): Promise<void> {
 }
 
 /** Without a list of the tools there are no hints, which is the careful choice. */
-async function hintsOf(client: McpClient, name: string): Promise<Hints> {
+async function hintsOf(client: McpClient, { name }: Params): Promise<Hints> {
   const known = hints.get(client) ?? new Map<string, Hints>()
   hints.set(client, known)
   let cursor: string | undefined
