@@ -80,6 +80,9 @@ export function controls(wait, done) {
   }
 }
 
+/** Where a signal is sent. No path can have the names "." and "..". */
+const signalPath = (name) => (/^\.\.?$/.test(name) ? path`/signals?name=${name}` : path`/signals/${name}`);
+
 function buildControls(wait, done) {
   const send = async (url, body, decided) => {
     await post(path`/runs/${wait.run_id}` + url, body);
@@ -87,7 +90,7 @@ function buildControls(wait, done) {
     await done(decided);
   };
   const answer = (verb, body) => {
-    const url = verb === "signal" ? path`/signals/${wait.text}` : path`/steps/${wait.step}/${verb}?since=${wait.since}`;
+    const url = verb === "signal" ? signalPath(wait.text) : path`/steps/${wait.step}/${verb}?since=${wait.since}`;
     return send(url, body, wait.kind === "approval" && { ...body, approved: verb === "approve" });
   };
   if (wait.outcome) return settling(wait, send);

@@ -162,6 +162,8 @@ function stepFacts(step, parent, run, child, failure) {
       ["Function", step.local && `${step.target}, in the workflow's process`],
       ["Label", step.called_by && step.name],
       ["Was in doubt", !step.in_doubt && SETTLEMENTS[step.settled]?.text],
+      ["Dropped", step.dropped && "Its caller cancelled it after it had begun"],
+      ["Signal returned", step.signal_returned && "The function did not read it, so another wait can take it"],
       // A person could take a workflow's reference for that of its payment, not find it, and pay again.
       [
         "Reference",

@@ -82,6 +82,8 @@ function row(run, step, isChosen, waited) {
     kindOf(step),
     step.edited && "edited",
     SETTLEMENTS[step.settled]?.word,
+    step.dropped && "dropped",
+    step.signal_returned && "signal returned",
     step.kind !== "wait" && waited >= LONG_WAIT_MS && `waited ${duration(waited)}`,
     step.model,
     attempts > 1 && count(attempts, "attempt"),
