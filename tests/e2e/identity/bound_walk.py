@@ -77,6 +77,7 @@ QUERIES = {
     "GET /runs": {"view": "summary", "limit": 3},
     "GET /stats": {"step": "30m"},
     "POST /runs": {"wait": "20s"},
+    "POST /runs/{id}/signals": {"name": "go"},
     "POST /plans/{name}/run": {"wait": "20s"},
     "GET /threads/{name}": {"key": "shared"},
     "GET /threads/{name}/turns": {"key": "shared"},

@@ -102,6 +102,7 @@ def test_its_own_work_succeeds_on_every_open_route(nodes):
     use(f"POST {STEP}/approve", id=asking, address="a")
     use(f"POST {STEP}/answer", "Monday", id=asking, address="b")
     use(f"POST {RUN}/signals/{{name}}", id=asking, name="go")
+    use(f"POST {RUN}/signals", query={"name": "go"}, id=asking)
     use(f"POST {RUN}/skip-timer", id=asking)
     site.when("acme", asking, "completed")
 

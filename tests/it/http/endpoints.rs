@@ -174,6 +174,13 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
     ),
     (
         "POST",
+        "/runs/{id}/signals",
+        "/runs/OPEN/signals?name=paid",
+        "",
+        202,
+    ),
+    (
+        "POST",
         "/runs/{id}/steps/{address}/answer",
         "/runs/OPEN/steps/ask/answer",
         r#""yes""#,

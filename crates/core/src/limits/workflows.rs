@@ -4,7 +4,8 @@
 pub const CALL_ID_BYTES: usize = 96;
 /// Longest target or label of a call, and longest class of an exception, in bytes.
 pub const TARGET_BYTES: usize = 256;
-/// Longest name of a workflow's signal, in bytes.
+/// Limit: the name of a workflow's signal.
+#[doc(hidden)]
 pub const SIGNAL_NAME_BYTES: usize = 255;
 /// Limit: the data of an exception that is kept.
 pub const ERROR_DATA_BYTES: usize = 4 << 10;

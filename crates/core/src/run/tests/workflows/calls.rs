@@ -269,10 +269,7 @@ fn a_wrong_call_fails_alone() {
             "must be an object",
         ),
         (json!({"id": "x", "wait": {"for": "soon"}}), "wait:"),
-        (
-            json!({"id": "x", "wait": {"signal": "a b"}}),
-            "invalid name",
-        ),
+        (json!({"id": "x", "wait": {"signal": ""}}), "1 to 255 bytes"),
         (
             option(local("x", "a"), "tiemout", json!("1s")),
             "unknown field `tiemout`",
