@@ -317,6 +317,10 @@ export interface components {
             in_doubt?: components["schemas"]["CallDoubt"];
             /** @description How its last doubt has ended: reconciled, late, no_effect, failed, assumed or repeated. */
             settled?: string;
+            /** @description Whether its function has cancelled the call after it had begun. */
+            dropped?: boolean;
+            /** @description Whether its function did not read the signal that ended the wait, so that another wait can take it. */
+            signal_returned?: boolean;
         };
         /** @description A link under which anybody can follow one run. */
         FollowLink: {

@@ -832,6 +832,15 @@ class ExecutedStep(BaseModel):
         str | None,
         Field(description="How its last doubt has ended: reconciled, late, no_effect, failed, assumed or repeated."),
     ] = None
+    dropped: Annotated[
+        bool | None, Field(description="Whether its function has cancelled the call after it had begun.")
+    ] = None
+    signal_returned: Annotated[
+        bool | None,
+        Field(
+            description="Whether its function did not read the signal that ended the wait, so that another wait can take it."
+        ),
+    ] = None
 
 
 class ForkPreview(BaseModel):
