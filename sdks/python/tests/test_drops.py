@@ -186,6 +186,25 @@ def test_a_payment_under_a_dropped_workflow_runs_to_its_end(server: crane.testin
     assert (seen, run.get().unknown_outcomes or []) == (["gave up", "worked"], [])
 
 
+def test_a_dropped_step_that_only_waits_ends(server: crane.testing.Server):
+    @crane.step
+    async def confirm() -> None:
+        await crane.current().signal("confirmed")
+        seen.append("confirmed")
+
+    async def program(ctx: crane.Flow):
+        task = asyncio.create_task(confirm())
+        await ctx.signal("cancel")
+        task.cancel()
+        return await ctx.signal("confirmed", str)
+
+    run = start(program)
+    eventually(lambda: waits_for(server, "confirmed"))
+    run.signal("cancel")
+    run.signal("confirmed", "for the function")
+    assert (run.result(), seen) == ("for the function", [])
+
+
 def test_an_interruptible_step_is_told_and_holds_nothing_up(server: crane.testing.Server):
     @crane.step(interruptible=True)
     async def listen() -> None:
@@ -224,11 +243,14 @@ async def listening_tool() -> None:
         gates["told"].set()
 
 
-@pytest.mark.parametrize("cause", ["cancel", "timeout", "interruption"])
-def test_an_undo_waits_for_its_body_and_gets_the_late_output(server: crane.testing.Server, cause: str):
+@pytest.mark.parametrize(
+    ("cause", "option"), [("cancel", "undo"), ("cancel", "clean_up"), ("timeout", "undo"), ("interruption", "undo")]
+)
+def test_an_undo_waits_for_its_body_and_gets_the_late_output(server: crane.testing.Server, cause: str, option: str):
     async def program(ctx: crane.Flow):
-        limit: Any = {"timeout": 0.05, "retry": 1} if cause == "timeout" else {}
-        task = asyncio.create_task(ctx.call(work.options(undo=give_back, interruptible=True, **limit)))
+        options: Any = {"timeout": 0.5, "retry": 1} if cause == "timeout" else {}
+        options |= {option: give_back, "interruptible": cause == "interruption"}
+        task = asyncio.create_task(ctx.call(work.options(**options)))
         await (ctx.call(reach, "begun") if cause == "interruption" else task)
         task.cancel()
         raise crane.Permanent("given up")

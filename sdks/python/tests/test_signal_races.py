@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 import pytest
-from replays import Way, attempts, pause
+from replays import Way, pause
 
 import crane
 from crane._engine import signal_gate
@@ -122,6 +122,21 @@ def test_an_attempt_that_reads_a_returned_signal_consumes_it(way: Way, by_handle
     assert outcome(way, program, "aa") == (["a0", "a1", None], {})
 
 
+def test_the_next_attempt_of_a_step_reads_the_signal_that_the_last_has_left(way: Way):
+    @crane.step(retry={"initial": 0.01})
+    def listen() -> str:
+        ctx = crane.sync.current()
+        handle: Any = ctx.first([ctx.start(ctx.signal, "a", str)])
+        if ctx.attempt == 1:
+            raise crane.Transient("again")
+        return handle.result()
+
+    def program(ctx: crane.sync.Flow):
+        return [listen(), ctx.signal("a", str)]
+
+    assert outcome(way, program, "aa") == (["a0", "a1"], {})
+
+
 def test_a_thread_that_never_blocks_gets_its_signal(way: Way, monkeypatch: pytest.MonkeyPatch):
     def program(ctx: crane.sync.Flow):
         handle: Any = ctx.start(ctx.signal, "a", str)
@@ -130,7 +145,7 @@ def test_a_thread_that_never_blocks_gets_its_signal(way: Way, monkeypatch: pytes
         return handle.result()
 
     monkeypatch.setattr(signal_gate, "THREAD_SECONDS", 0.05)
-    assert outcome(way, program, "a") == ("a0", {}) and attempts
+    assert outcome(way, program, "a") == ("a0", {})
 
 
 def test_a_busy_loop_gets_its_signal(way: Way):
