@@ -16,8 +16,8 @@ pub const LISTED_FAILED_ITEMS: usize = 1_000;
 pub const FAILED_ITEM_CHARS: usize = 500;
 /// Attempts of an undo, unless its `retry` sets them.
 pub const UNDO_ATTEMPTS: u32 = 10;
-/// How long a run's undos wait for the bodies of their steps, counted from when it begins to undo.
 #[doc(hidden)]
-pub const UNDO_WAIT: std::time::Duration = std::time::Duration::from_secs(5 * 60);
+/// Limit: the wait of a run's undos for the bodies of their steps, counted from when it begins to undo.
+pub const UNDO_WAIT: Duration = Duration::from_secs(5 * 60);
 /// A larger input of a slice is stored apart, in bytes: each slice has a copy of what its items read.
 pub const INLINE_SLICE_BYTES: usize = 512;
