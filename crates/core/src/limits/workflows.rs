@@ -4,8 +4,8 @@
 pub const CALL_ID_BYTES: usize = 96;
 /// Longest target or label of a call, and longest class of an exception, in bytes.
 pub const TARGET_BYTES: usize = 256;
-/// Limit: the name of a workflow's signal.
 #[doc(hidden)]
+/// Limit: the name of a workflow's signal.
 pub const SIGNAL_NAME_BYTES: usize = 255;
 /// Limit: the data of an exception that is kept.
 pub const ERROR_DATA_BYTES: usize = 4 << 10;
