@@ -15,6 +15,7 @@ PARTS = (
     "simulation",
     "crashes",
     "ledger",
+    "races",
     "upgrades",
     "clients",
     "hosts",

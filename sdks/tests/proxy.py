@@ -39,6 +39,8 @@ class Proxy(ThreadingHTTPServer):
         """Decides whether the connection is closed before a request is forwarded."""
         self.answers: Callable[[str, bytes], Response | bytes | None] = lambda _, __: None
         """Gets method with path, and body, of any request, and may answer it in the server's place, also in bytes."""
+        self.edits: Callable[[str, bytes], bytes] = lambda _, body: body
+        """Gets method with path, and body, of any request, and returns the body that is forwarded."""
         self.rewrites: Callable[[int, Mapping[str, str], bytes], list[bytes]] | None = None
         """Turns status, headers and body of a response into the pieces that are sent for it."""
         self.request_headers: set[tuple[str, str]] = set()
@@ -84,7 +86,11 @@ class _Handler(BaseHTTPRequestHandler):
         assert isinstance(proxy, Proxy)
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
         proxy.request_headers.update((name.lower(), value) for name, value in self.headers.items())
-        page = proxy.answers(f"{self.command} {self.path.removeprefix('/api/v1')}", body)
+        route = f"{self.command} {self.path.removeprefix('/api/v1')}"
+        if (edited := proxy.edits(route, body)) != body:
+            body = edited
+            self.headers.replace_header("content-length", str(len(body)))
+        page = proxy.answers(route, body)
         if isinstance(page, bytes):
             return self.write_and_close([page])
         if page:

@@ -14,5 +14,6 @@ It makes a move only when the one before has had all its consequences, so the sp
 
 To add a construct, name it in `programs.CONSTRUCTS` and write it in the interpreter. An option of steps goes into
 `programs.step`, the workers' `call` and the rule that it changes. What somebody does to a run from outside is an
-event of the program, with a rule, and an action of the trial. The bodies of steps are in the workers.
+event of the program, with a rule, and an action of the trial. The bodies of steps are in the workers. A new
+rule also gets a way to switch it off, in `controls`.
 """

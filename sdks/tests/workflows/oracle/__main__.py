@@ -10,6 +10,7 @@ from pathlib import Path
 
 import crane
 from workflows.oracle.comparison import Comparison
+from workflows.oracle.controls import RULES
 from workflows.oracle.generator import draw
 from workflows.oracle.plain import Plain
 from workflows.oracle.programs import Node, size
@@ -66,13 +67,13 @@ def report(comparison: Comparison, language: str, found: dict[int, Finding], shr
             print(finding_text(finding))
 
 
-def check(language: str, seeds: range, modes: list[str], shrinks: bool) -> bool:
+def check(language: str, seeds: range, modes: list[str], without: str, shrinks: bool) -> bool:
     """Whether all programs of a language agree."""
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="crane-oracle-")))
         site = stack.enter_context(closing(Site(language, folder, stack.enter_context(crane.testing.server()))))
         plain = stack.enter_context(closing(Plain(language)))
-        comparison = stack.enter_context(closing(Comparison(site, plain)))
+        comparison = stack.enter_context(closing(Comparison(site, plain, modes, without)))
         found: dict[int, Finding] = {}
         for done in range(0, len(seeds), _BATCH):
             batch = seeds[done : done + _BATCH]
@@ -88,10 +89,12 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=1, help="that of the first program; the others count on from it")
     parser.add_argument("--language", choices=LANGUAGES, action="append", help="only this one")
     parser.add_argument("--mode", choices=MODES, action="append", help="only this one")
+    parser.add_argument("--without", choices=RULES, default="", help="switch this rule off, to see the oracle object")
     parser.add_argument("--no-shrink", action="store_true", help="print the programs as they were found")
     given = parser.parse_args()
     seeds, modes = range(given.seed, given.seed + given.programs), given.mode or list(MODES)
-    agrees = [check(language, seeds, modes, not given.no_shrink) for language in given.language or LANGUAGES]
+    languages = given.language or LANGUAGES
+    agrees = [check(language, seeds, modes, given.without, not given.no_shrink) for language in languages]
     return 0 if all(agrees) else 1
 
 

@@ -1,6 +1,7 @@
 """Runs programs plainly and in Crane, and returns their differences."""
 
 import threading
+from collections.abc import Iterable
 from contextlib import nullcontext, suppress
 
 from workflows.oracle.plain import Plain
@@ -15,9 +16,9 @@ from workflows.sites import Site
 class Comparison:
     """The plain interpreter of a site's language, and a worker for each mode. Any thread may use it."""
 
-    def __init__(self, site: Site, plain: Plain) -> None:
+    def __init__(self, site: Site, plain: Plain, modes: Iterable[str] = MODES, without: str = "") -> None:
         self._plain = plain
-        self._stages = {mode: Stage(site, mode) for mode in MODES}
+        self._stages = {mode: Stage(site, mode, without) for mode in modes}
         self._killing = threading.Lock()
 
     def compare(self, programs: list[Node], mode: str, care: Care = QUICK) -> list[Finding | None]:

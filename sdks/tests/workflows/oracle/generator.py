@@ -10,7 +10,7 @@ from workflows.oracle.state import Undecided
 from workflows.programs import always, attempt, loop, throw
 
 _USUAL_NAMES = ("add", "remove")
-_ODD_NAMES = ("order.paid", "3f2a1b9c-1111-4222-8333-444455556666")
+_ODD_NAMES = ("order.paid", "3f2a1b9c-1111-4222-8333-444455556666", "a/b?c=%2F", "ada@example.org: größe", "é" * 127)
 _DEPTH = 3
 _MIXES = [
     ("step", "step", "sleep"),
@@ -65,7 +65,8 @@ class _Generator:
         self._room = random.choice([3, 4, 4, 5, 6, 7, 9, 13])
         self._calls = random.choice(_MIXES)
         self._constructs = {style: self._some_constructs(style) for style in CONSTRUCTS}
-        self._names = _ODD_NAMES if self._chance(0.02) else _USUAL_NAMES
+        self._names = random.sample(_ODD_NAMES, 2) if self._chance(0.05) else _USUAL_NAMES
+        self._interruptible_share = random.choice([0, 0.3, 0.8])
 
     def program(self) -> Node:
         random, blocks = self._random, self._blocks()
@@ -115,7 +116,25 @@ class _Generator:
         return self._construct(where) if where.depth == _DEPTH - 1 else self._part(where)
 
     def _step(self) -> Node:
-        return programs.step(self._ticks(), pays=self._chance(0.3), undo=self._chance(0.4), fails=self._chance(0.1))
+        interruptible, undo = self._chance(self._interruptible_share), self._chance(0.4)
+        return programs.step(
+            self._ticks(),
+            pays=not interruptible and self._chance(0.3),
+            interruptible=interruptible,
+            undo=undo,
+            clean_up=not undo and self._chance(0.3),
+            fails=self._chance(0.1),
+        )
+
+    def _workflow(self, where: _Where) -> Node:
+        blocks = self._blocks()
+        return programs.workflow(
+            *self._body(self._enter(blocks, where.depth - 1)),
+            ticks=self._random.randint(1, 2),
+            child=self._chance(0.5),
+            blocks=blocks,
+            interruptible=where.style == "node" and self._chance(self._interruptible_share),
+        )
 
     def _call(self, where: _Where) -> Node:
         self._room -= 1
@@ -125,11 +144,7 @@ class _Generator:
             case "signal":
                 return programs.signal(self._random.choice(self._names), self._ticks() * self._chance(0.25))
             case "workflow" if where.depth > 0:
-                blocks = self._blocks()
-                body = self._body(self._enter(blocks, where.depth - 1))
-                return programs.workflow(
-                    *body, ticks=self._random.randint(1, 2), child=self._chance(0.5), blocks=blocks
-                )
+                return self._workflow(where)
             case _:
                 return self._step()
 
@@ -139,11 +154,19 @@ class _Generator:
             return [self._call(where) for _ in range(count)]
         return [self._part(where) if self._chance(0.7) else self._body(where) for _ in range(count)]
 
+    def _rival(self, branch: Node | Body) -> Node | Body:
+        """A branch of `ctx.race`, which is where a shield makes a difference."""
+        if isinstance(branch, dict) and branch["op"] in programs.CALLS and self._chance(0.2):
+            return programs.around("ctx.shield", branch)
+        return branch
+
     def _construct(self, where: _Where) -> Node:
         self._room -= 1
         random, inside = self._random, where.deeper
         op = random.choice(_GLUE if self._chance(0.3) else self._constructs[where.style])
         match CONSTRUCTS[where.style][op]:
+            case "branches" if op == "ctx.race":
+                return programs.together(op, *map(self._rival, self._branches(inside)))
             case "branches":
                 return programs.together(op, *self._branches(inside))
             case "select":

@@ -69,7 +69,7 @@ def _moves(rules: Rules, program: Node) -> Iterator[Move]:
             runs={top.place: _state(rules, top) for top in tops},
             stopped={place: function.stopped for place, function in rules.functions.items() if function.stopped},
             may_undo=frozenset(place for top in _tops(rules) for place in rules.undos(top.run)[1]),
-            may_interrupt=frozenset(place for place, call in rules.calls.items() if call.function.run.is_cancelled),
+            may_interrupt=frozenset(place for place, call in rules.calls.items() if rules.may_be_told(call)),
         )
         rules.notes.clear()
         for call in rules.calls.values():
@@ -140,4 +140,5 @@ def _end(rules: Rules, top: Function) -> End:
         undos=frozenset(undos),
         undo_order=tuple(call.place for call in reversed(run.completed) if call.place in undos),
         warnings=frozenset(run.warnings),
+        needless_warnings=frozenset(rules.needless_warnings(run)),
     )

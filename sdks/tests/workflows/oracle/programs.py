@@ -39,6 +39,7 @@ CONSTRUCTS: dict[str, dict[str, str]] = {
         **_EVERYWHERE,
         "ctx.first": "branches",
         "ctx.first, cancel the rest": "branches",
+        "ctx.first with ctx.shield, cancel the rest": "branches",
         "ctx.first in a loop": "select",
     },
     "node": {
@@ -54,15 +55,26 @@ CONSTRUCTS: dict[str, dict[str, str]] = {
         "AbortSignal.timeout": "limit",
         "AbortController": "cancel",
         "without the signal": "around",
+        "ctx.shield": "around",
         "spawn": "around",
     },
 }
 """The constructs of each style of function, with their shapes. `blocking` is Python without `async`."""
 
 
-def step(ticks: int = 1, *, pays: bool = False, undo: bool = False, fails: bool = False) -> Node:
+def step(
+    ticks: int = 1,
+    *,
+    pays: bool = False,
+    interruptible: bool = False,
+    undo: bool = False,
+    clean_up: bool = False,
+    fails: bool = False,
+) -> Node:
     """A step whose body takes so long and returns its place, or `fails` for good. One that `pays` is at most once."""
-    return {"op": "step", "ticks": ticks, "pays": pays, "undo": undo, "fails": fails}
+    assert not (pays and interruptible) and not (undo and clean_up), "the SDKs refuse these options together"
+    options = {"pays": pays, "interruptible": interruptible, "undo": undo, "clean_up": clean_up}
+    return {"op": "step", "ticks": ticks, **options, "fails": fails}
 
 
 def sleep(ticks: int) -> Node:
@@ -75,9 +87,15 @@ def signal(name: str, timeout: int = 0) -> Node:
     return {"op": "signal", "name": name, "timeout": timeout}
 
 
-def workflow(*body: Node, ticks: int = 1, child: bool = False, blocks: bool = False) -> Node:
-    """A call of a workflow. Its function sleeps first, so that it never runs at the same moment as its caller."""
-    return {"op": "workflow", "ticks": ticks, "child": child, "blocks": blocks, "body": body}
+def workflow(
+    *body: Node, ticks: int = 1, child: bool = False, blocks: bool = False, interruptible: bool = False
+) -> Node:
+    """A call of a workflow. Its function sleeps first, so that it never runs at the same moment as its caller.
+
+    Only TypeScript has `interruptible` here.
+    """
+    options = {"child": child, "blocks": blocks, "interruptible": interruptible}
+    return {"op": "workflow", "ticks": ticks, **options, "body": body}
 
 
 def start(name: str, *body: Node, ticks: int = 1) -> Node:

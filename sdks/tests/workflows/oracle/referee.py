@@ -8,6 +8,9 @@ from typing import Any
 from workflows.oracle.programs import walk
 from workflows.oracle.traces import ROOT, End, Move, Note, RunState, Trace, Wait
 
+_LACKS = {"begin": "a step does not begin", "interrupt": "a step is not interrupted"}
+_VERBS = {"begin": "begins", "finish": "finishes", "interrupt": "is told to stop"}
+
 
 class Difference(Exception):
     """Something that the plain run has not done. One that `is_certain` would be wrong in any order of events."""
@@ -63,7 +66,9 @@ class Referee:
             case "undo":
                 self._take_undo(note)
             case "interrupt":
-                if note.place not in self.move.may_interrupt:
+                if note in self.missing:
+                    self.missing.remove(note)
+                elif note.place not in self.move.may_interrupt:
                     raise Difference("a step is interrupted", f"the body at {note.place} is told to stop")
             case _:
                 self._take_outcome(note)
@@ -75,7 +80,7 @@ class Referee:
                 raise Difference("a replay is held", f"run {place}: {seen.hold}", is_certain=True)
         if self.missing:
             note = self.missing[0]
-            kind = "a step does not begin" if note.kind == "begin" else "a function does not go on"
+            kind = _LACKS.get(note.kind, "a function does not go on")
             return Difference("a signal is lost" if self._signal_in(note) else kind, f"missing: {_told(note)}")
         # A run ends after its children, so these come first.
         for place, expected in reversed(self.move.runs.items()):
@@ -184,8 +189,11 @@ class Referee:
             return Difference("a step is not undone", f"run {place} has ended without the undo of {min(left)}")
         if (order := tuple(one for one in self._undone if one in end.undo_order)) != end.undo_order:
             raise Difference("undos run in another order", f"run {place} undid {order}; expected: {end.undo_order}")
-        if unwarned := end.warnings - {warning["kind"] for warning in run.get("warnings", ())}:
-            raise Difference(f"the warning {min(unwarned)} is missing", f"run {place} has ended without it")
+        if needless := end.needless_warnings & warnings_of(run):
+            raise Difference(f"the warning {min(needless)} is needless", f"run {place} has {run['warnings']}")
+        if unwarned := end.warnings - warnings_of(run):
+            # A function that is cancelled with its run reports what it has skipped only after that.
+            return Difference(f"the warning {min(unwarned)} is missing", f"run {place} has ended without it")
         return None
 
     def _op_at(self, place: str) -> str:
@@ -199,12 +207,13 @@ class Referee:
         return (name, int(number)) if number else None
 
 
+def warnings_of(run: dict[str, Any]) -> set[str]:
+    """The kinds of a run's warnings."""
+    return {warning["kind"] for warning in run.get("warnings", ())}
+
+
 def _told(note: Note) -> str:
-    return (
-        f"{note.place} gives {note.text}"
-        if note.text
-        else f"{note.place} {'begins' if note.kind == 'begin' else 'finishes'}"
-    )
+    return f"{note.place} gives {note.text}" if note.text else f"{note.place} {_VERBS[note.kind]}"
 
 
 def _named(wait: Wait) -> str:

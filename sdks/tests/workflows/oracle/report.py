@@ -49,6 +49,7 @@ def _lines(node: Node, depth: int) -> Iterator[str]:
 def _move_text(move: Move) -> str:
     follows = [f"{note.place} gives {note.text}" for note in move.notes if note.kind == "outcome"]
     follows += [f"{note.place} begins" for note in move.notes if note.kind == "begin"]
+    follows += [f"{note.place} is told to stop" for note in move.notes if note.kind == "interrupt"]
     follows += [f"run {place} is {run.end.status}" for place, run in move.runs.items() if run.end]
     return f"     at {move.time}: {'; '.join([_action_text(move.action), *follows])}"
 

@@ -52,11 +52,11 @@ class Rules:
     def cancel_run(self) -> None:
         """A cancel stops the run and its children, but no started run. Their bodies are told, and may go on."""
         root = self.functions[ROOT]
-        self._skipped_clean_up_warns(root)
-        self._stop(root, "a cancelled run")
         for function in self.functions.values():
-            if not function.is_closed and any(one is root for one in callers(function)):
+            if not function.is_closed and root in callers(function):
+                self._skipped_clean_up_warns(function)
                 function.run.is_cancelled = True
+        self._stop(root, "a cancelled run")
 
     def kill_worker(self) -> None:
         """A lost worker drops nothing. An awaited body begins again, or has an unknown outcome if it is a payment."""
@@ -67,6 +67,9 @@ class Rules:
             raise Undecided("the kill ends several calls at once")
         self._local_timer_starts_anew(returned)
         self._replay_may_repeat_started_step(bodies)
+        for call in [call for call in self.calls.values() if call.is_overdue]:
+            call.fate = "unanswered"
+            self.clock.clear(call.place)
         for call in bodies:
             if call.is_awaited and not call.node["pays"]:
                 call.is_new = call.is_unsure = True
@@ -94,12 +97,26 @@ class Rules:
         """Under a dropped call, waits end and nothing begins."""
         call.is_dropped = True
         self._leave(call)
+        self._interrupt(call)
         if call.callee:
             self._stop(call.callee, "a dropped child" if call.node["child"] else "a dropped inner workflow")
 
     def _abort(self, call: Call) -> None:
-        """TypeScript's option `signal` drops a wait, or a call that has not begun. Any other call goes on."""
-        self._let_go_on(call)
+        """TypeScript's option `signal` drops a wait, an interruptible call, or one that has not begun. Others go on."""
+        if call.node.get("interruptible"):
+            self._drop(call)
+        else:
+            self._let_go_on(call)
+
+    def _interrupt(self, call: Call) -> None:
+        """An interruptible step ends when it is dropped or its function is stopped. Its body is told, and may go on."""
+        if call.op == "step" and call.stage == "open" and call.node["interruptible"]:
+            call.stage, call.is_interrupted = "ended", True
+            self.notes.append(Note("interrupt", call.function.place, call.place))
+
+    def may_be_told(self, call: Call) -> bool:
+        """No other body is ever told to stop."""
+        return call.is_interrupted or call.function.run.is_cancelled
 
     def _let_go_on(self, call: Call) -> None:
         """Leaves a call without stopping what is under it."""
@@ -179,7 +196,7 @@ class Rules:
 
     def _stop(self, function: Function, what: str) -> None:
         """Ends the waits of a function and of all under it. None of their code gets an answer any more."""
-        if function.stopped or function.is_closed:
+        if function.stopped or function.is_undoing or function.is_closed:
             return
         function.stopped = what
         function.stopped_waits = [call.wait for call in function.open_calls("sleep", "signal")]
@@ -188,6 +205,7 @@ class Rules:
             if call.callee:
                 self._stop(call.callee, what)
             self._leave(call)
+            self._interrupt(call)
 
     def _close(self, function: Function) -> bool:
         """A workflow ends after all its calls, also those that nothing awaits. Only then does its caller go on."""
@@ -196,7 +214,7 @@ class Rules:
         if not (function.is_closing or function.open_calls("step")):
             self._end_stops_callees(function)
             return True
-        if function.open_calls():
+        if function.open_calls() or self._undo_waits_for_body(function):
             return False
         function.is_closed = True
         if function.caller:
@@ -204,25 +222,41 @@ class Rules:
         return True
 
     def _skipped_clean_up_warns(self, function: Function) -> None:
-        """In Python, a step that a cancel skips in `finally` or `except CancelledError` gives a warning."""
-        if self._language == "python":
+        """In Python, a call that a cancel skips in `finally` or `except CancelledError` gives a warning."""
+        if self._language == "python" and function.is_running:
             made = self._ask({"do": "cancel", "function": function.place})["messages"]
-            if any(one["kind"] == "call" and one["cleans_up"] and one["node"]["op"] == "step" for one in made):
+            if any(one.get("cleans_up") and one["node"]["op"] in ("step", "workflow") for one in made):
                 function.run.warnings.add("skipped_clean_up")
+
+    def needless_warnings(self, run: Run) -> set[str]:
+        """A run in which no function was stopped has skipped nothing."""
+        is_whole = not any(function.stopped for function in self.functions.values() if function.run is run)
+        return {"skipped_clean_up"} if is_whole else set()
 
     # Undos.
 
     def undos(self, run: Run) -> tuple[set[str], set[str]]:
         """The steps that must be undone, and those that may be, each when its body has ended.
 
-        A run undoes its steps and those of its inner workflows if it fails, is cancelled, or is a dropped child. A step
-        that has failed is left out, unless a cancel came first, so that the node may not have got its error.
+        A run undoes its steps and those of its inner workflows if it fails, is cancelled, or is a dropped child. A
+        clean-up is an undo that also runs when the run completes. A step that has failed is left out, unless a cancel
+        or an interruption came first, so that the node may not have got its error.
         """
-        if not ((top := self.functions[run.place]).stopped or top.has_failed):
+        if not (top := self.functions[run.place]).is_closing:
             return set(), set()
-        steps = [call for call in self.calls.values() if call.function.run is run and call.fate and call.node["undo"]]
+        options = ("undo", "clean_up") if top.stopped or top.has_failed else ("clean_up",)
+        ended = [call for call in self.calls.values() if call.function.run is run and (call.fate or call.is_overdue)]
+        steps = [call for call in ended if any(call.node[option] for option in options)]
         due = {call.place for call in steps if call.fate != "failed"}
-        return due, due | {call.place for call in steps if run.is_cancelled and call.function.stopped}
+        unheard = [call for call in steps if call.is_interrupted or (run.is_cancelled and call.function.stopped)]
+        return due, due | {call.place for call in unheard}
+
+    def _undo_waits_for_body(self, function: Function) -> bool:
+        """A run ends after its undos, and an undo begins after its step's body. Other bodies may outlive the run."""
+        if function.place == function.run.place:
+            due, _ = self.undos(function.run)
+            function.is_undoing = any(self.calls[place].is_overdue for place in due)
+        return function.is_undoing
 
     # The exchange with the interpreter.
 
@@ -287,7 +321,7 @@ class Rules:
 
     def _finish_body(self, call: Call) -> None:
         call.fate = "failed" if call.node["fails"] else "completed"
-        if call.fate == "completed" and not call.function.stopped:
+        if call.fate == "completed" and not (call.function.stopped or call.is_interrupted):
             call.function.run.completed.append(call)
         self.notes.append(Note("finish", call.function.place, call.place))
         self._end(call, {"error": "declined"} if call.node["fails"] else {"value": call.place})

@@ -8,7 +8,7 @@ from workflows.oracle.programs import BODIES, Body, Node, bodies, numbered, size
 T = TypeVar("T")
 
 _AT_ONCE = 12
-_FLAGS = ("undo", "fails", "child", "blocks", "everything")
+_FLAGS = ("undo", "clean_up", "interruptible", "fails", "child", "blocks", "everything")
 _LEAST = {"ticks": 1, "turns": 1, "timeout": 0, "at": 0}
 
 

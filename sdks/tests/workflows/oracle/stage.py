@@ -8,6 +8,7 @@ from http.client import HTTPConnection
 from queue import Empty, SimpleQueue
 from typing import Any
 
+from workflows.oracle.controls import Censor
 from workflows.oracle.traces import Note
 from workflows.sites import Site
 
@@ -18,11 +19,14 @@ MODES: tuple[str, ...] = ("undisturbed", "replayed", "killed")
 class Stage:
     """Any thread may use it, but none may while `replace_worker` runs."""
 
-    def __init__(self, site: Site, mode: str) -> None:
+    def __init__(self, site: Site, mode: str, without: str = "") -> None:
+        """`without` names a rule that is switched off."""
         self.mode = mode
-        self.flow = f"oracle_{mode}"
+        self.flow = f"oracle_{mode}_without_{without}" if without else f"oracle_{mode}"
         self.pulse = Pulse(self)
         self._site = site
+        self._without = without
+        self._censor = Censor(site.server.url, without) if without else None
         self._numbers = itertools.count()
         self._notes: dict[int, SimpleQueue[Note]] = {}
         self._fired: dict[int, list[str]] = {}
@@ -78,6 +82,8 @@ class Stage:
 
     def close(self) -> None:
         self._stop_worker()
+        if self._censor:
+            self._censor.server_close()
         while not self._connections.empty():
             self._connections.get().close()
 
@@ -85,7 +91,8 @@ class Stage:
         fired = [f"{trial}/{place}" for trial, places in self._fired.items() for place in places]
         with socket.create_server(("127.0.0.1", 0)) as listener:
             port = listener.getsockname()[1]
-            self._site.spawn(self.flow, app="oracle/worker", port=port, fired=fired, replays=self.mode == "replayed")
+            settings = {"port": port, "fired": fired, "replays": self.mode == "replayed", "without": self._without}
+            self._site.spawn(self.flow, self._censor.url if self._censor else "", "oracle/worker", **settings)
             self._link, _ = listener.accept()
         self._link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._reader = threading.Thread(target=self._read, daemon=True)

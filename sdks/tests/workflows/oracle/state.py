@@ -54,6 +54,8 @@ class Function:
     """Whether its code has ended at once when a timer of the language fired."""
     has_reported: bool = False
     """Whether its outcome has reached the node."""
+    is_undoing: bool = False
+    """Whether its run has its outcome, and only an undo still waits for a body."""
     is_closed: bool = False
 
     @property
@@ -89,6 +91,8 @@ class Call:
     """Whether it was made, or made again, in this move."""
     is_unsure: bool = False
     """Whether Crane may or may not have begun it at this point of the move."""
+    is_interrupted: bool = False
+    """Whether the call has ended before its body."""
     fate: Literal["", "completed", "failed", "unanswered"] = ""
     """How the body of a step has ended."""
     unread: Signal | None = None
@@ -97,6 +101,11 @@ class Call:
     @property
     def op(self) -> str:
         return self.node["op"]
+
+    @property
+    def is_overdue(self) -> bool:
+        """Whether its body goes on although the call has ended."""
+        return self.is_interrupted and not self.fate
 
     @property
     def wait(self) -> Wait:

@@ -11,6 +11,7 @@ from workflows.oracle.plain import Plain
 from workflows.oracle.programs import (
     CALLS,
     CONSTRUCTS,
+    Node,
     around,
     cancel,
     cancel_run,
@@ -109,6 +110,39 @@ def test_cancelled_run_undoes_running_step_and_skips_clean_up(plain: Plain):
     trace = plain.trace(program(always(step(5, undo=True), step()), events=[cancel_run(1)]))
     assert (begun(trace), ends(trace)) == ([(0, "2")], {ROOT: (5, "cancelled", ("2",))})
     assert trace.end.warnings == ({"skipped_clean_up"} if plain.language == "python" else set())
+
+
+def test_dropped_step_is_interrupted_and_only_its_undo_waits_for_its_body(plain: Plain):
+    def ended(**options: bool) -> tuple[int, str, tuple[str, ...]]:
+        return ends(plain.trace(program(race(plain.language, step(5, **options), sleep(1)))))[ROOT]
+
+    assert ended() == (5, "completed", ())
+    assert ended(interruptible=True, undo=True) == (1, "completed", ())
+    assert ended(interruptible=True, clean_up=True) == (5, "completed", ("2",))
+
+
+def test_step_that_nothing_drops_is_not_interrupted(plain: Plain):
+    trace = plain.trace(program(open_race(plain.language, step(5, interruptible=True), sleep(1))))
+    assert ends(trace) == {ROOT: (5, "completed", ())}
+    assert not trace.moves[-1].may_interrupt
+
+
+def test_clean_up_runs_at_end_of_its_own_run(plain: Plain):
+    child = workflow(step(clean_up=True), child=True)
+    trace = plain.trace(program(workflow(step(clean_up=True)), child, step(undo=True)))
+    assert ends(trace) == {"3": (4, "completed", ("4",)), ROOT: (5, "completed", ("2",))}
+
+
+@pytest.mark.parametrize("language", ["typescript"])
+def test_child_that_has_begun_is_dropped_by_race_unless_shielded_and_by_signal_if_interruptible(plain: Plain):
+    def status(construct: Node) -> str:
+        return next(end[1] for place, end in ends(plain.trace(program(construct, sleep(9)))).items() if place != ROOT)
+
+    child = workflow(step(3), child=True)
+    assert status(race("typescript", child, sleep(2))) == "cancelled"
+    assert status(race("typescript", around("ctx.shield", child), sleep(2))) == "completed"
+    assert status(cancel("AbortController", child, sleep(2))) == "completed"
+    assert status(cancel("AbortController", {**child, "interruptible": True}, sleep(2))) == "cancelled"
 
 
 def test_kill_repeats_step_but_no_payment(plain: Plain):

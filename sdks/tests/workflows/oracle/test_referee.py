@@ -108,6 +108,13 @@ PLANTS: dict[str, tuple[str, Plant]] = {
 
 
 @pytest.mark.parametrize("language", ["python"])
+def test_objects_to_warning_in_run_that_has_skipped_nothing(plain: Plain):
+    trace = plain.trace(program(sleep(1), throw("declined")))
+    warned = ended_with(warnings=[{"kind": "skipped_clean_up"}])
+    assert verdict(trace, "1", warned) == "the warning skipped_clean_up is needless"
+
+
+@pytest.mark.parametrize("language", ["python"])
 def test_names_each_planted_difference(plain: Plain):
     trace = plain.trace(PROGRAM)
     assert {kind: verdict(trace, *planted) for kind, planted in PLANTS.items()} == {kind: kind for kind in PLANTS}

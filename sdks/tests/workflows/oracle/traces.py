@@ -62,10 +62,13 @@ class End:
     outcome: Outcome | None
     unused_signals: dict[str, int]
     undos: frozenset[str]
+    """The steps whose undo or clean-up must have run."""
     undo_order: tuple[str, ...]
     """Those of the undos whose order is fixed."""
     warnings: frozenset[str]
     """Kinds of warnings that it must have."""
+    needless_warnings: frozenset[str]
+    """Kinds of warnings that it must not have."""
 
 
 @dataclass(frozen=True)

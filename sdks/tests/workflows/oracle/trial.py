@@ -12,11 +12,11 @@ from queue import Empty
 from typing import Any
 from urllib.parse import quote
 
-from workflows.oracle.referee import Difference, Referee, Seen
+from workflows.oracle.referee import Difference, Referee, Seen, warnings_of
 from workflows.oracle.stage import Stage
 from workflows.oracle.traces import ROOT, Action, Trace, Wait
 
-_SIDE_BY_SIDE = 128
+_SIDE_BY_SIDE = 250
 _PAUSE_SECONDS = 0.3
 
 
@@ -99,7 +99,7 @@ class _Trial:
             case "skip":
                 self._request("POST", f"{path}/skip-timer")
             case "send":
-                self._request("POST", f"{path}/signals/{quote(action.name)}", action.data)
+                self._request("POST", f"{path}/signals/{quote(action.name, safe='')}", action.data)
             case "cancel":
                 self._request("DELETE", path)
             case "finish" | "fire":
@@ -150,6 +150,8 @@ class _Trial:
         runs = self._referee.move.runs
         for place in runs.keys() & self._ids.keys():
             seen, path = self._seen.setdefault(place, Seen()), f"/runs/{self._ids[place]}"
+            if seen.ended and (end := runs[place].end) and end.warnings - warnings_of(seen.ended):
+                seen.ended = self._request("GET", path)
             # The worker's notes tell all about a run that only has steps.
             has_waits = seen.waits or runs[place].waits or runs[place].stopped_waits
             if seen.ended or not (has_waits or runs[place].end or self._referee.missing):

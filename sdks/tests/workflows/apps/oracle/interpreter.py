@@ -34,6 +34,9 @@ class World(Protocol):
     async def first(self, handles: list[Any]) -> Any:
         """`ctx.first`."""
 
+    def shield(self, handle: Any) -> Any:
+        """`ctx.shield`."""
+
 
 class Failure(Exception):
     """An error of a program. Its text survives any wrapping on the way from a step or from another run."""
@@ -283,8 +286,10 @@ async def read(node: Node, scope: Scope, handle: Any) -> Any:
     return await noted(node, scope, result)
 
 
-async def first(node: Node, scope: Scope, cancels_rest: bool = False) -> Any:
+async def first(node: Node, scope: Scope, cancels_rest: bool = False, shields: bool = False) -> Any:
     handles = [scope.world.start(call, scope) for (call,) in node["branches"]]
+    if shields:
+        handles[::2] = map(scope.world.shield, handles[::2])
     winner = handles.index(await scope.world.first(handles))
     for handle in handles if cancels_rest else ():
         if handle is not handles[winner]:
@@ -332,5 +337,6 @@ CONSTRUCTS: dict[str, Callable[[Node, Scope], Awaitable[Any]]] = {
     "spawn": spawn,
     "ctx.first": first,
     "ctx.first, cancel the rest": lambda node, scope: first(node, scope, True),
+    "ctx.first with ctx.shield, cancel the rest": lambda node, scope: first(node, scope, True, True),
     "ctx.first in a loop": first_in_loop,
 }

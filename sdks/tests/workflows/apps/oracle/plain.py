@@ -28,6 +28,7 @@ class Handle:
         self.place = place
         self.future: asyncio.Future[Any] = loop.create_future()
         self.rank = sys.maxsize
+        self.is_shielded = False
 
     def end(self, outcome: dict[str, Any]) -> None:
         self.rank = next(ranks)
@@ -40,7 +41,8 @@ class Handle:
         return self.future.result()
 
     def cancel(self) -> None:
-        messages.append({"kind": "drop", "place": self.place})
+        if not self.is_shielded:
+            messages.append({"kind": "drop", "place": self.place})
 
 
 class PlainWorld:
@@ -73,6 +75,11 @@ class PlainWorld:
     async def first(self, handles: list[Handle]) -> Handle:
         await asyncio.wait([handle.future for handle in handles], return_when=asyncio.FIRST_COMPLETED)
         return min(handles, key=lambda handle: handle.rank)
+
+    def shield(self, handle: Handle) -> Handle:
+        """No program uses a handle beside its shield."""
+        handle.is_shielded = True
+        return handle
 
 
 async def enter(place: str, node: Node) -> None:

@@ -10,7 +10,9 @@ from pathlib import Path
 from typing import Any
 
 import crane
+from crane._client import recorded_requests
 from crane._engine import host, upkeep
+from crane._patches import task_order
 from crane._support.blocking import finish
 
 sys.path[0] = str(Path(__file__).parents[3])
@@ -121,6 +123,9 @@ class CraneWorld:
     async def first(self, handles: list[Any]) -> Any:
         return self._ctx.first(handles)
 
+    def shield(self, handle: Any) -> Any:
+        return self._ctx.shield(handle)
+
     async def _outcome(self, returned: Any) -> Any:
         return returned if self._blocks else await returned
 
@@ -132,7 +137,8 @@ class CraneWorld:
         duration = f"{self._hours.get(place, UNKNOWN_HOURS)}h"
         match node["op"]:
             case "step":
-                step = (pay if node["pays"] else mail).options(**({"undo": undo} if node["undo"] else {}))
+                options: dict[str, Any] = {"interruptible": True, "undo": undo, "clean_up": undo}
+                step = (pay if node["pays"] else mail).options(**{key: options[key] for key in options if node[key]})
                 return step, [self._trial, self._function, place, node["fails"], scope.item], {}
             case "sleep":
                 return self._ctx.sleep, [duration], {}
@@ -184,11 +190,24 @@ def replay_always() -> None:
     upkeep.WAITS_SECONDS = 0.0
 
 
+def switch_off(rule: str) -> None:
+    """The negative controls for the rules that are in the SDK alone."""
+    if rule == "result_as_wait":
+        recorded_requests.FORMS["result_run"].only_waits = False
+    elif rule == "set_order":
+        vars(task_order).update(RankedSet=set, _in_order=set_order)
+
+
+def set_order(given: Any) -> list[Any]:
+    return list(set(given))
+
+
 async def serve() -> None:
     threading.Thread(target=listen, args=[asyncio.get_running_loop()], daemon=True).start()
     await worker.serve(on_ready=Path(settings["ready"]).touch)
 
 
+switch_off(settings["without"])
 if settings["replays"]:
     replay_always()
 asyncio.run(serve())

@@ -11,7 +11,9 @@ export interface Node {
   turns: number
   timeout: number
   pays: boolean
+  interruptible: boolean
   undo: boolean
+  clean_up: boolean
   fails: boolean
   child: boolean
   branches: Node[][]
@@ -31,6 +33,8 @@ export interface World {
   call(node: Node, place: string, signal: AbortSignal | undefined): Promise<unknown>
   /** `ctx.race`. */
   race(calls: Promise<unknown>[]): Promise<unknown>
+  /** `ctx.shield`. */
+  shield(call: Promise<unknown>): Promise<unknown>
 }
 
 /** Where a node runs. Each call gets the `signal`. */
@@ -151,6 +155,7 @@ const constructs: Record<string, (node: Node, scope: Scope) => Promise<unknown>>
   'Promise.any': (node, scope) => Promise.any(branches(node, scope)),
   'Promise.race': (node, scope) => Promise.race(branches(node, scope)),
   'ctx.race': (node, scope) => scope.world.race(branches(node, scope)),
+  'ctx.shield': (node, scope) => scope.world.shield(run(node.body, scope)),
   'without the signal': async (node, scope) => run(node.body, { ...scope, signal: undefined }),
   spawn: async (node, scope) => void run(node.body, scope),
 

@@ -21,12 +21,27 @@ interface Call {
 const messages: object[] = []
 const open = new Map<string, Call>()
 const calls = new WeakMap<object, Call>()
+const races = new WeakMap<object, Promise<unknown>[]>()
 const timers = new Map<string, Timer>()
 
 function giveUp(call: Call | undefined, kind: 'drop' | 'abort', reason: unknown): void {
   if (!call || !open.delete(call.place)) return
   messages.push({ kind, place: call.place })
   call.reject(reason)
+}
+
+/** A loser that is itself a `ctx.race` is dropped with all its calls. */
+function drop(promise: Promise<unknown>): void {
+  races.get(promise)?.forEach(drop)
+  giveUp(calls.get(promise), 'drop', new DOMException('lost', 'AbortError'))
+}
+
+async function decide(promises: Promise<unknown>[]): Promise<unknown> {
+  try {
+    return await Promise.race(promises)
+  } finally {
+    promises.forEach(drop)
+  }
 }
 
 function worldOf(ownPlace: string): World {
@@ -50,13 +65,13 @@ function worldOf(ownPlace: string): World {
       return promise
     },
 
-    async race(promises) {
-      try {
-        return await Promise.race(promises)
-      } finally {
-        for (const promise of promises) giveUp(calls.get(promise), 'drop', new DOMException('lost', 'AbortError'))
-      }
+    race(promises) {
+      const promise = decide(promises)
+      races.set(promise, promises)
+      return promise
     },
+
+    shield: async (promise) => await promise,
   }
 }
 

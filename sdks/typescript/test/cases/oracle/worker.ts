@@ -82,6 +82,7 @@ function worldOf({ trial, place: own }: Input, hours: Record<string, number>): W
   return {
     note: (kind, place, content) => report({ trial, function: own, place }, kind, content),
     race: (calls) => ctx.race(calls),
+    shield: (call) => ctx.shield(call),
 
     timer(place, _ticks, set) {
       // In a replay, it is up to the SDK to hold back a timer that has fired until its turn comes.
@@ -92,9 +93,11 @@ function worldOf({ trial, place: own }: Input, hours: Record<string, number>): W
 
     call(node, place, signal) {
       const duration = (hours[place] ?? UNKNOWN_HOURS) * 3_600_000
+      const cancelling = { signal, ...(node.interruptible && { interruptible: true }) }
       switch (node.op) {
         case 'step': {
-          const target = (node.pays ? pay : mail).options({ signal, ...(node.undo && { undo }) })
+          const undoing = node.undo ? { undo } : node.clean_up ? { cleanUp: undo } : {}
+          const target = (node.pays ? pay : mail).options({ ...cancelling, ...undoing })
           return target({ trial, function: own, place, fails: node.fails })
         }
         case 'sleep':
@@ -109,7 +112,7 @@ function worldOf({ trial, place: own }: Input, hours: Record<string, number>): W
         case 'result':
           return runs.get(node.name)!.result({ signal })
         default:
-          return flow.options({ signal, child: node.child })(inputOf(node, place))
+          return flow.options({ ...cancelling, child: node.child })(inputOf(node, place))
       }
     },
   }
@@ -147,6 +150,17 @@ async function serveWithReplays(): Promise<void> {
   writeFileSync(settings.ready, '')
 }
 
+/** A negative control: the SDK lets the body of `result()` run to its end, like that of any step. */
+async function makeResultsOrdinary(): Promise<void> {
+  const { Calls } = await import('../../../dist/engine/calls.js')
+  const { make } = Calls.prototype
+  Calls.prototype.make = function (scope, request) {
+    if (request.target === 'result_run') Object.assign(request.body!, { onlyWaits: false })
+    return make.call(this, scope, request)
+  }
+}
+
+if (settings.without === 'result_as_wait') await makeResultsOrdinary()
 await once(link, 'connect')
 createInterface(link).on('line', (line) => obey(JSON.parse(line)))
 await (settings.replays ? serveWithReplays() : worker.run())
