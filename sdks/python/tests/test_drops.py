@@ -329,6 +329,47 @@ def test_an_older_node_gets_no_new_option(server: crane.testing.Server, monkeypa
     assert seen == []
 
 
+def test_a_child_that_has_lost_a_race_under_earlier_rules_goes_on(
+    server: crane.testing.Server, monkeypatch: pytest.MonkeyPatch
+):
+    async def program(ctx: crane.Flow):
+        task = asyncio.create_task(purchase.options(child=True)())
+        await ctx.signal("cancel")
+        task.cancel()
+        await ctx.call(note, "cancelled")
+        if not gates["upgraded"].is_set():
+            gates["upgraded"].set()
+            raise crane.Transient("replay", retry_after=0.01)
+        await ctx.signal("end")
+
+    monkeypatch.setattr(attempt, "accepts_drop", lambda _: gates["upgraded"].is_set())  # pyright: ignore
+    run = start(program)
+    eventually(lambda: waits_for(server, "pay"))
+    run.signal("cancel")
+    eventually(lambda: waits_for(server, "end"))
+    (child,) = (one.run_id for one in server.client().waits(kind="signal") if one.text == "pay")
+    purchase.handle(child).signal("pay")
+    purchase.handle(child).result()
+    run.signal("end")
+    assert (run.result(), seen) == (None, ["booked", "cancelled", "paid"])
+
+
+def test_a_retried_run_gives_a_call_that_has_timed_out_another_chance(server: crane.testing.Server):
+    async def program(ctx: crane.Flow):
+        task = asyncio.create_task(offer(is_slow=True))
+        await ctx.call(reach, "waiting")
+        return await asyncio.wait_for(task, 3000 if gates["retried"].is_set() else 0.01)
+
+    run = start(program)
+    eventually(lambda: waits_for(server, "go"))
+    gates["waiting"].set()
+    assert server.client().wait(run).status == "failed"
+    gates["retried"].set()
+    server.client().retry(run)
+    run.signal("go")
+    assert run.result() == "slow"
+
+
 def test_a_loop_that_cancels_all_its_tasks_drops_nothing(server: crane.testing.Server):
     other, serving = crane.Worker(server.url, grace=0), list[Any]()
 
