@@ -6,7 +6,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crane_core::event::TaskLease;
-use crane_core::{Run, RunId, StepIndex, Timestamp, limits};
+use crane_core::run::StepState;
+use crane_core::tool::ErrorKind;
+use crane_core::{Run, RunId, StepIndex, StepStatus, Timestamp, limits};
 
 use super::{TaskQueues, TaskUpdate};
 use crate::tasks::messages::SessionId;
@@ -50,7 +52,7 @@ impl Body {
             began_at: began_at.unwrap_or(owned_since),
             owned_since,
             is_rewound: run.rewound().is_some(),
-            is_cut_off: ended_task.is_some_and(|state| state.is_unanswered),
+            is_cut_off: ended_task.is_some_and(was_ended_by_node),
             lease: ended_task.and_then(|state| state.lease.clone()),
         }
     }
@@ -66,6 +68,13 @@ impl Body {
             false => self.is_in(listing.task),
         }
     }
+}
+
+/// Whether the step of a task has ended without a result or an error from its worker.
+fn was_ended_by_node(state: &StepState) -> bool {
+    let is_reported = |kind| matches!(kind, ErrorKind::Permanent | ErrorKind::Transient);
+    state.status == StepStatus::Cancelled
+        || (state.error.as_ref()).is_some_and(|error| !is_reported(error.kind))
 }
 
 /// A body for which an undo waits.

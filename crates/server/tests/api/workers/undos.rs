@@ -10,11 +10,15 @@ impl Shop {
         let undo = json!({ "tool": "echo", "input": { "has_output": "${output is defined}" } });
         let run = self.start(json!({ "undo": undo })).await;
         let task = self.take("s").await["task"].take();
+        self.cancel_and_begin_undoing(&run).await;
+        (run, task)
+    }
+
+    async fn cancel_and_begin_undoing(&self, run: &str) {
         let path = format!("/runs/{run}");
         let cancelled = self.ask("DELETE", &path, &json!({})).await;
         assert!(cancelled.status.is_success(), "{cancelled:?}");
-        self.until(&run, "run_undoing").await;
-        (run, task)
+        self.until(run, "run_undoing").await;
     }
 
     /// Polls for this long as a worker that holds a task.
@@ -58,6 +62,21 @@ async fn an_undo_begins_when_the_worker_lets_go_of_the_body_also_after_a_crash()
     shop.question(json!({ "holding": [], "wait": "0s" })).await;
     shop.until(&run, "run_cancelled").await;
     assert!(begun.elapsed() < 2 * limits::BODY_CHECK);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_undo_of_a_local_step_waits_while_the_worker_holds_its_function() {
+    let shop = Shop::of_workflow(json!({})).await;
+    let (run, task) = shop.begin().await;
+    let options = json!({ "idempotent": true, "undo": { "tool": "echo" } });
+    let calls = json!([{ "id": "a", "step": "create", "options": options }]);
+    shop.entry(&task, json!({ "n": 1, "calls": calls })).await;
+    shop.cancel_and_begin_undoing(&run).await;
+    shop.hold_for(&task, 3).await;
+    assert_eq!(shop.undos(&run).await, [0, 0, 1]);
+    shop.question(json!({ "holding": [], "wait": "0s" })).await;
+    shop.until(&run, "run_cancelled").await;
+    assert_eq!(shop.undos(&run).await, [1, 0, 0]);
 }
 
 #[tokio::test(start_paused = true)]
