@@ -130,6 +130,12 @@ fn of_run(run: &Run, record: &Record, paint: Paint) -> Option<String> {
         {
             return None;
         }
+        // The next events name the undos that came too early.
+        Event::RunReopened { undo: true, .. }
+            if run.undo_counts().is_none_or(|undos| undos.pending == 0) =>
+        {
+            return None;
+        }
         Event::RunUndoing { .. } | Event::RunReopened { undo: true, .. } => format!(
             "run {id} takes back {}",
             counted(run.undo_counts()?.pending as usize, "step")

@@ -42,8 +42,9 @@ impl Shop {
         ["completed", "failed", "pending"].map(|name| counts[name].clone())
     }
 
-    async fn runs_with_failed_undos(&self) -> Value {
-        self.get("/runs?failed_undos=true").await.json()["total"].take()
+    async fn runs_with_failed_undos(&self) -> usize {
+        let listed = self.get("/runs?failed_undos=true").await.json();
+        listed.as_array().unwrap().len()
     }
 }
 
@@ -86,8 +87,8 @@ async fn an_undo_gets_the_late_output_that_it_has_waited_for() {
     shop.hold_for(&task, 1).await;
     shop.return_late(&task).await;
     shop.until(&run, "run_cancelled").await;
-    let shown = shop.run(&run).await.to_string();
-    assert!(shown.contains(r#""has_output":true"#), "{shown}");
+    let undo = shop.get(&format!("/runs/{run}/steps/a:undo")).await.json();
+    assert_eq!(undo["output"], json!({ "has_output": true }));
     assert_eq!(shop.undos(&run).await, [1, 0, 0]);
 }
 
