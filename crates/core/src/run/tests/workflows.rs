@@ -160,7 +160,7 @@ impl Flow {
         Self::of(&order(json!({})), Limits::default())
     }
 
-    /// The same with an SDK that drops calls, and gets its signals one by one.
+    /// A run like that of `new`, with an SDK that drops calls, and gets its signals one by one.
     fn dropping() -> Self {
         let rules = DROPPING_RULES;
         Self {

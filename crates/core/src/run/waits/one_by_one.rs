@@ -142,5 +142,10 @@ impl Run {
         if let Some(name) = self.facts.signals.give_back(step) {
             self.note_waits(&name);
         }
+        // The next attempt of a local call may come to this wait again, so the function's next answer has to say it.
+        let seq = self.seq;
+        if let Some(record) = self.parent_of(step).and_then(|it| self.record_mut(it)) {
+            record.touch(step, seq);
+        }
     }
 }

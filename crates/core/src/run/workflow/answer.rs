@@ -151,7 +151,11 @@ impl Run {
                     if is_known_to_function {
                         return None;
                     }
-                    answer.record.extend(self.mark_of_return(step, call));
+                    let mark = self.mark_of_return(step, call);
+                    if mark.is_some() && call.ended <= entry.after {
+                        return mark;
+                    }
+                    answer.record.extend(mark);
                     self.item(record, step, call, entry.same.contains(&step))
                 }),
             };

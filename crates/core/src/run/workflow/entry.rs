@@ -412,6 +412,7 @@ impl<'l> Deciding<'_, 'l> {
         let is_news = |(_, slot)| {
             let Slot::Call(step) = slot else { return false };
             match record.calls.get(&step).zip(self.run.recorded_call(step)) {
+                _ if self.run.has_returned_signal(step) => false,
                 Some((state, call)) if state.stage == Stage::Ended => !ahead.contains(&call.id),
                 Some((state, call)) if state.stage == Stage::Ready => !ignored.contains(&call.id),
                 _ => false,

@@ -117,7 +117,9 @@ fn code_that_wants_a_returned_signal_after_all_waits_anew() {
     let mut flow = Flow::dropping();
     flow.turn([signal("add", "a")]);
     flow.say(json!({"calls": [wait("a", "add")], "blocked": true}));
-    flow.say(json!({"drop": ["a"]}));
+    let answer = flow.say(json!({"drop": ["a"]}));
+    assert_eq!(answer["record"][0]["id"], ":returned.a");
+    assert_eq!(ends(&answer), json!([]));
     flow.say(json!({"drop": ["a"]}));
     assert_eq!(flow.unused(), json!({"add": 1}));
     flow.kill();
